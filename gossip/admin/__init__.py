@@ -1,9 +1,12 @@
-"""Django's admin for one node: its health, its members, its history and its entries.
+"""The Django admin pages of a node: Node, Members, History and Entries.
 
-A standalone node loads it when its URLs are first needed, so it costs nothing where nobody uses
-it. All changes go through `gossip.services`.
+A standalone node imports these modules when the admin's URLs are first needed, so the admin costs
+nothing on a node where nobody uses it. All changes go through `gossip.services`.
 
-`entries` shows the table of entries, with the list of `changelist`. `pages` shows what the node has
-in memory, on the bases in `live`. `tables` registers them all with any admin site. `site`, `auth`
-and `urls` are for a standalone node.
+- `live` has the base class of all four model admins, which adds the health warning.
+- `node`, `members` and `history` show what the running node has in memory. They are built on
+  `read_only`.
+- `entries`, `entry_form` and `changelist` show and edit the table of entries.
+- `tables` registers the four model admins with any admin site.
+- `site`, `auth` and `urls` are used only by a standalone node.
 """

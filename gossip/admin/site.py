@@ -1,8 +1,10 @@
 """The admin site of a standalone node."""
 
+import os
 from contextlib import suppress
 from http import HTTPStatus
 from math import ceil
+from pathlib import Path
 from typing import Any
 
 from django.conf import settings
@@ -14,6 +16,7 @@ from django.db import DatabaseError
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, URLResolver
 from django.utils.decorators import method_decorator
+from django.utils.html import format_html
 
 from gossip.admin import tables
 from gossip.admin.auth import PROXY_ATTEMPTS, FailedLogins
@@ -22,6 +25,9 @@ from gossip.models import NodeRow, PeerRow
 from gossip.utils.log import get_logger
 
 _log = get_logger()
+
+MANAGE_PY = Path(__file__).parents[2] / "manage.py"
+"""This file exists in a checkout, but not in an installation from a wheel."""
 
 
 class NodeAdminSite(AdminSite):
@@ -55,9 +61,7 @@ class NodeAdminSite(AdminSite):
         # The client and the peer that connected: they only differ behind a proxy on this machine.
         address, proxy = (request.META.get(name, "") for name in ("REMOTE_ADDR", "REMOTE_HOST"))
         if request.method != "POST":
-            with suppress(DatabaseError):
-                if not get_user_model()._default_manager.exists():  # noqa: SLF001  (documented)
-                    messages.warning(request, "No user exists yet: run manage.py createsuperuser.")
+            _explain_first_user(request)
             return super().login(request, extra_context)
         wait = ceil(max(self.failed_logins.wait(address), self.failed_by_proxy.wait(proxy)))
         if wait:
@@ -70,10 +74,15 @@ class NodeAdminSite(AdminSite):
             self.failed_logins.failed(address)
             self.failed_by_proxy.failed(proxy)
             _log.warning("admin_login_failed", address=address)
+            _explain_first_user(request)
         return response
 
     def get_urls(self) -> list[URLPattern | URLResolver]:
-        """Return the URLs of all apps, which register only now. Ours were below `now/` once."""
+        """Register the model admins of all apps, and return the site's URL patterns.
+
+        Up to release 0.8, a standalone node had pages directly below `admin/now/`, so the patterns
+        that start with `now/` are also added at the top level.
+        """
         autodiscover()
         if not self.is_registered(PeerRow):
             tables.register(self)
@@ -82,6 +91,25 @@ class NodeAdminSite(AdminSite):
         return [*former, *super().get_urls()]
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> list[Any]:
-        """Return Django's list, with the node in front."""
+        """Return the apps for the index and the sidebar, with the node's section first."""
         listed = super().get_app_list(request, app_label)
         return sorted(listed, key=lambda app: app["app_label"] != "gossip")
+
+
+def _explain_first_user(request: HttpRequest) -> None:
+    """If there are no users, add a message that explains how to create one."""
+    with suppress(DatabaseError):
+        if get_user_model()._default_manager.exists():  # noqa: SLF001  (documented)
+            return
+        command = "python manage.py createsuperuser"
+        if not MANAGE_PY.exists():
+            module = os.environ.get("DJANGO_SETTINGS_MODULE", "gossipnode.settings")
+            command = f"python -m django createsuperuser --settings {module}"
+        text = format_html(
+            "This node has no users yet. To create one, run <code>{}</code> with the same working"
+            " directory and environment variables as the node. Alternatively, restart the node"
+            " with <code>DJANGO_SUPERUSER_USERNAME</code> and"
+            " <code>DJANGO_SUPERUSER_PASSWORD</code> set.",
+            command,
+        )
+        messages.warning(request, text)

@@ -68,7 +68,7 @@ def test_a_lost_member_can_be_forgotten(client: Client, port: FakePort, name: st
     assert port.views == []
 
 
-def test_the_index_leads_to_all_pages(client: Client, port: FakePort, name: str) -> None:
+def test_index_links_to_history_and_node(client: Client, port: FakePort, name: str) -> None:
     port.past.add(1, "peer_removed", "0xa", "node3")
     assert "node3 is lost" in browse(client, name, "History")
     assert "Refused input" in browse(client, name, "Node")
@@ -82,17 +82,17 @@ def test_the_index_leads_to_all_pages(client: Client, port: FakePort, name: str)
         ("refused", "noderow", "noderow"),
     ],
 )
-def test_former_addresses_stay(client: Client, name: str, page: str, former: str, now: str) -> None:
+def test_old_urls_and_url_names_redirect(
+    client: Client, name: str, page: str, former: str, now: str
+) -> None:
     address = reverse(f"{name}:gossip_{page}")
     assert address == f"/{name}/gossip/{former}/now/{page}/"
     assert client.get(f"{address}?q=a")["Location"] == f"/{name}/gossip/{now}/?q=a"
 
 
 @pytest.mark.parametrize("page", ["Members", "History", "Node"])
-def test_the_live_pages_need_no_database_of_the_node(
-    client: Client, port: FakePort, page: str
-) -> None:
-    """With Redis, the file may be on another machine."""
+def test_live_pages_do_not_query_node_database(client: Client, port: FakePort, page: str) -> None:
+    """With Redis, the node's SQLite file may be on another machine."""
     with CaptureQueriesContext(connection) as queries:
         browse(client, "admin", page)
     assert [query for query in queries if "gossip_" in query["sql"]] == []
@@ -121,3 +121,9 @@ def test_a_refused_deletion_leads_back_to_the_same_site(
     upsert_entries("default", [Entry("k", 1, b"1")])
     answer = client.post(f"/{name}/gossip/entryrow/k/delete/", {"post": "yes"})
     assert answer["Location"] == f"/{name}/gossip/entryrow/"
+
+
+def test_app_index_warning_links_to_node_page_of_same_site(client, port, name):
+    port.know("0xa")
+    port.set_overview(reasons=("clock: far off",))
+    assert link(client.get(f"/{name}/gossip/").text, "What to do") == f"/{name}/gossip/noderow/"

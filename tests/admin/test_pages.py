@@ -1,7 +1,8 @@
-"""Admin pages of the node's memory, read from a thread beside its event loop."""
+"""The Node, Members and History pages of a standalone node's admin."""
 
 import re
 from dataclasses import replace
+from html import unescape
 
 import msgspec
 import pytest
@@ -11,8 +12,10 @@ from django.test import Client
 from django.urls import reverse
 from django.utils.html import strip_tags
 
+from gossip.conf.loading import load
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.runtime.ports import Unavailable
+from gossip.stores.rows import upsert_peers
 from tests.support.fake_port import ME, NOW, FakePort
 
 pytestmark = pytest.mark.django_db
@@ -20,6 +23,7 @@ pytestmark = pytest.mark.django_db
 ENTRIES, MEMBERS, HISTORY, NODE = (
     f"/admin/gossip/{name}row/" for name in ("entry", "peer", "history", "node")
 )
+FORGET = f"{MEMBERS}now/members/forget/"
 PAGES = MEMBERS, HISTORY, NODE
 
 
@@ -31,20 +35,20 @@ def client(admin_user: User) -> Client:
     return client
 
 
-def test_the_pages_show_members_and_history(client: Client, port: FakePort) -> None:
+def test_pages_show_members_and_history(client: Client, port: FakePort) -> None:
     port.know("0xa", name="north")
     assert "north" in client.get(MEMBERS).content.decode()
     port.past.add(1, "peer_removed", "0xa", "node3")
     assert "node3 is lost" in client.get(HISTORY).content.decode()
 
 
-def test_a_silent_member_with_an_open_socket_is_not_called_connected(
+def test_silent_member_with_open_socket_is_shown_as_not_responding(
     client: Client, port: FakePort
 ) -> None:
     port.know("0xa", "suspected")
     port.views = [msgspec.structs.replace(port.views[0], linked=True, silent_since=1)]
     page = client.get(MEMBERS).content.decode()
-    assert ">does not answer</td>" in page
+    assert ">not responding</td>" in page
 
 
 def table(page: str) -> list[dict[str, str]]:
@@ -58,7 +62,7 @@ def table(page: str) -> list[dict[str, str]]:
     return [dict(zip(headings, row, strict=True)) for row in rows]
 
 
-def test_the_members_begin_with_trouble_and_this_node_cannot_be_forgotten(
+def test_member_list_shows_problems_first_and_offers_forget_only_for_disconnected_members(
     client: Client, port: FakePort
 ) -> None:
     port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
@@ -67,7 +71,7 @@ def test_the_members_begin_with_trouble_and_this_node_cannot_be_forgotten(
     port.know("0x1", "inactive", name="b", last_seen=NOW - 9_000)
     port.know("0x2", "lost", name="z", last_seen=NOW - 5_000)
     rows = table(client.get(MEMBERS).text)
-    assert [(it["Member"], it["Status"], it["Link"], it["Last seen"]) for it in rows] == [
+    assert [(it["Member"], it["Status"], it["Connection"], it["Last seen"]) for it in rows] == [
         ("z", "lost Forget…", "none", "5 s ago"),
         ("me", "active", "this node", "just now"),
         ("a", "active", "not encrypted", "3 s ago"),
@@ -79,26 +83,24 @@ def test_the_members_begin_with_trouble_and_this_node_cannot_be_forgotten(
         "only=inactive": "b",
         "q=left": "b",
     }.items():
-        [row] = table(client.get(f"{MEMBERS}?{query}").text)
+        [row] = table(client.get(f"{MEMBERS}?{query}", follow=True).text)
         assert row["Member"] == found
     by_name = table(client.get(f"{MEMBERS}?o=-0").text)
     assert [it["Member"] for it in by_name] == ["z", "me", "b", "a"]
 
 
-def test_the_message_that_no_node_runs_shows_its_code_as_code(client: Client) -> None:
+def test_no_node_message_formats_command_as_code(client: Client) -> None:
     assert "<code>manage.py rungossip</code>" in client.get(MEMBERS).text
 
 
-def test_the_pages_forget_a_member(client: Client, port: FakePort) -> None:
+def test_old_forget_url_forgets_member(client: Client, port: FakePort) -> None:
     port.know("0xa", "inactive")
     client.post("/admin/now/members/forget/", {"node_id": "0xa"})
     assert port.views == []
 
 
 @pytest.mark.parametrize("path", [*PAGES, "/admin/", "/admin/gossip/entryrow/"])
-def test_the_pages_open_while_the_node_catches_up(
-    client: Client, port: FakePort, path: str
-) -> None:
+def test_pages_open_while_node_catches_up(client: Client, port: FakePort, path: str) -> None:
     port.fall_behind()
     assert client.get(path).status_code == 200
 
@@ -118,7 +120,7 @@ def test_all_lost_members_can_be_forgotten_together(client: Client, port: FakePo
     for node_id, status in {"0xa": "lost", "0xb": "lost", "0xc": "active"}.items():
         port.know(node_id, status)
     port.set_overview(lost=2)
-    assert "Forget all that are lost" in client.get(MEMBERS).content.decode()
+    assert "Forget 2 lost members" in client.get(MEMBERS).content.decode()
     page = client.get("/admin/now/members/forget/").content.decode()
     chosen = [node_id for node_id in ("0xa", "0xb", "0xc") if f'value="{node_id}"' in page]
     assert chosen == ["0xa", "0xb"]
@@ -126,20 +128,18 @@ def test_all_lost_members_can_be_forgotten_together(client: Client, port: FakePo
     assert [view.record.node_id for view in port.views] == ["0xc"]
 
 
-def test_more_lost_members_than_a_form_may_have_fields_are_forgotten_in_turns(
-    client: Client, port: FakePort
-) -> None:
+def test_forget_form_stays_below_django_field_limit(client: Client, port: FakePort) -> None:
     for number in range(1_001):
         port.know(f"0x{number}", "lost")
     page = client.get("/admin/now/members/forget/").content.decode()
     chosen = re.findall(r'name="node_id" value="(\w+)"', page)
-    assert f"{1_001 - len(chosen)} more are lost" in page
+    assert f"the other {1_001 - len(chosen)} lost members" in page
     assert client.post("/admin/now/members/forget/", {"node_id": chosen}).status_code == 302
     assert 0 < len(port.views) == 1_001 - len(chosen)
 
 
 @pytest.mark.parametrize("path", PAGES)
-def test_the_pages_say_that_the_node_is_unavailable(
+def test_pages_return_503_while_node_is_unavailable(
     client: Client, port: FakePort, path: str
 ) -> None:
     port.unavailable = Unavailable("the <view> does not answer")
@@ -148,13 +148,14 @@ def test_the_pages_say_that_the_node_is_unavailable(
     assert "There is nothing to show: the &lt;view&gt; does not answer." in answer.text
 
 
-def test_an_action_says_that_the_node_is_unavailable_and_changes_nothing(
+def test_forget_reports_unavailable_node_once_and_changes_nothing(
     client: Client, port: FakePort
 ) -> None:
     port.know("0xa", "inactive")
     port.unavailable = Unavailable("the view does not answer")
-    answer = client.post("/admin/now/members/forget/", {"node_id": "0xa"}, follow=True)
-    assert "the view does not answer" in answer.content.decode()
+    answer = client.post("/admin/now/members/forget/", {"node_id": ["0xa", "0xb"]}, follow=True)
+    assert answer.text.count('<li class="error">The view does not answer') == 1
+    assert not LogEntry.objects.exists()
     assert [view.record.node_id for view in port.views] == ["0xa"]
 
 
@@ -168,27 +169,30 @@ def test_members_are_found_in_any_case_and_by_status(client: Client, port: FakeP
     assert ("0xa" in page, "0xb" in page) == (False, True)
 
 
-@pytest.mark.parametrize("query", ["only=dead", "region=north", "seen=earlier", "page=2"])
-def test_an_unknown_filter_leads_to_the_whole_list(
-    client: Client, port: FakePort, query: str
-) -> None:
-    assert client.get(f"{MEMBERS}?{query}")["Location"] == f"{MEMBERS}?e=1"
+@pytest.mark.parametrize("query", ["only=dead", "region=north", "seen=earlier"])
+def test_unknown_filter_is_dropped_with_warning(client: Client, port: FakePort, query: str) -> None:
+    port.know("0xa", name="north")
+    page = client.get(f"{MEMBERS}?q=north&{query}", follow=True).text
+    assert "a filter that this page doesn&#x27;t support" in page
+    assert [row["Member"] for row in table(page)] == ["north"]
 
 
-def test_a_long_list_has_pages(client: Client, port: FakePort) -> None:
+def test_member_list_is_paginated(client: Client, port: FakePort) -> None:
     for number in range(150):
         port.know(f"0x{number}", name=f"n{number:03}")
     assert table(client.get(f"{MEMBERS}?p=2").text)[0]["Member"] == "n099"
+    bookmarked = client.get("/admin/now/members/?q=&only=&page=2", follow=True)
+    assert table(bookmarked.text)[0]["Member"] == "n099"
 
 
-def test_the_history_can_show_only_trouble(client: Client, port: FakePort) -> None:
+def test_history_can_be_filtered_by_trouble(client: Client, port: FakePort) -> None:
     port.past.add(1, "peer_removed", "0xa", "node3")
     port.past.add(2, "peer_joined", "0xa", "node3")
     page = client.get(f"{HISTORY}?q=NODE3&only=trouble").content.decode()
     assert ("node3 is lost" in page, "node3 joined" in page) == (True, False)
 
 
-def test_a_member_has_a_page_with_its_history(client: Client, port: FakePort) -> None:
+def test_member_page_shows_history_only_with_permission(client: Client, port: FakePort) -> None:
     port.know("a/..", "lost", name="<b>zulu")
     port.past.add(1, "peer_removed", "a/..", "zulu")
     port.past.add(2, "peer_removed", "0xb", "other")
@@ -202,7 +206,7 @@ def test_a_member_has_a_page_with_its_history(client: Client, port: FakePort) ->
     assert [it in page for it in ("zulu", "zulu is lost", "Forget…")] == [True, False, False]
 
 
-def test_the_node_explains_each_reason_of_its_health(client: Client, port: FakePort) -> None:
+def test_node_page_explains_each_health_reason(client: Client, port: FakePort) -> None:
     port.know("0xa")
     port.set_overview(reasons=("clock: <far> off", "quota: full"))
     page = client.get(NODE).text
@@ -210,7 +214,18 @@ def test_the_node_explains_each_reason_of_its_health(client: Client, port: FakeP
     assert [text for text in wanted if text not in page] == []
 
 
-@pytest.mark.parametrize("path", [MEMBERS, HISTORY, ENTRIES, f"{ENTRIES}add/"])
+@pytest.mark.parametrize(
+    "path",
+    [
+        "/admin/gossip/",
+        MEMBERS,
+        f"{MEMBERS}0xa/change/",
+        FORGET,
+        HISTORY,
+        ENTRIES,
+        f"{ENTRIES}add/",
+    ],
+)
 @pytest.mark.parametrize(
     ("active", "reasons", "peers", "warning"),
     [
@@ -221,7 +236,7 @@ def test_the_node_explains_each_reason_of_its_health(client: Client, port: FakeP
         (0, (), ("ws://other/ws",), "isolated: No other node is connected"),
     ],
 )
-def test_each_page_warns_once_unless_the_node_is_well_or_meant_to_be_alone(
+def test_each_page_warns_once_unless_node_is_healthy_or_standalone(
     client, port, settings, path, active, reasons, peers, warning
 ):
     settings.GOSSIP = replace(settings.GOSSIP, bootstrap_peers=peers)
@@ -233,7 +248,7 @@ def test_each_page_warns_once_unless_the_node_is_well_or_meant_to_be_alone(
     assert "This node is" not in client.get("/admin/").text
 
 
-def test_the_login_says_how_to_make_the_first_user() -> None:
+def test_login_page_explains_how_to_create_first_user() -> None:
     stranger = Client(headers={"host": "localhost"})
     assert "createsuperuser" in stranger.get("/admin/login/").text
     User.objects.create(username="somebody")
@@ -268,7 +283,7 @@ def test_an_unconfirmed_write_is_saved_and_logged_with_a_warning(
     assert LogEntry.objects.get().is_addition()
 
 
-def test_former_addresses_stay(client: Client) -> None:
+def test_old_urls_and_url_names_redirect(client: Client) -> None:
     now = {"members": MEMBERS, "history": HISTORY, "refused": NODE, "aside": ENTRIES}
     for name, address in now.items():
         assert client.get(f"/admin/now/{name}/?q=a")["Location"] == f"{address}?q=a"
@@ -283,7 +298,7 @@ def sections(page: str) -> list[list[str]]:
     ]
 
 
-def test_the_node_has_one_section_before_the_users(client: Client) -> None:
+def test_gossip_section_is_listed_before_users(client: Client) -> None:
     ours = ["Gossip", "Entries", "History", "Members", "Node"]
     [users] = sections(client.get("/admin/auth/").text)
     assert sections(client.get("/admin/").text) == [ours, users]
@@ -291,9 +306,104 @@ def test_the_node_has_one_section_before_the_users(client: Client) -> None:
     assert sections(client.get("/admin/gossip/").text) == [ours]
 
 
-def test_the_section_is_there_for_a_user_who_may_see_a_page_but_no_table(client: Client) -> None:
+def test_index_lists_only_pages_that_user_may_view(client: Client) -> None:
     client.force_login(user := User.objects.create(username="reader", is_staff=True))
     assert sections(client.get("/admin/").text) == []
     user.user_permissions.add(Permission.objects.get(codename="view_historyrow"))
     for path in "/admin/", "/admin/gossip/":
         assert sections(client.get(path).text) == [["Gossip", "History"]]
+
+
+def fields(page: str) -> dict[str, str]:
+    """Return the text of each read-only field of a page, by its label."""
+    found = re.findall(r"(?s)<label[^>]*>([^<]*):</label>(.*?)(?=<label|</fieldset>)", page)
+    return {label: " ".join(unescape(strip_tags(html)).split()) for label, html in found}
+
+
+def test_node_page_shows_nine_specified_variables(client, port, settings, tmp_path):
+    variables = {
+        "GOSSIP_BOOTSTRAP_PEERS": "ws://a:1/ws",
+        "GOSSIP_INTERVAL": "1234",
+        "GOSSIP_FANOUT": "7",
+        "GOSSIP_MAX_TTL": "4",
+        "GOSSIP_SUSPICION_TIMEOUT": "6000",
+        "GOSSIP_CLEANUP_TIMEOUT": "70000",
+        "GOSSIP_MAX_MESSAGE_HISTORY": "2000",
+    }
+    settings.GOSSIP = load(variables, tmp_path)
+    assert set(fields(client.get(NODE).text).values()) >= {
+        "ws://localhost:3001/ws GOSSIP_PUBLIC_URL",
+        "ws://a:1/ws GOSSIP_BOOTSTRAP_PEERS",
+        "1,234 ms GOSSIP_INTERVAL",
+        "7 per round GOSSIP_FANOUT",
+        "4 hops GOSSIP_MAX_TTL",
+        # The default of 10,000 ms is shortened to fit into the suspicion timeout.
+        "2,000 ms GOSSIP_HEARTBEAT_INTERVAL",
+        "6,000 ms GOSSIP_SUSPICION_TIMEOUT",
+        "70,000 ms GOSSIP_CLEANUP_TIMEOUT",
+        "2,000 IDs GOSSIP_MAX_MESSAGE_HISTORY",
+    }
+
+
+def test_node_page_shows_auto_for_unset_limits(client, port, settings, tmp_path):
+    settings.GOSSIP = load({}, tmp_path)
+    shown = fields(client.get(NODE).text)
+    assert shown["Hop limit"].startswith("auto (at least 5 hops")
+    assert shown["Suspicion timeout"].startswith("auto (")
+
+
+def test_node_page_marks_setting_that_differs_between_processes(client, port):
+    port.set_overview(reasons=("settings: the processes of this node differ in GOSSIP_FANOUT",))
+    shown = fields(client.get(NODE).text)
+    assert [label for label, text in shown.items() if "worker may be using" in text] == ["Fanout"]
+
+
+def test_entry_page_warns_while_worker_does_not_respond(client, port):
+    port.unavailable = Unavailable("the worker does not respond")
+    assert '"warning">The worker does not respond.' in client.get(f"{ENTRIES}add/").text
+
+
+def test_forget_returns_to_search_and_appears_in_recent_actions(client, port):
+    port.know("0xa", "lost", name="zulu")
+    listed = client.get(f"{MEMBERS}?q=zu&only=lost").text
+    url = unescape(re.findall(r'href="([^"]*)" class="gossip-forget"', listed)[0])
+    assert f'href="{MEMBERS}?q=zu&amp;only=lost" class="button cancel-link"' in client.get(url).text
+    assert client.post(url, {"node_id": "0xa"})["Location"] == f"{MEMBERS}?q=zu&only=lost"
+    client.get(MEMBERS)
+    recent = client.get("/admin/").text.partition("Recent actions")[2]
+    assert "zulu Member" in " ".join(strip_tags(recent).split())
+
+
+def test_stored_members_are_listed_while_no_node_runs(client):
+    upsert_peers("default", [msgspec.structs.replace(ME, gossip_endpoint="ws://stored:1/ws")])
+    assert "ws://stored:1/ws" in client.get(MEMBERS).text
+    client.force_login(User.objects.create_user("clerk", is_staff=True))
+    assert client.get(MEMBERS).status_code == 403
+    assert client.get(f"{MEMBERS}0xme/change/").status_code == 403
+
+
+@pytest.mark.parametrize(
+    ("permission", "allowed"),
+    [
+        ("view_peerrow", {"members"}),
+        ("delete_peerrow", {"forget"}),
+        ("view_historyrow", {"history"}),
+        ("view_noderow", {"refused"}),
+        ("view_entryrow", {"aside"}),
+    ],
+)
+def test_old_urls_require_same_permissions_as_before(client, port, permission, allowed):
+    client.force_login(clerk := User.objects.create_user("clerk", is_staff=True))
+    clerk.user_permissions.add(Permission.objects.get(codename=permission))
+    for name in "members", "forget", "history", "refused", "aside":
+        response = client.get(reverse(f"admin:gossip_{name}"), follow=True)
+        assert response.status_code == (200 if name in allowed else 403), name
+
+
+def test_login_hint_does_not_need_manage_py_in_wheel_installation(monkeypatch, tmp_path):
+    monkeypatch.setattr("gossip.admin.site.MANAGE_PY", tmp_path / "manage.py")
+    stranger = Client(headers={"host": "localhost"})
+    failed_login = stranger.post("/admin/login/", {"username": "a", "password": "b"})
+    for response in stranger.get("/admin/login/"), failed_login:
+        assert "python -m django createsuperuser --settings " in response.text
+        assert "manage.py" not in response.text

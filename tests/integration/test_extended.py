@@ -444,13 +444,13 @@ sys.addaudithook(lambda event, args: event == "import" and print("loads", args[0
         assert node.client.get("/nowhere").status == 404
         # Only Django's own handler would add it.
         assert "Referrer-Policy" not in node.client.read("colour").headers
-        assert "loads gossip.admin.pages" not in node.output.read_text()
+        assert "loads gossip.admin.members" not in node.output.read_text()
         moved = node.client.get("/admin")
         assert (moved.status, moved.headers["Cross-Origin-Resource-Policy"]) == (302, "same-origin")
         with socket.create_connection(("127.0.0.1", node.port)) as without_host:
             without_host.sendall(b"GET /admin/login/ HTTP/1.0\r\n\r\n")
             assert b" 200 " in without_host.recv(20)
-        assert "loads gossip.admin.pages" in node.output.read_text()
+        assert "loads gossip.admin.members" in node.output.read_text()
 
 
 class Runserver(Checkout):

@@ -1,0 +1,140 @@
+"""The Node page of the admin. Most of its texts are shared with the status page."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from django.conf import settings
+from django.db.models import Model
+from django.http import HttpRequest, HttpResponse
+from django.urls import URLPattern
+from django.utils.html import format_html, format_html_join
+
+from gossip import services
+from gossip.admin import live
+from gossip.admin.members import member_details
+from gossip.admin.read_only import ReadOnlyAdmin, badge, fieldset, with_note
+from gossip.core.health import Problem
+from gossip.core.stats import Overview
+from gossip.dashboard import facts, rows, summaries, texts
+from gossip.dashboard.facts import Fact
+from gossip.models import NodeRow
+from gossip.utils.escaping import in_line
+
+
+class NodeAdmin(ReadOnlyAdmin):
+    """Shows this node's health, addresses, settings and counters."""
+
+    def own_urls(self) -> list[URLPattern]:
+        """Return redirects for the pages that release 0.8 had below this model."""
+        return [
+            self.redirect_from("refused", "noderow"),
+            self.redirect_from("history", "historyrow"),
+            self.redirect_from("aside", "entryrow"),
+        ]
+
+    def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
+        """Show the node's page instead of a list with a single row."""
+        return self.change_view(request, str(NodeRow.ONLY), extra_context=extra_context)
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: Any = None
+    ) -> HttpResponse:
+        """Show the page with the title "Node" instead of Django's "View node"."""
+        context = {"title": "Node", "subtitle": None} | (extra_context or {})
+        return super().change_view(request, object_id, form_url, context)
+
+    def warn(self, request: HttpRequest) -> None:
+        """Add no warning, because the page starts with the node's health."""
+
+    def get_object(self, _request: HttpRequest, _object_id: str, _from_field: Any = None) -> Model:
+        """Return this node, regardless of the ID in the URL."""
+        health = services.health()
+        return self.row(NodeRow.ONLY, node_id=rows.display_name(health.overview.me), health=health)
+
+    def get_fieldsets(self, _request: HttpRequest, obj: Any = None) -> Any:
+        """Return the sections of the page."""
+        now = obj.health.overview
+        gossip = _gossip_settings(now)
+        shown = {fact.setting for fact in gossip}
+        others = [fact for fact in facts.configuration() if fact.setting not in shown]
+        refused = [(it["words"], with_note(it["count"], it["reason"])) for it in facts.refused(now)]
+        counters = facts.counters(now, services.watch_counts().watching)
+        return [
+            fieldset("Health", _health(obj.health)),
+            fieldset("Cluster", _cluster(now).items(), "half"),
+            fieldset("This node", member_details(now.me).items(), "half"),
+            fieldset("Gossip settings", _setting_fields(gossip, now), "half", "settings"),
+            fieldset("Other settings", _setting_fields(others, now), "half", "settings"),
+            *(
+                fieldset(title, [(it.label, it.value) for it in group], "half", "counts")
+                for title, group in counters.items()
+            ),
+            fieldset("Refused input", refused or [("Since the node started", "none")], "counts"),
+        ]
+
+
+def _health(health: services.Health) -> Iterator[tuple[str, str]]:
+    """Yield the health status, and then each reason with its explanation and remedy."""
+    head = live.headline(health)
+    yield "Status", format_html("{} {}", badge(health.status), head.text)
+    reasons = [(reason, texts.explain_reason(reason)) for reason in health.reasons]
+    # Some headlines, such as the one about a suspected member, have no matching health reason.
+    if all(explanation != head.word for _, explanation in reasons):
+        reasons.insert(0, ("", head.word))
+    for reason, explanation in reasons:
+        lines = [format_html("<code>{}</code>", in_line(reason))] if reason else []
+        lines.append(format_html("{}", explanation.meaning))
+        if explanation.advice:
+            lines.append(format_html("<strong>What to do:</strong> {}", explanation.advice))
+        yield explanation.title, format_html_join("", "<div>{}</div>", zip(lines))
+
+
+def _cluster(now: Overview) -> dict[str, str]:
+    last_round = now.stats.last_gossip_time
+    return {
+        "Other members": summaries.by_status(now.by_status) or "none",
+        "Last gossip round": rows.ago(now.me.last_seen - last_round) if last_round else "none yet",
+        "Entries": f"{now.live:,}, {facts.completeness(now)}",
+        "Quota": "{size} of {limit} ({percent} %)".format_map(facts.quota(now)),
+        "Uptime": rows.duration(max(0, now.me.last_seen - now.started) // 1000),
+        "Cluster name": settings.GOSSIP.cluster,
+    }
+
+
+def _gossip_settings(now: Overview) -> list[Fact]:
+    """Return the nine variables of the gossip protocol's specification, with their values."""
+    node = settings.GOSSIP
+    hops = f"{node.max_ttl} hop{'' if node.max_ttl == 1 else 's'}"
+    if not node.max_ttl_given:
+        hops = f"auto (at least {hops}, more in a large cluster)"
+    suspicion = f"{node.suspicion_timeout:,} ms"
+    if not node.suspicion_timeout_given:
+        suspicion = f"auto (when probes fail, sent every {node.probe_interval:,} ms)"
+    peers = "\n".join(node.bootstrap_peers) or "none"
+    return [
+        Fact("Public URL", now.me.gossip_endpoint or "none", "GOSSIP_PUBLIC_URL"),
+        Fact("Bootstrap peers", peers, "GOSSIP_BOOTSTRAP_PEERS"),
+        Fact("Gossip interval", f"{node.interval:,} ms", "GOSSIP_INTERVAL"),
+        Fact("Fanout", f"{node.fanout} per round", "GOSSIP_FANOUT"),
+        Fact("Hop limit", hops, "GOSSIP_MAX_TTL"),
+        Fact("Heartbeat interval", f"{node.heartbeat_interval:,} ms", "GOSSIP_HEARTBEAT_INTERVAL"),
+        Fact("Suspicion timeout", suspicion, "GOSSIP_SUSPICION_TIMEOUT"),
+        Fact("Cleanup timeout", f"{node.cleanup_timeout:,} ms", "GOSSIP_CLEANUP_TIMEOUT"),
+        Fact("Message history", f"{node.max_message_history:,} IDs", "GOSSIP_MAX_MESSAGE_HISTORY"),
+    ]
+
+
+def _setting_fields(configured: list[Fact], now: Overview) -> Iterator[tuple[str, str]]:
+    """Yield the label and the HTML of each setting.
+
+    The values come from this process, but the worker's values are the ones in effect. If the
+    health check reports that the processes disagree about a variable, say so next to its value.
+    """
+    disputed = re.findall(r"\w+", now.problems.get(Problem.SETTINGS, ""))
+    for fact in configured:
+        value = format_html_join("", "<div>{}</div>", zip(fact.text.splitlines()))
+        if fact.setting in disputed:
+            caveat = "This is the web process's value. The worker may be using a different one."
+            value = format_html("{}<strong>{}</strong>", value, caveat)
+        yield fact.label, with_note(value, fact.setting)

@@ -1,7 +1,7 @@
-"""The admin of entries: it reads the database, and writes through the services.
+"""The model admin for entries, which reads the database and writes through `gossip.services`.
 
-The table has the node's own writes once they are acknowledged, and entries from peers some 50 ms
-after they arrive. The admin shows nothing of a damaged row but its key.
+The database contains the node's own writes as soon as they are acknowledged, and entries from
+peers about 50 ms after they arrive. If a row is damaged, the admin displays only its key.
 """
 
 from contextlib import suppress
@@ -10,18 +10,29 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from django.contrib import admin, messages
-from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME, ActionForm
 from django.contrib.admin.models import DELETION, LogEntry
+from django.contrib.admin.utils import quote
 from django.contrib.admin.views.main import ChangeList
+from django.core.exceptions import PermissionDenied
 from django.db import DatabaseError, router
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
 from django.utils.html import format_html
 
 from gossip import services
 from gossip.admin import changelist
 from gossip.admin.changelist import MAX_ROWS, alias
-from gossip.admin.entry_form import EntryForm
+from gossip.admin.entry_form import EntryForm, has_value
+from gossip.admin.entry_list import (
+    COLUMN_FILTERS,
+    NOT_CAUGHT_UP,
+    EntryActionForm,
+    EntryList,
+    delete_selected,
+    has_caught_up,
+)
+from gossip.admin.entry_value import for_editing
 from gossip.admin.live import NO_NODE, GossipAdmin, member_names
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
@@ -31,141 +42,67 @@ from gossip.services import dispatch
 from gossip.stores.damage import damaged_keys
 from gossip.stores.integrity import RowDamaged, entry_from_row
 from gossip.stores.row_scan import select_keys
-from gossip.stores.sync_status import stored_sync_status
 from gossip.utils.escaping import in_line, in_text, literal, visible
 
-PREVIEW: Final = 80
-"""Characters of a value that a list shows."""
-SHOWN: Final = 100
-"""Characters of a key that a list shows; a key may have 512 bytes."""
-_INCOMPLETE: Final = "this node has not caught up with its cluster"
-_BY_COLUMNS: Final = (changelist.StateFilter, changelist.WrittenFilter, changelist.WriterFilter)
+LISTED_VALUE_LENGTH: Final = 80
+"""The number of characters of a value that the list displays."""
+LISTED_KEY_LENGTH: Final = 100
+"""The number of characters of a key that the list displays. A key can have up to 512 bytes."""
 
 
-# It has the name of Django's own action, which would delete rows, and so replaces it.
-@admin.action(description="Delete the selected entries, on all nodes…", permissions=["delete"])
-def delete_selected(
-    model_admin: "EntryAdmin", request: HttpRequest, _rows: QuerySet[EntryRow]
-) -> HttpResponse | None:
-    """Ask for confirmation, then delete the selected entries through the services."""
-    if request.POST.get("select_across") == "1":
-        # This selects all rows of the table, also those after the last page.
-        messages.error(request, "Nothing was deleted: select the entries of one page at a time.")
-        return None
-    # Django has looked the aliases up as if they were keys.
-    keys = map(literal, request.POST.getlist(ACTION_CHECKBOX_NAME))
-    stored = EntryRow.objects.filter(key__in=keys, value__isnull=False).order_by("key")
-    chosen = [EntryRow(key=alias(key)) for key in stored.values_list("key", flat=True)]
-    if request.POST.get("confirmed") != "yes":
-        return model_admin.page(
-            request, "delete_entries", title="Delete these entries?", keys=chosen
-        )
-    deleted = 0
-    try:
-        for row in chosen:
-            # Somebody else may have just deleted it.
-            with suppress(services.UnknownKey):
-                model_admin.delete_model(request, row)
-                deleted += 1
-    except GossipError as error:
-        deleted += isinstance(error, services.WriteUnconfirmed)
-        messages.error(request, in_line(f"Not all was done: {error}"))
-    were = "entry was" if deleted == 1 else "entries were"
-    messages.info(request, f"{deleted} {were} deleted.")
-    return None
+class _Unchanged(Exception):
+    """Raised by `save_model()` so that Django doesn't log or report a write that didn't happen."""
 
-
-class EntryList(ChangeList):
-    """The first `MAX_ROWS` keys that match the search and the filters."""
-
-    def get_results(self, request: HttpRequest) -> None:
-        """Find the keys once, so that counting and paging read no others."""
-        if not _has_caught_up():
-            messages.warning(request, f"Keys may be missing: {_INCOMPLETE}.")
-        try:
-            prefixes = changelist.case_variants(literal(self.query))
-        except changelist.TooManyCaseVariants:
-            messages.warning(request, "Keys have too many spellings of this, so case counts.")
-            prefixes = [literal(self.query)]
-        chosen = request.GET.keys() & {each.parameter_name for each in _BY_COLUMNS}
-        keys = changelist.first_keys(
-            self.queryset if chosen else None,
-            prefixes,
-            literal(request.GET.get("key__gt", "")),
-            MAX_ROWS,
-            descending=self.get_ordering(request, self.queryset)[0] == "-key",
-        )
-        self.queryset = self.queryset.filter(key__in=keys)
-        super().get_results(request)
-
-    def get_ordering_field(self, field_name: Any) -> Any:
-        """Return the field, or None if it is not in `sortable_by`, whatever the URL requests."""
-        if field_name not in (self.sortable_by or ()):
-            return None
-        return super().get_ordering_field(field_name)
-
-    def behind(self) -> str:
-        """Return the query string of a link to the rows beyond the last page.
-
-        It is empty unless this is the last page of a full list in ascending order.
-        """
-        ascending = set(self.get_ordering_field_columns().values()) <= {"asc"}
-        full = self.paginator.count == MAX_ROWS and self.page_num == self.paginator.num_pages
-        if not (full and ascending):
-            return ""
-        last = getattr(self.result_list[len(self.result_list) - 1], self.pk_attname)
-        return self.get_query_string({f"{self.pk_attname}__gt": last})
-
-
-class _ActionForm(ActionForm):
-    def __init__(self, *arguments: Any, **options: Any) -> None:
-        super().__init__(*arguments, **options)
-        # The theme Unfold shows the button only once this attribute has told it of a choice.
-        self.fields["action"].widget.attrs["x-model"] = "action"
+    def __init__(self, key: str) -> None:
+        super().__init__(key)
+        self.key = key
 
 
 class EntryAdmin(GossipAdmin):
-    """The entries, in order of keys. The cost of the list does not grow with the table."""
+    """Lists entries in order of their keys, at a cost that doesn't grow with the table."""
+
+    class Media:
+        css = {"all": ("gossip/admin_entries.css",)}  # noqa: RUF012  # Django requires a dictionary.
 
     form = EntryForm
     list_per_page = 100
-    list_filter = (changelist.AfterKeyFilter, *_BY_COLUMNS)
+    list_filter = (changelist.AfterKeyFilter, *COLUMN_FILTERS)
     show_full_result_count = False
     list_display = ("shown_key", "preview", "listed_time")
     list_display_links = ("shown_key",)
-    # Only the column with an index: any other would sort the whole table.
+    # Only the key has an index. Sorting by another column would read the whole table.
     sortable_by = ("shown_key",)
     ordering = ("key",)
     search_fields = ("key",)
     search_help_text = (
-        f"Finds keys by their beginning, in upper or lower case. The list shows {MAX_ROWS:,} keys"
-        " at most, and its last page links to the next ones."
+        f"Search for the beginning of a key, in any case. The list shows up to {MAX_ROWS:,} keys,"
+        " and its last page links to the next ones."
     )
     actions = (delete_selected,)
-    action_form = _ActionForm
-    # Without it, the theme Unfold has no link to add an entry.
+    action_form = EntryActionForm
+    # django-unfold displays the link to the add page only if this is set.
     show_add_link = True
     change_list_template = "gossip/admin/entries.html"
-
-    # Reading
+    delete_confirmation_template = "gossip/admin/delete_entry.html"
 
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
-        """Return the list, or an explanation if the tables are missing or refused."""
-        # In development this starts the node, which creates them.
+        """Return the list, or an explanation if the node's tables can't be read."""
+        # In development, this starts the node, which creates the tables.
         with suppress(*NO_NODE):
             dispatch.serving_port()
         dispatch.check_store()
         try:
-            return super().changelist_view(request, extra_context)
+            context = {"title": "Entries", **(extra_context or {})}
+            return super().changelist_view(request, context)
         except DatabaseError as error:
             return self.nothing_to_show(request, error)
 
     def lookup_allowed(self, lookup: str, value: str, request: HttpRequest) -> bool:  # noqa: ARG002
-        """Allow only the filters: a regular expression would hold the GIL and so block the node."""
+        """Allow only the list's filters. A regex lookup could hold the GIL and block the node."""
         return any(lookup == each.parameter_name for each in self.list_filter)
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[EntryRow]:
-        """Return the rows; for a list only their keys: `get_changelist_instance` adds the rest."""
+        """Load only keys for the list. `get_changelist_instance()` loads the other columns."""
         rows: QuerySet[EntryRow] = super().get_queryset(request)
         match = request.resolver_match
         if match is not None and (match.url_name or "").endswith("_changelist"):
@@ -177,7 +114,7 @@ class EntryAdmin(GossipAdmin):
         return EntryList
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
-        """Return the list, with aliases and checked columns for the rows on its page."""
+        """Give each row of the current page its alias, its verified entry and the member names."""
         page = super().get_changelist_instance(request)
         intact = _intact_entries([row.key for row in page.result_list])
         names = member_names() if intact else {}
@@ -186,13 +123,21 @@ class EntryAdmin(GossipAdmin):
         return page
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
-        """Return the row of a key, or None. Raises `Unavailable` if the node cannot tell."""
+        """Return the row with this alias, or None if the key doesn't exist.
+
+        Raises:
+            PermissionDenied: The user may not view, change or delete entries. Django checks this
+                only after loading the row, which would reveal whether the key exists.
+            Unavailable: The row is damaged, or it's missing and the node is still catching up.
+        """
+        if not (self.has_view_or_change_permission(request) or self.has_delete_permission(request)):
+            raise PermissionDenied
         dispatch.check_store()
         if _is_damaged(literal(object_id)):
             raise services.Unavailable(f"the stored entry of {object_id!r} is damaged")
         row = super().get_object(request, literal(object_id), from_field)
-        if row is None and not _has_caught_up():
-            raise services.Unavailable(_INCOMPLETE)
+        if row is None and not has_caught_up():
+            raise services.Unavailable(NOT_CAUGHT_UP)
         if row is not None:
             row.key, row.value = alias(row.key), row.value and in_text(row.value)
         return row
@@ -200,72 +145,84 @@ class EntryAdmin(GossipAdmin):
     def get_search_results(
         self, _request: HttpRequest, queryset: QuerySet[EntryRow], _search_term: str
     ) -> tuple[QuerySet[EntryRow], bool]:
-        """Leave the search to `EntryList`; Django's would read the whole table."""
+        """Leave the search to `EntryList`, because Django's search would read the whole table."""
         return queryset, False
 
     @admin.display(description="key", ordering="key")
     def shown_key(self, row: EntryRow) -> str:
-        """Return the key, cut to `SHOWN` characters."""
+        """Return the key, truncated to `LISTED_KEY_LENGTH` characters."""
         key = literal(row.key)
-        if len(key) <= SHOWN:
+        if len(key) <= LISTED_KEY_LENGTH:
             return visible(key)
-        return format_html('<span title="{}">{}…</span>', visible(key), visible(key[:SHOWN]))
+        start = visible(key[:LISTED_KEY_LENGTH])
+        return format_html('<span title="{}">{}…</span>', visible(key), start)
 
     @admin.display(description="value")
     def preview(self, row: EntryRow) -> str:
-        """Return the beginning of the value; a tombstone has none."""
-        entry = _listed(row)
+        """Return the beginning of the value, or the reason why there is no value."""
+        entry = _listed_entry(row)
         if entry is None or entry.value is None:
             return format_html("<em>{}</em>", "damaged" if entry is None else "deleted")
         if not entry.lasts(changelist.now()):
             return format_html("<em>{}</em>", "expired")
-        return preview(entry.value, PREVIEW)
+        return preview(entry.value, LISTED_VALUE_LENGTH)
 
     @admin.display(description="written")
     def listed_time(self, row: Any) -> str | None:
-        """Return when, by whom and until when: on a laptop, key and value need the room."""
-        if (entry := _listed(row)) is None:
+        """Combine the time, writer and expiry in one column, to leave room for key and value."""
+        if (entry := _listed_entry(row)) is None:
             return None
         origin = entry.origin or "unknown"
-        ends = "" if entry.expires_at is None else f"expires {self.expires(entry)}"
         return format_html(
             '{}<div class="quiet" title="version {}">by {}</div><div class="quiet">{}</div>',
-            *(self.written(entry), entry.version, row.names.get(origin) or short_id(origin), ends),
+            self.written(entry),
+            entry.version,
+            row.names.get(origin) or visible(short_id(origin)),
+            "" if entry.expires_at is None else f"expires {self.expires(entry)}",
         )
+
+    @admin.display(description="value")
+    def readonly_value(self, row: EntryRow) -> str:
+        """Return the value for a user who can't change it, formatted as it is in the form."""
+        if row.value is None:
+            return self.get_empty_value_display()
+        return format_html('<pre class="entry-value">{}</pre>', for_editing(row.value)[0])
 
     @admin.display(description="written")
     def written(self, row: EntryRow | Entry) -> str:
-        """Return when it was written, by the writer's clock."""
+        """Return the time of the last write, according to the writer's clock."""
         return moment(row.timestamp)
 
     @admin.display(description="expires")
     def expires(self, row: EntryRow | Entry) -> str:
-        """Return when it expires."""
+        """Return the time at which the entry expires."""
         return "never" if row.expires_at is None else moment(row.expires_at)
 
     @admin.display(description="writer")
     def writer(self, row: EntryRow) -> str:
-        """Return the writer's name, if it is known, and its id."""
+        """Return the writer's name, if it is known, and its node ID."""
         name, origin = member_names().get(row.origin or "", ""), visible(row.origin or "unknown")
         return format_html('{} <div class="quiet">{}</div>', name, origin)
 
     def get_readonly_fields(self, _request: HttpRequest, obj: Any = None) -> tuple[str, ...]:
-        """Return the fields that cannot change: all but the value, once the entry exists."""
-        return () if obj is None else ("key", "version", "written", "writer", "expires")
+        """Make everything except the value read-only once the entry exists."""
+        if obj is None:
+            return ()
+        return "key", "readonly_value", "version", "written", "writer", "expires"
 
-    def get_fields(self, request: HttpRequest, obj: Any = None) -> tuple[str, ...]:
-        """Return the fields; a new entry has only a key and a value."""
-        typed = ("as_text", "seen") if not obj or self.has_change_permission(request, obj) else ()
-        return "key", "value", *typed, *self.get_readonly_fields(request, obj)[1:]
+    def get_fields(self, request: HttpRequest, obj: Any = None) -> tuple[Any, ...]:
+        """Return the fields of the add page, the change page or the read-only page."""
+        editable = "value", "as_text", "seen"
+        if obj is None:
+            return "key", *editable
+        value = editable if self.has_change_permission(request, obj) else ("readonly_value",)
+        return "key", *value, "version", "written", "writer", "expires"
 
     def get_form(self, request: HttpRequest, *arguments: Any, **options: Any) -> Any:
-        """Return a new form class, which knows what this user may do."""
+        """Tell the form class, which Django creates for each request, what the user may do."""
         form: Any = super().get_form(request, *arguments, **options)
-        form.may_replace = self.has_change_permission(request)
+        form.may_change = self.has_change_permission(request)
         return form
-
-    # Writing. Django would run these views in a transaction, which holds SQLite's only write lock.
-    # The services wait for the journal, and the journal needs that lock.
 
     def changeform_view(
         self,
@@ -274,36 +231,55 @@ class EntryAdmin(GossipAdmin):
         form_url: str = "",
         extra_context: Any = None,
     ) -> Any:
-        """Add or change an entry, outside a transaction."""
+        """Add or change an entry without Django's transaction.
+
+        On SQLite, the transaction would hold the only write lock. The node's journal needs that
+        lock to store the entry, so the write would never finish.
+        """
         view: Any = self._changeform_view  # type: ignore[attr-defined]  # left out of the stubs
-        # The link in Django's message about a saved entry is percent-encoded twice. A `%` of the
-        # key itself is `_25` here.
+        # The link in Django's success message is percent-encoded twice. Decoding again is safe,
+        # because a percent sign in the key itself is written as `_25`.
         object_id = object_id and unquote(object_id)
         try:
-            return view(request, object_id, form_url, extra_context)
+            response = view(request, object_id, form_url, extra_context)
+        except _Unchanged as unchanged:
+            return self._report_unchanged(request, unchanged.key)
         except services.Unavailable as error:
-            return self._report(request, error)
+            return self._report_error(request, error)
+        context = getattr(response, "context_data", {})
+        if (row := context.get("original")) is not None and not has_value(row):
+            context["show_delete"] = False
+            if request.method != "POST":
+                self._report_missing_value(request, row)
+        return response
 
     def delete_view(self, request: HttpRequest, object_id: str, extra_context: Any = None) -> Any:
-        """Delete an entry, outside a transaction."""
+        """Delete an entry without Django's transaction. See `changeform_view()` for the reason."""
         view: Any = self._delete_view  # type: ignore[attr-defined]  # left out of the stubs
         try:
             return view(request, object_id, extra_context)
+        except services.UnknownKey:
+            # This is also what the second request of a double click finds.
+            messages.info(request, "The entry is already deleted.")
+            return self._redirect_to_list(request)
         except GossipError as error:
-            return self._report(request, error)
+            return self._report_error(request, error)
 
     def save_model(self, request: HttpRequest, obj: EntryRow, form: Any, change: bool) -> None:
-        """Save nothing: the form has written the entry. A new one gets its alias."""
+        """Report the form's warnings. The form has already written the entry."""
         for loss in form.lost:
             messages.warning(request, in_line(loss.message))
         if form.unconfirmed is not None:
             messages.warning(request, in_line(str(form.unconfirmed)))
         if not change:
             obj.key = alias(obj.key)
+        if form.unchanged:
+            raise _Unchanged(obj.key)
 
     def delete_model(self, request: HttpRequest, obj: EntryRow) -> None:
-        """Write a tombstone, which spreads to all nodes."""
-        # Django's own entry has no words, but the history of a tombstone can be read.
+        """Delete the entry on all nodes, and then log the deletion."""
+        # Django logs deletions without a message, because a deleted object has no history page.
+        # A deleted entry still has one, where that would appear as an empty line.
         log: Any = partial(
             LogEntry.objects.log_actions, request.user.pk, [obj], DELETION, "Deleted."
         )
@@ -315,19 +291,41 @@ class EntryAdmin(GossipAdmin):
         log()
 
     def log_deletions(self, _request: HttpRequest, _rows: Any) -> list[LogEntry]:
-        """Log nothing: Django calls this before the deletion, which may still be refused."""
+        """Log nothing, because Django calls this before the deletion, which can still fail."""
         return []
 
-    def _report(self, request: HttpRequest, error: GossipError) -> HttpResponse:
-        # These writes are made, or may be, and their messages say so.
-        made = isinstance(error, WriteUnanswered | services.WriteUnconfirmed)
-        known = "" if made else "Nothing was changed: "
-        messages.error(request, in_line(f"{known}{error}"))
-        return HttpResponseRedirect(self.url("entryrow_changelist"))
+    def _report_missing_value(self, request: HttpRequest, row: EntryRow) -> None:
+        text = "This entry is deleted." if row.value is None else "This entry has expired."
+        if self.has_change_permission(request, row):
+            text += " Save a value to create it again."
+        messages.warning(request, text)
+
+    def _report_unchanged(self, request: HttpRequest, key: str) -> HttpResponse:
+        """Confirm the value, and go to the page that the pressed button normally leads to."""
+        messages.info(request, f"The entry “{key}” is already saved with this value.")
+        if "_addanother" in request.POST:
+            url = self.url("entryrow_add")
+        elif "_continue" in request.POST and self.has_view_or_change_permission(request):
+            site = self.admin_site.name
+            url = reverse("admin:gossip_entryrow_change", args=[quote(key)], current_app=site)
+        else:
+            return self._redirect_to_list(request)
+        return HttpResponseRedirect(f"{url}?{request.GET.urlencode()}".removesuffix("?"))
+
+    def _report_error(self, request: HttpRequest, error: GossipError) -> HttpResponse:
+        # After these two errors the write may be stored, and their own messages explain that.
+        maybe_stored = isinstance(error, WriteUnanswered | services.WriteUnconfirmed)
+        prefix = "" if maybe_stored else "Nothing was changed: "
+        messages.error(request, in_line(f"{prefix}{error}"))
+        return self._redirect_to_list(request)
+
+    def _redirect_to_list(self, request: HttpRequest) -> HttpResponse:
+        """Return to the list with its search and filters, or to the index if that's forbidden."""
+        return self.response_post_save_change(request, None)
 
 
-def _listed(row: EntryRow) -> Entry | None:
-    """Return the entry of a row in a list; None if the row is damaged."""
+def _listed_entry(row: EntryRow) -> Entry | None:
+    """Return the entry that `get_changelist_instance()` attached, or None if it is damaged."""
     entry: Entry | None = row.entry  # type: ignore[attr-defined]  # added for the list
     return entry
 
@@ -338,10 +336,6 @@ def _intact_entries(keys: list[str]) -> dict[str, Entry]:
         with suppress(RowDamaged):
             intact[row[0]] = entry_from_row(row)
     return intact
-
-
-def _has_caught_up() -> bool:
-    return stored_sync_status(router.db_for_read(EntryRow)).complete
 
 
 def _is_damaged(key: str) -> bool:

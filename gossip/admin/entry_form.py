@@ -1,9 +1,8 @@
-"""The form of an entry: its key, its value as JSON, and the version that the user saw."""
+"""The admin's form for adding or changing an entry."""
 
 import json
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 from copy import copy
 from math import inf
 from typing import Any, Final
@@ -12,6 +11,7 @@ import msgspec
 from django import forms
 
 from gossip import services
+from gossip.admin.entry_value import explain_invalid, for_editing
 from gossip.admin.live import member_names
 from gossip.core.errors import (
     EntryFault,
@@ -23,34 +23,41 @@ from gossip.core.errors import (
 from gossip.core.replica.canonical_json import Loss, losses, normalise
 from gossip.core.replica.entries import Entry
 from gossip.models import EntryRow
-from gossip.utils.escaping import in_line, in_text, literal
+from gossip.utils.escaping import in_line, literal
 
-READABLE: Final = 100_000
-"""Characters of a value that may be shown indented, which makes deeply nested ones far longer."""
-QUOTED: Final = 1_000
-"""Characters of a value that a message quotes."""
-_CONSTANTS: Final = {"true": "true", "false": "false", "none": "null", "null": "null"}
+MAX_QUOTED_LENGTH: Final = 1_000
+"""The number of characters of the current value that a conflict message includes."""
+REPEAT_SECONDS: Final = 60
+"""For how long after a write an add-only user's identical submission counts as a double click."""
 
 
-class _Lines(forms.CharField):
+def has_value(row: EntryRow) -> bool:
+    """Return True unless the entry is deleted or has expired."""
+    return row.value is not None and (row.expires_at or inf) > time.time() * 1000
+
+
+class _MultilineField(forms.CharField):
     def to_python(self, value: Any) -> Any:
-        """Undo what a browser does to a text area: it sends each line break as CRLF."""
+        """Convert line breaks to LF, because browsers submit every line break as CRLF."""
         return (super().to_python(value) or "").replace("\r\n", "\n")
 
 
 class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at run time
-    """Writes the entry while Django validates the form.
+    """A form that writes the entry during validation.
 
-    So a refusal of the node is an error of the form, and the user's input stays.
+    If the node rejects the write, Django therefore displays the form again, with the reason and
+    with the user's input.
     """
 
-    # Spaces at the ends belong to the key.
+    # Leading and trailing spaces are part of the key.
     key = forms.CharField(
         strip=False, widget=forms.TextInput(attrs={"size": 80, "autocapitalize": "none"})
     )
 
-    value = _Lines(
-        help_text='JSON, such as true, 42 or "a text", unless you tick Plain text.',
+    # `clean_value()` requires a value unless it's plain text, which may be an empty string.
+    value = _MultilineField(
+        required=False,
+        help_text='Enter JSON, such as true, 42 or "hello", or select “Plain text”.',
         strip=False,
         widget=forms.Textarea(attrs={"rows": 12, "cols": 90, "spellcheck": "false"}),
     )
@@ -58,18 +65,23 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     as_text = forms.BooleanField(
         required=False,
         label="Plain text",
-        help_text="Store the field as one string, just as it is: no quotes, and with line breaks.",
+        help_text="Store the value as a string, exactly as you typed it. Don't add quotes.",
     )
 
     seen = forms.IntegerField(required=False, widget=forms.HiddenInput)
-    """The version to replace; 0: only if the key has no value; left out: any version."""
+    """The version that the user saw, or 0 if the key had no value.
 
-    may_replace = True
-    """Whether the user may change entries, and not only add them."""
+    The write fails if the entry has changed since. Without this field, it is unconditional.
+    """
+
+    may_change = True
+    """Whether the user has the change permission. Without it, no value is ever overwritten."""
+    unchanged = False
+    """True if nothing was written because the entry already had the submitted value."""
     unconfirmed: WriteUnconfirmed | None = None
-    """Set if the entry is written, but has too few copies."""
+    """Set if the entry was written, but too few other nodes confirmed their copy."""
     lost: Sequence[Loss] = ()
-    """What the node changes in the value."""
+    """The information that normalizing the value discarded, such as the digits of a number."""
 
     class Meta:
         model = EntryRow
@@ -78,13 +90,17 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         row = self.instance
-        # The node may have dropped a tombstone, or made one of an expired entry.
-        self._has_value = row.value is not None and (row.expires_at or inf) > time.time() * 1000
+        self._has_value = has_value(row)
+        # The version of a deleted or expired entry isn't a reliable condition, because the node
+        # removes old tombstones and replaces expired entries with tombstones.
         self.initial["seen"] = row.version if self._has_value else 0
         if row.value is not None:
-            lines = _lines(row.value)
-            self.initial["value"] = lines or in_text(indented(row.value))
-            self.initial["as_text"] = bool(lines)
+            self.initial["value"], self.initial["as_text"] = for_editing(row.value)
+
+    @property
+    def changed_data(self) -> list[str]:  # type: ignore[override]  # a cached property in Django
+        """The fields that the history lists as changed. The others only control the write."""
+        return [] if self.unchanged else ["value"]
 
     def clean_key(self) -> str:
         """Return the key if it is valid."""
@@ -94,114 +110,107 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             raise forms.ValidationError(str(fault)) from None
 
     def clean_value(self) -> str:
-        """Return the value if it is valid."""
+        """Return the value as normalized JSON if it is valid."""
         text: str = self.cleaned_data["value"]
         if self["as_text"].data:
             text = json.dumps(text, ensure_ascii=False)
+        elif not text.strip():
+            raise forms.ValidationError(self.fields["value"].error_messages["required"])
         try:
-            stored = normalise(text.encode(), services.LIMITS)
+            normalized = normalise(text.encode(), services.LIMITS)
         except (EntryFault, UnicodeEncodeError) as fault:
-            raise forms.ValidationError(f"Not a value: {_json_to_type(text) or fault}") from None
-        self.lost = losses(text.encode(), stored)
-        return text
+            raise forms.ValidationError(explain_invalid(text, fault)) from None
+        self.lost = losses(text.encode(), normalized)
+        return normalized.decode()
 
     def clean(self) -> dict[str, Any]:
-        """Write the entry, as any other client does."""
-        given: dict[str, Any] = super().clean() or {}
+        """Write the entry through `gossip.services` if all fields are valid."""
+        cleaned: dict[str, Any] = super().clean() or {}
         if self.errors:
-            return given
-        # The row of an existing entry has an alias: see `gossip.admin.changelist`.
-        key = given.get("key") or literal(self.instance.key)
+            return cleaned
+        # The key of an existing row is an alias. See `gossip.admin.changelist.alias()`.
+        key = cleaned.get("key") or literal(self.instance.key)
         try:
-            self._write(key, given["value"], given["seen"] if self.may_replace else 0)
+            self._write(key, cleaned["value"].encode(), cleaned["seen"] if self.may_change else 0)
         except WriteUnconfirmed as warning:
             self.unconfirmed = warning
         except WriteUnanswered as unknown:
             raise forms.ValidationError(str(unknown)) from None
         except GossipError as error:
             raise forms.ValidationError(in_line(f"Nothing was changed: {error}")) from None
-        return given
+        return cleaned
 
     def validate_unique(self) -> None:
-        """Check nothing: the node decides whether the key exists."""
+        """Skip Django's check, because the node decides whether the key already exists."""
 
-    def _write(self, key: str, text: str, seen: int | None) -> None:
+    def _write(self, key: str, value: bytes, seen: int | None) -> None:
+        """Write the value, unless the entry already has it or has changed since version `seen`."""
+        if self._has_value and self._is_already_stored(services.get(key), value):
+            self.unchanged = True
+            return
         only_if = services.AtVersion(seen) if seen else services.Absent()
         try:
             services.set(
                 key,
-                msgspec.Raw(text.encode()),
+                msgspec.Raw(value),
                 ttl=self._remaining_ttl(),
                 only_if=None if seen is None else only_if,
             )
         except WriteRefused as refusal:
             if refusal.reason != "condition":
                 raise
-            now = services.get(key)
-            # A second click on Save finds the value of the first.
-            if now is None or now.value != normalise(text.encode(), services.LIMITS):
-                raise self._conflict_error(now) from None
+            current = services.get(key)
+            if self._is_already_stored(current, value):
+                # The second request of a double click finds the value that the first one wrote.
+                self.unchanged = True
+            elif current is None and seen and "key" in self.fields:
+                # After a conflict on the add page, the user has chosen an unused key instead.
+                self._write(key, value, 0)
+            else:
+                raise self._conflict_error(current) from None
+
+    def _is_already_stored(self, current: Entry | None, value: bytes) -> bool:
+        """Return True if writing this value would make no difference to the current entry."""
+        if current is None or current.value != value:
+            return False
+        if current.expires_at is not None and self._remaining_ttl() is None:
+            # The user wants a permanent entry, but the current one will expire.
+            return False
+        # An add-only user may not be allowed to read values, so don't confirm guesses of old ones.
+        return self.may_change or time.time() - current.timestamp / 1000 < REPEAT_SECONDS
 
     def _remaining_ttl(self) -> float | None:
-        """Return the seconds until the entry expires: a write without them ends its expiry."""
-        ends = self.instance.expires_at if self._has_value else None
-        return None if ends is None else max(1.0, ends / 1000 - time.time())
+        """Return the seconds until the entry expires. A write without a TTL makes it permanent."""
+        expires_at = self.instance.expires_at if self._has_value else None
+        return None if expires_at is None else max(1.0, expires_at / 1000 - time.time())
 
-    def _conflict_error(self, now: Entry | None) -> forms.ValidationError:
-        """Return an error with the current value; saving again replaces that value."""
-        if not self.may_replace:
-            return forms.ValidationError("This key has a value, and you may only add entries.")
-        seen = 0 if now is None else now.version
-        # The form is shown again with this version.
-        data: Any = copy(self.data)  # Unpacking a `QueryDict` would make a list of each field.
-        data[self.add_prefix("seen")] = str(seen)
+    def _conflict_error(self, current: Entry | None) -> forms.ValidationError:
+        """Return an error that describes the current entry, and let the next save overwrite it."""
+        if not self.may_change:
+            return forms.ValidationError(
+                "Nothing was saved, because this key already exists and you don't have permission"
+                " to change entries."
+            )
+        # `copy()` returns a mutable QueryDict. Unpacking it would turn every value into a list.
+        data: Any = copy(self.data)
+        data[self.add_prefix("seen")] = str(0 if current is None else current.version)
         self.data = data
-        if now is None or now.value is None:
-            holds = "it was deleted"
-        else:
-            writer = member_names().get(now.origin or "", now.origin or "somebody")
-            holds = f"it is now {_quoted(now.value.decode())}, by {writer}"
-        return forms.ValidationError(
-            f"Nothing was saved: somebody else wrote this entry, and {in_line(holds)}. What you"
-            " typed is still here: save again to put it in the place of that."
+        if current is None or current.value is None:
+            return forms.ValidationError(
+                "Nothing was saved, because this entry was deleted or expired while you were"
+                " editing it. Save again to create it with your value."
+            )
+        cause = (
+            "this key already exists"
+            if "key" in self.fields
+            else "somebody else changed this entry while you were editing it"
         )
-
-
-def indented(text: str) -> str:
-    """Return the JSON indented, unless that would be too long."""
-    try:
-        readable = json.dumps(json.loads(text), indent=2, ensure_ascii=False)
-    except RecursionError:
-        return text
-    return readable if len(readable) <= READABLE else text
-
-
-def _lines(value: str) -> str | None:
-    """Return the text if this JSON is one of several lines that a text area would not change."""
-    text: str = json.loads(value) if value.startswith('"') else ""
-    return text if "\n" in text and text == in_text(text) else None
-
-
-def _json_to_type(text: str) -> str | None:
-    """Return advice for a constant of Python or a text without double quotes; else None."""
-    typed = text.strip()
-    with suppress(ValueError, RecursionError):
-        json.loads(typed)
-        # It is JSON, and breaks another rule.
-        return None
-    with suppress(ValueError, RecursionError):
-        json.loads(typed, strict=False)
-        return "tick Plain text and leave out the quotes, or type \\n for a line break"
-    if typed.startswith(("{", "[", '"')):
-        return None
-    if constant := _CONSTANTS.get(typed.lower()):
-        return f"this field takes JSON, so type {constant}"
-    if len(typed) > 1 and typed[0] == typed[-1] == "'":
-        typed = typed[1:-1]
-    # Not cut: the user copies it.
-    quoted = in_line(json.dumps(typed, ensure_ascii=False))
-    return f"tick Plain text. In JSON a text needs double quotes, so type {quoted}"
-
-
-def _quoted(text: str) -> str:
-    return text if len(text) <= QUOTED else f"{text[:QUOTED]}…"
+        writer = member_names().get(current.origin or "", current.origin or "an unknown node")
+        value = current.value.decode()
+        quoted = value if len(value) <= MAX_QUOTED_LENGTH else f"{value[:MAX_QUOTED_LENGTH]}…"
+        return forms.ValidationError(
+            in_line(
+                f"Nothing was saved, because {cause}. Its current value is {quoted}, written by"
+                f" {writer}. Save again to replace that value with yours."
+            )
+        )

@@ -20,7 +20,7 @@ from gossip import services
 from gossip.admin import changelist
 from gossip.admin.auth import ATTEMPTS, FailedLogins
 from gossip.admin.changelist import MAX_ROWS
-from gossip.admin.entries import EntryList
+from gossip.admin.entry_list import EntryList
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
@@ -28,7 +28,7 @@ from gossip.models import NodeRow
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from gossip.utils.escaping import visible
-from tests.support.forms import open_form, read_form
+from tests.support.forms import link, messages, open_form, read_form
 
 pytestmark = pytest.mark.django_db
 
@@ -138,7 +138,7 @@ def test_a_search_with_too_many_spellings_says_that_case_counts(
 ) -> None:
     monkeypatch.setattr(changelist, "JUMPS", 2)
     upsert_entries("default", [Entry(key, 1, b"1") for key in ("AB", "Ab", "aB", "ab")])
-    assert "so case counts" in listed(client, "?q=aB")[0]
+    assert "search is case-sensitive" in listed(client, "?q=aB")[0]
     assert keys_of(client, "?q=aB") == ["aB"]
 
 
@@ -290,10 +290,32 @@ def test_entries_are_deleted_only_after_a_confirmation_that_lists_them(
     answer = select(client, "key/00001", "key/00002", "deleted").submit()
     page = answer.content.decode()
     assert deleted == []
-    assert "Delete 2 entries, on all nodes?" in page
+    assert "Delete 2 entries on all nodes?" in page
     assert 'name="_selected_action" value="key/00002"' in page
     again = select(client, "deleted").submit().text
-    assert "is deleted already" in again
+    assert "are already deleted" in again
+
+
+def test_cancelling_deletion_returns_to_same_search_and_page(client):
+    query = "?q=key%2F00&state=live&p=2"
+    confirmation = select(client, "key/00100", query=query).submit()
+    assert link(confirmation, "No, go back") == LIST + query
+
+
+def test_double_click_on_bulk_delete_reports_no_failure(client, port):
+    port.hold(Entry("long", 1, b"1"))
+    form = read_form(select(client, "long", query="?q=long").submit())
+    form.submit(follow=False)
+    page = form.submit()
+    assert messages(page) == ["1 entry was deleted.", "The selected entries are already deleted."]
+    assert read_form(page, having="q")["q"] == "long"
+
+
+def test_failed_bulk_delete_names_key_at_which_it_stopped(client, port):
+    port.refusal = WriteRefused("journal", "the disk is full")
+    [error] = messages(read_form(select(client, "key/00001", "key/00002").submit()).submit())
+    assert error.startswith("The deletion stopped at “key/00001”")
+    assert "the disk is full" in error
 
 
 def test_a_list_shortens_long_keys(client: Client) -> None:

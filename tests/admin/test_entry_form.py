@@ -1,6 +1,7 @@
 """Adding, changing and deleting one entry in the admin, through the forms that it renders."""
 
 import time
+from urllib.parse import unquote
 
 import pytest
 from django.contrib.admin.models import LogEntry
@@ -67,8 +68,8 @@ def test_added_entry_is_written_and_logged(client, port):
 @pytest.mark.parametrize(
     ("field", "value", "expected"),
     [
-        ("value", "{", "Not a value"),
-        ("value", "[NaN]", "Not a value"),
+        ("value", "{", "isn't valid JSON"),
+        ("value", "[NaN]", "can't be stored"),
         ("value", "", "required"),
         ("key", "k" * 513, "bytes"),
     ],
@@ -189,6 +190,7 @@ def test_json_is_indented_unless_result_is_too_long(client, store):
         ("'on'", "on"),
         ('10 % off "Größe"', '10 % off "Größe"'),
         ("#!/bin/sh\nset -e", "#!/bin/sh\nset -e"),
+        ("  indented\nlines\n", "  indented\nlines\n"),
         pytest.param("\n".join(["A" * 64] * 30), "\n".join(["A" * 64] * 30), id="certificate"),
     ],
 )
@@ -209,3 +211,100 @@ def test_deletion_is_described_in_history(client, store):
     store(ORIGINAL)
     open_form(client, link(client.get(CHANGE), "Delete")).submit()
     assert (stored(), history()) == (None, ["Deleted."])
+
+
+@pytest.mark.parametrize("value", [b'{"a":[1,2]}', rb'"two\nlines"'])
+@pytest.mark.parametrize(
+    ("button", "destination"),
+    [("Save", LIST), ("Save and continue editing", CHANGE), ("Save and add another", ADD)],
+)
+def test_saving_without_changes_writes_and_logs_nothing(client, store, value, button, destination):
+    store(Entry("k", 5, value))
+    page = open_form(client, link(client.get(f"{LIST}?q=k"), "k")).submit(button)
+    assert (services.get("k").version, history()) == (5, [])
+    assert messages(page) == ["The entry “k” is already saved with this value."]
+    assert page.wsgi_request.path == destination
+    assert "q=k" in unquote(page.wsgi_request.get_full_path())
+
+
+def test_history_lists_only_value_as_changed(client, store):
+    store(Entry("k", 5, b"1"))
+    open_form(client, CHANGE).check("as_text").submit()
+    assert (stored(), history()) == (b'"1"', ["Changed value."])
+
+
+@pytest.mark.parametrize(("permission", "url"), [("add", ADD), ("change", CHANGE)])
+def test_double_click_on_save_writes_once_without_error(store, monkeypatch, permission, url):
+    monkeypatch.setattr("tests.support.fake_port.NOW", int(time.time() * 1_000))
+    if url == CHANGE:
+        store(ORIGINAL)
+    form = open_form(logged_in(permission), url)
+    form.fill(value="1", **({"key": "k"} if url == ADD else {})).submit(follow=False)
+    first, second = messages(form.submit())
+    assert "successfully" in first
+    assert second == "The entry “k” is already saved with this value."
+    assert (stored(), len(history())) == (b"1", 1)
+
+
+def test_double_click_on_delete_reports_no_error(client, store):
+    store(ORIGINAL)
+    form = open_form(client, DELETE)
+    form.submit(follow=False)
+    assert messages(form.submit())[1:] == ["The entry is already deleted."]
+    assert history() == ["Deleted."]
+
+
+def test_adding_same_value_as_expiring_entry_is_a_conflict(client, store):
+    store(Entry("k", 5, b"1", expires_at=FAR_FUTURE))
+    page = open_form(client, ADD).fill(key="k", value="1").submit()
+    read_form(page).submit()
+    assert services.get("k").expires_at is None
+
+
+def test_choosing_unused_key_after_conflict_adds_entry(client, store):
+    store(THEIRS)
+    page = open_form(client, ADD).fill(key="k", value="1").submit()
+    read_form(page).fill(key="unused", value="1").submit()
+    assert (stored(), stored("unused")) == (b'"theirs"', b"1")
+
+
+def test_add_only_user_cannot_confirm_guess_of_existing_value(store):
+    store(THEIRS)
+    form = open_form(logged_in("add"), ADD).fill(key="k")
+    right, wrong = (messages(form.fill(value=guess).submit()) for guess in ('"theirs"', "1"))
+    assert right == wrong
+    assert "don't have permission" in right[0]
+
+
+@pytest.mark.parametrize("view", ["change", "delete", "history"])
+def test_add_only_user_is_denied_pages_of_missing_keys(port, view):
+    assert logged_in("add").get(f"{LIST}missing/{view}/").status_code == 403
+
+
+def test_empty_plain_text_is_stored_as_empty_string(client, port):
+    open_form(client, ADD).fill(key="k").check("as_text").submit()
+    assert stored() == b'""'
+
+
+@pytest.mark.parametrize("typed", ["[section]\nname = 1", '"two\nlines"', "two\nlines"])
+def test_error_for_pasted_lines_suggests_plain_text(client, port, typed):
+    [error] = messages(open_form(client, ADD).fill(key="k", value=typed).submit())
+    assert "“Plain text”" in error
+
+
+@pytest.mark.parametrize(
+    ("entry", "notice"), [(DELETED, "This entry is deleted."), (EXPIRED, "This entry has expired.")]
+)
+def test_page_of_entry_without_value_says_why(client, store, entry, notice):
+    store(entry)
+    page = client.get(CHANGE)
+    assert messages(page) == [f"{notice} Save a value to create it again."]
+    assert link(page, "Delete") is None
+    assert messages(logged_in("view").get(CHANGE)) == [notice]
+
+
+def test_view_only_user_sees_formatted_value_and_no_buttons(store):
+    store(Entry("k", 5, rb'"<b>\n  second"'))
+    page = logged_in("view").get(CHANGE)
+    assert "&lt;b&gt;<br>  second" in page.text.replace("\n", "<br>")
+    assert (read_form(page).buttons, link(page, "Delete")) == ([], None)

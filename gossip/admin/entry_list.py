@@ -1,0 +1,128 @@
+"""The admin's list of entries, and its delete action."""
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+from django.contrib import admin, messages
+from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME, ActionForm
+from django.contrib.admin.views.main import ChangeList
+from django.db import router
+from django.db.models import QuerySet
+from django.http import HttpRequest, HttpResponse
+
+from gossip import services
+from gossip.admin import changelist
+from gossip.admin.changelist import MAX_ROWS, alias
+from gossip.core.errors import GossipError
+from gossip.models import EntryRow
+from gossip.stores.sync_status import stored_sync_status
+from gossip.utils.escaping import in_line, literal
+
+if TYPE_CHECKING:
+    from gossip.admin.entries import EntryAdmin
+
+NOT_CAUGHT_UP: Final = "this node has not caught up with its cluster"
+COLUMN_FILTERS: Final = (changelist.StateFilter, changelist.WrittenFilter, changelist.WriterFilter)
+
+
+def has_caught_up() -> bool:
+    """Return whether the node has finished downloading the cluster's data."""
+    return stored_sync_status(router.db_for_read(EntryRow)).complete
+
+
+class EntryList(ChangeList):
+    """A change list of the first `MAX_ROWS` keys that match the search and the filters."""
+
+    def get_results(self, request: HttpRequest) -> None:
+        """Select the keys first, so that counting and pagination never read any other rows."""
+        if not has_caught_up():
+            messages.warning(request, f"Keys may be missing: {NOT_CAUGHT_UP}.")
+        try:
+            prefixes = changelist.case_variants(literal(self.query))
+        except changelist.TooManyCaseVariants:
+            messages.warning(
+                request, "This search is case-sensitive, because too many keys differ only in case."
+            )
+            prefixes = [literal(self.query)]
+        is_filtered = request.GET.keys() & {each.parameter_name for each in COLUMN_FILTERS}
+        keys = changelist.first_keys(
+            self.queryset if is_filtered else None,
+            prefixes,
+            literal(request.GET.get("key__gt", "")),
+            MAX_ROWS,
+            descending=self.get_ordering(request, self.queryset)[0] == "-key",
+        )
+        self.queryset = self.queryset.filter(key__in=keys)
+        super().get_results(request)
+
+    def get_ordering_field(self, field_name: Any) -> Any:
+        """Ignore columns that aren't in `sortable_by`, even if the URL asks to sort by them."""
+        if field_name not in (self.sortable_by or ()):
+            return None
+        return super().get_ordering_field(field_name)
+
+    def next_keys_url(self) -> str:
+        """Return the query string of the list that continues after the last key of this one.
+
+        The result is empty unless this is the last page of a full list in ascending order.
+        """
+        ascending = set(self.get_ordering_field_columns().values()) <= {"asc"}
+        full = self.paginator.count == MAX_ROWS and self.page_num == self.paginator.num_pages
+        if not (full and ascending):
+            return ""
+        last = self.result_list[len(self.result_list) - 1]
+        return self.get_query_string({"key__gt": last.pk})
+
+
+class EntryActionForm(ActionForm):
+    """Django's action form, with an attribute that django-unfold needs."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        # Unfold hides its submit button until this Alpine.js binding reports a selected action.
+        self.fields["action"].widget.attrs["x-model"] = "action"
+
+
+# This has the same name as Django's action in order to replace it. Django's action would delete
+# the rows from this node's database only.
+@admin.action(description="Delete selected entries on all nodes", permissions=["delete"])
+def delete_selected(
+    model_admin: "EntryAdmin", request: HttpRequest, _rows: QuerySet[EntryRow]
+) -> HttpResponse | None:
+    """Ask for confirmation, and then delete the selected entries through `gossip.services`."""
+    if request.POST.get("select_across") == "1":
+        # "Select all" would also include the rows after `MAX_ROWS`, which the list doesn't count.
+        messages.error(request, "Nothing was deleted. Select the entries of one page at a time.")
+        return None
+    # The checkboxes contain aliases. Django's queryset treats them as keys, so it can't be used.
+    keys = map(literal, request.POST.getlist(ACTION_CHECKBOX_NAME))
+    stored = EntryRow.objects.filter(key__in=keys, value__isnull=False).order_by("key")
+    selected = [EntryRow(key=alias(key)) for key in stored.values_list("key", flat=True)]
+    if request.POST.get("confirmed") != "yes" and selected:
+        return model_admin.page(
+            request,
+            "delete_entries",
+            title="Delete entries",
+            keys=selected,
+            opts=model_admin.opts,
+            # The list posts to its own URL, which includes the search, the filters and the page.
+            list_url=request.get_full_path(),
+        )
+    deleted = 0
+    try:
+        for row in selected:
+            # Somebody else may have deleted the entry in the meantime.
+            with suppress(services.UnknownKey):
+                model_admin.delete_model(request, row)
+                deleted += 1
+    except GossipError as error:
+        deleted += isinstance(error, services.WriteUnconfirmed)
+        messages.error(request, in_line(f"The deletion stopped at “{row}”: {error}"))
+    else:
+        if not deleted:
+            messages.info(request, "The selected entries are already deleted.")
+    if deleted:
+        messages.success(
+            request, f"{deleted} entr{'y was' if deleted == 1 else 'ies were'} deleted."
+        )
+    return None

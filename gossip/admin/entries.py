@@ -84,6 +84,7 @@ class EntryAdmin(GossipAdmin):
     show_add_link = True
     change_list_template = "gossip/admin/entries.html"
     delete_confirmation_template = "gossip/admin/delete_entry.html"
+    object_history_template = "gossip/admin/entry_history.html"
 
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
         """Return the list, or an explanation if the node's tables can't be read."""
@@ -174,7 +175,8 @@ class EntryAdmin(GossipAdmin):
             return None
         origin = entry.origin or "unknown"
         return format_html(
-            '{}<div class="quiet" title="version {}">by {}</div><div class="quiet">{}</div>',
+            '<span>{}<span class="quiet entry-detail" title="version {}">by {}</span>'
+            '<span class="quiet entry-detail">{}</span></span>',
             self.written(entry),
             entry.version,
             row.names.get(origin) or visible(short_id(origin)),

@@ -54,6 +54,9 @@ class EntryList(ChangeList):
         )
         self.queryset = self.queryset.filter(key__in=keys)
         super().get_results(request)
+        if not (self.query or self.get_filters_params()):
+            # Django offers a "Show all" link whenever these two counts differ.
+            self.full_result_count = self.result_count
 
     def get_ordering_field(self, field_name: Any) -> Any:
         """Ignore columns that aren't in `sortable_by`, even if the URL asks to sort by them."""
@@ -105,6 +108,7 @@ def delete_selected(
             title="Delete entries",
             keys=selected,
             opts=model_admin.opts,
+            media=model_admin.media,
             # The list posts to its own URL, which includes the search, the filters and the page.
             list_url=request.get_full_path(),
         )

@@ -318,6 +318,11 @@ def test_failed_bulk_delete_names_key_at_which_it_stopped(client, port):
     assert "the disk is full" in error
 
 
+@pytest.mark.parametrize(("query", "shown"), [("", False), ("?q=k", True), ("?state=live", True)])
+def test_show_all_link_appears_only_with_search_or_filter(client, query, shown):
+    assert (link(client.get(LIST + query), "Show all") is not None) == shown
+
+
 def test_a_list_shortens_long_keys(client: Client) -> None:
     upsert_entries("default", [Entry("w" * 512, 1, b"1")])
     page, _ = listed(client, "?q=www")

@@ -1,0 +1,85 @@
+"""The admin's entry pages in Chromium, for behavior that depends on the browser or on styles."""
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.support.browser import PHONE, Visit
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+
+pytestmark = pytest.mark.full
+
+NAME, PASSWORD = "operator", "correct horse battery"
+SCRIPT = '\n#!/bin/sh\nif true; then\n    echo  "Größe"\nfi\n'
+
+
+@pytest.fixture(scope="module")
+def node(browser, tmp_path_factory):
+    settings = {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
+    data_dir = tmp_path_factory.mktemp("entries") / "node"
+    with NodeProcess(free_port(), data_dir, settings=settings) as node:
+        yield node
+
+
+@pytest.fixture
+def page(browser, node):
+    """The list of entries, after logging in."""
+    visit = Visit(browser, node.port)
+    page = visit.open("admin/gossip/entryrow/", live=False)
+    page.get_by_label("Username").fill(NAME)
+    page.get_by_label("Password").fill(PASSWORD)
+    page.get_by_role("button", name="Log in").click()
+    page.wait_for_selector("#changelist")
+    yield page
+    visit.close()
+
+
+def test_json_copied_from_error_preserves_indentation(page, node):
+    page.get_by_role("link", name="Add entry").first.click()
+    page.fill("#id_key", "copied")
+    page.fill("#id_value", SCRIPT)
+    page.click("[name=_save]")
+    # `inner_text()` returns the text as it is displayed, which is what the user would copy.
+    page.fill("#id_value", page.locator(".errorlist").inner_text().partition("so type ")[2])
+    page.click("[name=_save]")
+    expect(page.locator(".messagelist")).to_contain_text("was added")
+    assert node.client.data()["copied"] == SCRIPT
+
+
+def test_plain_text_survives_editing(page, node):
+    node.client.set("edited", SCRIPT)
+    page.reload()
+    page.locator("#result_list").get_by_role("link", name="edited").click()
+    expect(page.get_by_label("Plain text")).to_be_checked()
+    page.fill("#id_value", page.input_value("#id_value").replace("true", "false"))
+    page.click("[name=_save]")
+    expect(page.locator(".messagelist")).to_contain_text("was changed")
+    assert node.client.data()["edited"] == SCRIPT.replace("true", "false")
+
+
+def test_cancelling_bulk_delete_keeps_search(page, node):
+    node.client.set("kept/key", 1)
+    page.fill("#searchbar", "kept/")
+    with page.expect_navigation():
+        page.press("#searchbar", "Enter")
+    page.check(".action-select")
+    page.select_option("[name=action]", "delete_selected")
+    page.click("[name=index]")
+    page.get_by_role("link", name="No, go back").click()
+    expect(page.locator("#searchbar")).to_have_value("kept/")
+
+
+def test_history_does_not_split_words_on_phone(page, node):
+    node.client.set("logged", 1)
+    entry = f"{page.url}logged/"
+    page.set_viewport_size(PHONE)
+    page.goto(f"{entry}delete/")
+    page.get_by_role("button", name="Yes").click()
+    expect(page.locator(".messagelist")).to_contain_text("was deleted")
+    page.goto(f"{entry}history/")
+    count_lines = """cell => {
+        const range = new Range();
+        range.selectNodeContents(cell);
+        return range.getClientRects().length;
+    }"""
+    assert page.get_by_role("cell", name="Deleted.").evaluate(count_lines) == 1

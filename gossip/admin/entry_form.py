@@ -98,7 +98,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             self.initial["value"], self.initial["as_text"] = for_editing(row.value)
 
     @property
-    def changed_data(self) -> list[str]:  # type: ignore[override]  # a cached property in Django
+    def changed_data(self) -> list[str]:
         """The fields that the history lists as changed. The others only control the write."""
         return [] if self.unchanged else ["value"]
 

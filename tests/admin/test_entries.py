@@ -133,7 +133,7 @@ def test_a_search_ignores_case_and_reads_escapes(client: Client) -> None:
     assert keys_of(client, r"?q=Straße/ü\u000a") == [r"Straße/ü\u000a"]
 
 
-def test_a_search_with_too_many_spellings_says_that_case_counts(
+def test_search_with_too_many_case_variants_warns_and_is_case_sensitive(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(changelist, "JUMPS", 2)
@@ -179,16 +179,16 @@ def writers(client: Client) -> list[str]:
     return re.findall(r'title="version \d+">by ([^<]*)', listed(client, "?q=w/")[0])
 
 
-def test_a_list_names_its_writers_as_the_page_of_members_does(client, port):
+def test_list_shows_escaped_member_names_of_writers(client, port):
     port.know("0xnamed", "lost", name="<b>web-2")
     assert writers(client) == ["localhost:3001", "&lt;b&gt;web-2", "0xffffffff…ffffff"]
 
 
-def test_without_a_node_a_list_shows_the_ids_of_its_writers(client):
+def test_list_shows_writer_ids_when_no_node_is_running(client):
     assert writers(client) == ["0xme", "0xnamed", "0xffffffff…ffffff"]
 
 
-def test_a_list_shows_the_ids_of_its_writers_if_the_node_does_not_respond(client, port):
+def test_list_shows_writer_ids_when_node_does_not_respond(client, port):
     async def silent():
         raise services.Unavailable("no worker")
 
@@ -197,7 +197,7 @@ def test_a_list_shows_the_ids_of_its_writers_if_the_node_does_not_respond(client
 
 
 @pytest.mark.parametrize(("name", "shown"), [("", "localhost:3001"), ("<b>web", "&lt;b&gt;web")])
-def test_the_header_names_the_node_after_the_login(client, settings, name, shown):
+def test_header_includes_node_name_only_after_login(client, settings, name, shown):
     settings.GOSSIP = replace(settings.GOSSIP, node_name=name)
     assert f">gossipnode · {shown}</a>" in listed(client)[0]
     client.logout()
@@ -230,7 +230,7 @@ def test_a_list_escapes_html_in_keys_and_values(client: Client) -> None:
     assert "<b>bold" not in page
 
 
-def test_without_a_node_the_admin_changes_nothing_and_says_so(client: Client) -> None:
+def test_writes_report_error_when_no_node_is_running(client: Client) -> None:
     answer = open_form(client, LIST + "add/").fill(key="k", value="1").submit()
     assert "Nothing was changed: no node responds" in answer.content.decode()
     row = "/admin/gossip/entryrow/key_2F00001/"
@@ -243,7 +243,7 @@ def test_without_a_node_the_admin_changes_nothing_and_says_so(client: Client) ->
     assert "no node responds" in answer.content.decode()
 
 
-def test_a_list_without_its_table_says_so(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_list_explains_missing_table(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(_: EntryList, __: object) -> None:
         # PostgreSQL's error; that of SQLite is an OperationalError.
         raise ProgrammingError('relation "gossip_entry" does not exist')
@@ -425,7 +425,7 @@ def test_another_secret_key_ends_all_logins(client: Client, settings: Settings) 
     assert client.get(LIST).status_code == 302
 
 
-def test_a_node_that_has_not_caught_up_denies_no_key(client: Client) -> None:
+def test_key_is_not_reported_missing_while_node_is_catching_up(client: Client) -> None:
     def page_of_missing_key() -> str:
         return client.get(f"{LIST}missing/change/", follow=True).content.decode()
 

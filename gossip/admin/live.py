@@ -69,7 +69,7 @@ def warn_about_health(request: HttpRequest) -> None:
     with suppress(NoReverseMatch):
         if request.user.has_perm("gossip.view_noderow"):
             url = reverse("admin:gossip_noderow_changelist", current_app=request.current_app)
-            text = format_html('{} <a href="{}">What to do</a>', text, url)
+            text = format_html('{} <a href="{}" class="gossip-link">What to do</a>', text, url)
     messages.warning(request, text)
 
 

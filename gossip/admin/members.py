@@ -121,7 +121,7 @@ class MemberAdmin(MemoryListAdmin):
         status = badge(shown.status_text)
         if _may_forget(request) and not is_me and (view.silent_since or not view.linked):
             url = self._forget_url(request, node_id=view.node_id)
-            status = format_html('{} <a href="{}" class="gossip-forget">Forget…</a>', status, url)
+            status = format_html('{} <a href="{}" class="gossip-link">Forget…</a>', status, url)
         connection = "not responding" if view.silent_since else shown.link or "none"
         facts = member_details(view.record) | {
             "Member": with_note(shown.name, _gossip_url(view.record.gossip_endpoint)),

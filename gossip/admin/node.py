@@ -61,7 +61,7 @@ class NodeAdmin(ReadOnlyAdmin):
         refused = [(it["words"], with_note(it["count"], it["reason"])) for it in facts.refused(now)]
         counters = facts.counters(now, services.watch_counts().watching)
         return [
-            fieldset("Health", _health(obj.health)),
+            fieldset("Health", _health(obj.health), "health"),
             fieldset("Cluster", _cluster(now).items(), "half"),
             fieldset("This node", member_details(now.me).items(), "half"),
             fieldset("Gossip settings", _setting_fields(gossip, now), "half", "settings"),

@@ -16,6 +16,7 @@ from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries
 from tests.support.fake_port import FakePort
+from tests.support.forms import open_form
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
 
@@ -61,8 +62,7 @@ def browse(client: Client, name: str, *texts: str) -> str:
 def test_a_lost_member_can_be_forgotten(client: Client, port: FakePort, name: str) -> None:
     port.know("0xa", "lost", name="zulu")
     address = link(browse(client, name, "Members"), "Forget…")
-    assert 'name="node_id" value="0xa"' in client.get(address).text
-    page = client.post(address, follow=True).text
+    page = open_form(client, address).submit("Forget").text
     assert "Forgotten: zulu" in page
     assert f"The {name} of the shop" in page
     assert port.views == []

@@ -17,6 +17,7 @@ from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.runtime.ports import Unavailable
 from gossip.stores.rows import upsert_peers
 from tests.support.fake_port import ME, NOW, FakePort
+from tests.support.forms import link, messages, open_form, read_form
 
 pytestmark = pytest.mark.django_db
 
@@ -95,7 +96,7 @@ def test_no_node_message_formats_command_as_code(client: Client) -> None:
 
 def test_old_forget_url_forgets_member(client: Client, port: FakePort) -> None:
     port.know("0xa", "inactive")
-    client.post("/admin/now/members/forget/", {"node_id": "0xa"})
+    open_form(client, "/admin/now/members/forget/?node_id=0xa").submit("Forget")
     assert port.views == []
 
 
@@ -120,22 +121,17 @@ def test_all_lost_members_can_be_forgotten_together(client: Client, port: FakePo
     for node_id, status in {"0xa": "lost", "0xb": "lost", "0xc": "active"}.items():
         port.know(node_id, status)
     port.set_overview(lost=2)
-    assert "Forget 2 lost members" in client.get(MEMBERS).content.decode()
-    page = client.get("/admin/now/members/forget/").content.decode()
-    chosen = [node_id for node_id in ("0xa", "0xb", "0xc") if f'value="{node_id}"' in page]
-    assert chosen == ["0xa", "0xb"]
-    client.post("/admin/now/members/forget/", {"node_id": chosen})
+    open_form(client, link(client.get(MEMBERS), "Forget 2 lost members…")).submit("Forget")
     assert [view.record.node_id for view in port.views] == ["0xc"]
 
 
 def test_forget_form_stays_below_django_field_limit(client: Client, port: FakePort) -> None:
     for number in range(1_001):
         port.know(f"0x{number}", "lost")
-    page = client.get("/admin/now/members/forget/").content.decode()
-    chosen = re.findall(r'name="node_id" value="(\w+)"', page)
-    assert f"the other {1_001 - len(chosen)} lost members" in page
-    assert client.post("/admin/now/members/forget/", {"node_id": chosen}).status_code == 302
-    assert 0 < len(port.views) == 1_001 - len(chosen)
+    confirmation = client.get(FORGET)
+    assert "the other 501 lost members" in confirmation.text
+    read_form(confirmation).submit("Forget")
+    assert len(port.views) == 501
 
 
 @pytest.mark.parametrize("path", PAGES)
@@ -365,11 +361,11 @@ def test_entry_page_warns_while_worker_does_not_respond(client, port):
 
 def test_forget_returns_to_search_and_appears_in_recent_actions(client, port):
     port.know("0xa", "lost", name="zulu")
-    listed = client.get(f"{MEMBERS}?q=zu&only=lost").text
-    url = unescape(re.findall(r'href="([^"]*)" class="gossip-forget"', listed)[0])
-    assert f'href="{MEMBERS}?q=zu&amp;only=lost" class="button cancel-link"' in client.get(url).text
-    assert client.post(url, {"node_id": "0xa"})["Location"] == f"{MEMBERS}?q=zu&only=lost"
-    client.get(MEMBERS)
+    confirmation = client.get(link(client.get(f"{MEMBERS}?q=zu&only=lost"), "Forget…"))
+    assert link(confirmation, "No, go back") == f"{MEMBERS}?q=zu&only=lost"
+    response = read_form(confirmation).submit("Forget")
+    assert response.wsgi_request.get_full_path() == f"{MEMBERS}?q=zu&only=lost"
+    assert messages(response)[0].startswith("Forgotten: zulu.")
     recent = client.get("/admin/").text.partition("Recent actions")[2]
     assert "zulu Member" in " ".join(strip_tags(recent).split())
 

@@ -1,4 +1,4 @@
-"""The entries in the admin of a site that has the theme Unfold."""
+"""The admin pages in a site that uses the django-unfold theme."""
 
 import sys
 from contextlib import closing
@@ -26,7 +26,7 @@ User.objects.create_superuser("operator", password="secret")
 """
 
 
-def test_unfold_shows_the_buttons_that_add_and_delete(browser: Browser, tmp_path: Path) -> None:
+def test_entries_members_and_node_pages_work_with_unfold(browser: Browser, tmp_path: Path) -> None:
     site = copy(tmp_path / "site")
     with (site / "shop/settings.py").open("a") as settings:
         settings.write(THEME)
@@ -51,3 +51,8 @@ def test_unfold_shows_the_buttons_that_add_and_delete(browser: Browser, tmp_path
         page.locator("button[name=index]").click()
         page.get_by_role("button", name="Delete them").click()
         expect(page.get_by_text("1 entry was deleted")).to_be_visible()
+        page.get_by_role("link", name="Members").first.click()
+        page.locator(".field-member a").click()
+        expect(page.get_by_text("this node", exact=True)).to_be_visible()
+        page.get_by_role("link", name="Node", exact=True).first.click()
+        expect(page.get_by_text("GOSSIP_MAX_TTL")).to_be_visible()

@@ -97,6 +97,18 @@ def test_a_page_fits_on_a_phone(visit: Visit, path: str) -> None:
     assert page.evaluate("document.documentElement.scrollWidth") == PHONE["width"]
 
 
+@pytest.mark.parametrize("width", [1280, 390])
+def test_node_page_shows_each_value_next_to_its_label(visit: Visit, width: int) -> None:
+    visit.page.set_viewport_size({"width": width, "height": 800})
+    row = logged_in(visit, "admin/gossip/noderow/").locator(".form-row", has_text="Uptime")
+    label, value = row.locator("label").bounding_box(), row.locator(".readonly").bounding_box()
+    assert value["x"] >= label["x"] + label["width"]
+
+
+def test_login_page_has_heading(visit: Visit) -> None:
+    expect(visit.open("admin/", live=False).get_by_role("heading", level=1)).to_have_text("Log in")
+
+
 def test_fields_of_a_user_have_names_for_screen_readers(visit: Visit) -> None:
     page = logged_in(visit, "admin/auth/user/1/change/")
     expect(page.get_by_label("Date:")).to_have_count(2)

@@ -6,7 +6,7 @@ nothing on a node where nobody uses it. All changes go through `gossip.services`
 - `live` has the base class of all four model admins, which adds the health warning.
 - `node`, `members` and `history` show what the running node has in memory. They are built on
   `read_only`.
-- `entries`, `entry_form` and `changelist` show and edit the table of entries.
+- `entries`, the `entry_*` modules and `changelist` show and edit the table of entries.
 - `tables` registers the four model admins with any admin site.
 - `site`, `auth` and `urls` are used only by a standalone node.
 """

@@ -90,6 +90,9 @@ class _MemoryChangeList(ChangeList):
         super().get_results(request)
         model_admin: Any = self.model_admin
         self.result_list = model_admin.rows(request, self.paginator.get_page(self.page_num))
+        if not (request.GET.get("q") or request.GET.get("only")):
+            # Django offers a "Show all" link whenever these two counts differ.
+            self.full_result_count = self.result_count
 
 
 class _OnlyFilter(admin.SimpleListFilter):

@@ -177,6 +177,8 @@ def test_member_list_is_paginated(client: Client, port: FakePort) -> None:
     for number in range(150):
         port.know(f"0x{number}", name=f"n{number:03}")
     assert table(client.get(f"{MEMBERS}?p=2").text)[0]["Member"] == "n099"
+    assert link(client.get(MEMBERS), "Show all") is None
+    assert link(client.get(f"{MEMBERS}?q=n0"), "Show all") is not None
     bookmarked = client.get("/admin/now/members/?q=&only=&page=2", follow=True)
     assert table(bookmarked.text)[0]["Member"] == "n099"
 

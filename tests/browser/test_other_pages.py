@@ -103,6 +103,7 @@ def test_node_page_shows_each_value_next_to_its_label(visit: Visit, width: int) 
     row = logged_in(visit, "admin/gossip/noderow/").locator(".form-row", has_text="Uptime")
     label, value = row.locator("label").bounding_box(), row.locator(".readonly").bounding_box()
     assert value["x"] >= label["x"] + label["width"]
+    assert row.evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 
 def test_login_page_has_heading(visit: Visit) -> None:

@@ -77,8 +77,9 @@ def test_the_pages_name_a_damaged_key_as_text_and_the_command_repairs_it(tmp_pat
         with closing(Browser(node)) as browser:
             assert "Log out" in browser.log_in().text
             for path in ("/", "/admin/now/history/"):
-                eventually(lambda path=path: "Stored keys are damaged" in browser.get(path))
-                assert "&lt;b&gt;broken" in browser.get(path)
+                # Wait for the key, because the admin's health warning appears before the event.
+                eventually(lambda path=path: "&lt;b&gt;broken" in browser.get(path))
+                assert "Stored keys are damaged" in browser.get(path)
                 assert key not in browser.get(path)
             assert "gossipnode" in browser.get("/admin/gossip/entryrow/")
         assert script("set", key, "mended").code == 0

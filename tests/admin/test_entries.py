@@ -388,7 +388,8 @@ def test_live_pages_require_the_permissions_of_their_tables(viewer: Client) -> N
 def test_a_wrong_password_within_a_session_counts_as_a_failed_login(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(admin.site, "failed_logins", FailedLogins())
+    # `admin.site` is a lazy proxy. Undoing a patch of the proxy would delete the real attribute.
+    monkeypatch.setattr(admin.site.login.__self__, "failed_logins", FailedLogins())
     guess = {"username": "root", "password": "wrong"}
     *guesses, refused = (client.post("/admin/login/", guess) for _ in range(ATTEMPTS + 1))
     assert {answer.status_code for answer in guesses} == {200}

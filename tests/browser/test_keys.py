@@ -89,7 +89,7 @@ def test_the_admin_finds_changes_and_deletes(visit: Visit, node: NodeProcess, ke
     page.wait_for_url("**q=*")
     assert fits(page)
     page.locator("#result_list tbody a").first.click()
-    page.get_by_label("Value, as JSON").fill("2")
+    page.get_by_label("Value:").fill("2")
     assert fits(page)
     page.get_by_role("button", name="Save", exact=True).click()
     page.locator(".messagelist a").click()
@@ -137,7 +137,7 @@ def test_the_admin_deletes_the_selected_key_and_no_similar_one(
 def test_the_link_to_an_added_entry_leads_to_it(visit: Visit) -> None:
     page = visit.open(f"{LIST}add/", live=False)
     page.get_by_label("Key").fill("new é %41")
-    page.get_by_label("Value, as JSON").fill("7")
+    page.get_by_label("Value:").fill("7")
     page.get_by_role("button", name="Save", exact=True).click()
     page.locator(".messagelist a").click()
-    expect(page.get_by_label("Value, as JSON")).to_have_value("7")
+    expect(page.get_by_label("Value:")).to_have_value("7")

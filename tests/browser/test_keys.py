@@ -141,3 +141,20 @@ def test_the_link_to_an_added_entry_leads_to_it(visit: Visit) -> None:
     page.get_by_role("button", name="Save", exact=True).click()
     page.locator(".messagelist a").click()
     expect(page.get_by_label("Value, as JSON")).to_have_value("7")
+
+
+def test_status_page_editor_keeps_focus_when_another_key_disappears(
+    visit: Visit, node: NodeProcess
+) -> None:
+    for key in "focus/a", "focus/b":
+        node.client.set(key, 1)
+    page = visit.open("?view=keys&flat=1&prefix=focus/")
+    rows = page.locator("#entries > li")
+    rows.last.locator("summary").click()
+    editor = rows.last.get_by_label("New value")
+    editor.fill("12")
+    node.client.delete("focus/a")
+    expect(rows).to_have_count(1, timeout=20_000)
+    page.keyboard.type("34")
+    expect(editor).to_have_value("1234")
+    node.client.delete("focus/b")

@@ -46,6 +46,13 @@ function prepare(root) {
 
 const named = (node) => node.id || node.dataset?.name;
 
+// Remove a node, and return the one that followed it.
+function drop(node) {
+  const next = node.nextSibling;
+  node.remove();
+  return next;
+}
+
 function merge(old, fresh) {
   if (old.isEqualNode(fresh) || old.dataset?.own !== undefined) return;
   for (const { name } of [...old.attributes]) {
@@ -55,6 +62,7 @@ function merge(old, fresh) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   }
   const held = new Map([...old.children].filter(named).map((child) => [named(child), child]));
+  const staying = new Set([...fresh.children].filter(named).map(named));
   let place = old.firstChild;
   for (const next of [...fresh.childNodes]) {
     const name = named(next);
@@ -62,16 +70,15 @@ function merge(old, fresh) {
     if (!same || same.nodeName !== next.nodeName || named(same) !== name) {
       old.insertBefore(next, place);
     } else {
+      // Moving an element would clear its focus and selection. So remove the outdated nodes that
+      // precede it, which usually leaves it in the right place.
+      while (place && place !== same && !staying.has(named(place))) place = drop(place);
       if (same === place) place = place.nextSibling; else old.insertBefore(same, place);
       if (same.nodeType === Node.ELEMENT_NODE) merge(same, next);
       else if (same.data !== next.data) same.data = next.data;
     }
   }
-  while (place) {
-    const next = place.nextSibling;
-    place.remove();
-    place = next;
-  }
+  while (place) place = drop(place);
 }
 
 let asked = 0;

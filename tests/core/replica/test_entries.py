@@ -106,3 +106,17 @@ def test_a_pickle_has_only_the_fields_that_release_0_2_knows() -> None:
     assert hashed.hash
     assert hashed.__reduce__() == (Entry, ("k", 5, b"1", 9, 7, "me", "s"))
     assert pickle.loads(pickle.dumps(hashed)) == hashed
+
+
+@pytest.mark.parametrize(
+    ("given", "shown"),
+    [
+        (entry(value=b"false"), "<Entry key='k' data=False version=5>"),
+        (entry(value=b"null", expires_at=9), "<Entry key='k' data=None version=5 expires_at=9>"),
+        (entry(value=None), "<Entry key='k' deleted version=5>"),
+        (entry(value=b"{"), "<Entry key='k' value=b'{' version=5>"),
+    ],
+    ids=["value", "expiring null", "tombstone", "invalid JSON"],
+)
+def test_repr_shows_decoded_data(given: Entry, shown: str) -> None:
+    assert repr(given) == shown

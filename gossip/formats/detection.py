@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from gossip.core.wire.export_lines import FIELDS
 from gossip.formats.export import FORMAT
-from gossip.formats.json_scanner import ArchiveFault, Scanner, refuse
+from gossip.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, refuse
 
 ENTRY_FIELDS: Final = frozenset(FIELDS)
 _MAX_NAMES: Final = 12
@@ -28,6 +28,14 @@ class Format(StrEnum):
     CONSUL = "consul"
 
 
+ACCEPTED_FORMATS: Final = (
+    "The file must be JSON in one of these formats: an export of this program (export), entries"
+    ' such as {"key": "a", "value": 1} (list), an object of keys and values (object), a saved'
+    " response of /gossip/data (data) or /gossip/state (state), or the output of"
+    " `consul kv export` (consul). Convert YAML, TOML, CSV and .env files to a JSON object first"
+)
+
+
 class _Unread(dict[str, Any]):
     """Stands for a value that is too long or too broken to be read as a whole."""
 
@@ -37,7 +45,8 @@ def recognize(scanner: Scanner) -> Format:
     opening = scanner.peek()
     if opening not in {"[", "{"}:
         first = scanner.value()
-        refuse(first.line, f"expecting a JSON object or array, not {first.text[:20]!r}")
+        problem = f"expecting a JSON object or array, not {first.text[:20]!r}"
+        refuse(first.line, problem, UnknownFormat)
     return _of_array(scanner) if opening == "[" else _of_object(scanner)
 
 
@@ -81,7 +90,9 @@ def _of_object(scanner: Scanner) -> Format:
             "it may be one entry or several keys: say which with --format list, consul or object"
         )
     if _is_of_etcd(first):
-        raise ArchiveFault("it looks like the output of etcdctl, which is no known format")
+        raise UnknownFormat("it looks like the output of etcdctl, which can't be imported")
+    if _is_of_etcd_v2(first):
+        raise UnknownFormat("it looks like a response of etcd's v2 API, which can't be imported")
     return _of_response(first) or Format.OBJECT
 
 
@@ -90,6 +101,13 @@ def _is_of_etcd(first: dict[str, Any]) -> bool:
     # An empty listing has no `kvs`.
     has_header = isinstance(header, dict) and header.keys() >= {"cluster_id", "member_id"}
     return has_header or first.keys() >= {"header", "kvs"}
+
+
+def _is_of_etcd_v2(first: dict[str, Any]) -> bool:
+    if first.keys() == {"errorCode", "message", "cause", "index"}:
+        return True
+    has_names = first.keys() - {"prevNode"} == {"action", "node"}
+    return has_names and isinstance(first["action"], str) and isinstance(first["node"], dict)
 
 
 def _of_response(first: dict[str, Any]) -> Format | None:

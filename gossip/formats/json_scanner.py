@@ -25,9 +25,13 @@ class ArchiveFault(GossipError):
     """An incomplete file, or one with an entry that no node accepts; nothing was written."""
 
 
-def refuse(line: int, problem: str) -> NoReturn:
-    """Raise `ArchiveFault` for this line."""
-    raise ArchiveFault(f"line {line} cannot be taken: {problem}")
+class UnknownFormat(ArchiveFault):
+    """The file isn't valid JSON, or is a kind of JSON document that can't be imported."""
+
+
+def refuse(line: int, problem: str, kind: type[ArchiveFault] = ArchiveFault) -> NoReturn:
+    """Raise `ArchiveFault`, or the given subclass, for this line."""
+    raise kind(f"line {line} cannot be taken: {problem}")
 
 
 class _NoNumber(Exception):
@@ -160,7 +164,7 @@ class Scanner:
         elif found[0] in ",]}" and self._text[: self._at + 1].rstrip("]} \t\r\n").endswith(","):
             problem = "a comma too many"
         shown = found[0] + found[1:].partition("\n")[0]
-        refuse(self.line, f"it is not JSON: {problem} at {shown!r}{where}")
+        refuse(self.line, f"it is not JSON: {problem} at {shown!r}{where}", UnknownFormat)
 
     def _fill(self) -> None:
         """Read so far ahead that the longest value is whole."""

@@ -9,6 +9,8 @@ import re
 from base64 import b64decode
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from itertools import islice
 from typing import Any, NoReturn, TypeAlias
 
 import msgspec
@@ -21,8 +23,8 @@ from gossip.core.wire import fields
 from gossip.core.wire.decoding import CAUSES
 from gossip.core.wire.export_lines import NO_VALUE, check_names, decode_line
 from gossip.formats import export
-from gossip.formats.detection import Format, recognize
-from gossip.formats.json_scanner import ArchiveFault, Scanner, Value, refuse
+from gossip.formats.detection import ACCEPTED_FORMATS, Format, recognize
+from gossip.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, Value, refuse
 from gossip.formats.keys import NamedKeys
 
 NumberedEntry: TypeAlias = tuple[int, Entry]
@@ -54,7 +56,8 @@ class Reader:
         self._prefix = prefix
         if not self._scanner.peek():
             raise ArchiveFault("it is empty")
-        self.format = known or recognize(self._scanner)
+        with _listing_accepted_formats():
+            self.format = known or recognize(self._scanner)
         self.left_out = Counter[str]()
         """What the file holds beside entries, counted by kind."""
         self.changed = defaultdict[Reason, NamedKeys](NamedKeys)
@@ -69,7 +72,13 @@ class Reader:
             Format.STATE: self._state,
             Format.CONSUL: self._consul,
         }
-        return read[self.format]()
+        entries = read[self.format]()
+        # A TOML file begins like a JSON array, so it fails only here. After the first entry, the
+        # format is evidently right, and a list of formats would distract from the actual error.
+        with _listing_accepted_formats():
+            first = list(islice(entries, 1))
+        yield from first
+        yield from entries
 
     # Formats
 
@@ -211,6 +220,15 @@ class Reader:
     def _note_losses(self, key: str, text: bytes, value: bytes) -> None:
         for loss in losses(text, value):
             self.changed[loss.reason].add(key)
+
+
+@contextmanager
+def _listing_accepted_formats() -> Iterator[None]:
+    """Add the list of accepted formats to the message of an `UnknownFormat` error."""
+    try:
+        yield
+    except UnknownFormat as fault:
+        raise UnknownFormat(f"{fault}. {ACCEPTED_FORMATS}") from None
 
 
 def _object(item: Value) -> dict[str, Any]:

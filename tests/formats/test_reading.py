@@ -153,6 +153,36 @@ def test_a_fault_is_named_with_line_and_cause(given: bytes | str, expected: str)
         read(given)
 
 
+UNSUPPORTED = {
+    "yaml": "flags:\n  sale: true\n",
+    "yaml document": "---\nsale: true\n",
+    "toml": "[flags]\nsale = true\n",
+    "toml array": '[[servers]]\nname = "a"\n',
+    "csv": "key,value\nsale,true\n",
+    "quoted csv": '"key","value"\n"sale","true"\n',
+    "dotenv": "# Flags\nSALE=true\n",
+    "etcd v2": '{"action":"get","node":{"dir":true,"nodes":[{"key":"/sale","value":"true"}]}}',
+    "etcd v2 error": '{"errorCode":100,"message":"Key not found","cause":"/a","index":7}',
+}
+
+
+@pytest.mark.parametrize("kind", UNSUPPORTED)
+def test_unsupported_file_is_refused_with_list_of_accepted_formats(kind: str) -> None:
+    with pytest.raises(ArchiveFault) as refusal:
+        read(UNSUPPORTED[kind])
+    assert all(f"({accepted})" in str(refusal.value) for accepted in Format)
+
+
+def test_syntax_error_after_first_entry_does_not_list_formats() -> None:
+    with pytest.raises(ArchiveFault, match=r"line 2 .* at 'oops}'$"):
+        read('{"a": 1,\n"b": oops}')
+
+
+def test_plain_object_with_keys_action_and_node_is_imported() -> None:
+    values = {"action": "get", "node": "alpha"}
+    assert read(json.dumps(values)) == (Format.OBJECT, values)
+
+
 @pytest.fixture
 def short_sight(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(json_scanner, "LONGEST", 200)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Final, Generic, TypeVar
 
 import typer
 
-from gossipnode.cli.connection import CLIENT_LOG, node
+from gossipnode.cli.connection import node
 from gossipnode.cli.data import described, print_entry
 from gossipnode.cli.exec_handler import Program, Report, deliver, follow
 from gossipnode.cli.exit_codes import ExitCode, Failure
@@ -208,11 +208,7 @@ def watch(
                 delay = min(2 * delay, LONGEST_DELAY)
             return status
 
-        try:
-            follow(bursts.of(reports), deliver_burst, once=once)
-        finally:
-            # The debouncer's thread would report that the client closes its connection.
-            CLIENT_LOG.disabled = True
+        follow(bursts.of(reports), deliver_burst, once=once)
 
 
 def wait(

@@ -3,15 +3,15 @@
 import os
 import re
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
 
 import httpx
 
 from gossip import __version__
-from gossip.utils.loopback import is_loopback
 from gossip.utils.secrecy import without_secrets
 from gossipnode.client.errors import BadRequest
+from gossipnode.client.proxies import proxy_for
 
 URL: Final = "GOSSIP_URL"
 TOKEN: Final = "GOSSIP_TOKEN"  # noqa: S105  # the name of a variable
@@ -23,10 +23,15 @@ MAX_URLS: Final = 64
 C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
 
-def clients(kind: type[C], nodes: Sequence[dict[str, Any]]) -> list[C]:
-    """Return a client of httpx for each of the `options`. Raises `BadRequest`."""
+def clients(
+    kind: type[C], nodes: Sequence[dict[str, Any]], on_request: Callable[[httpx.Request], object]
+) -> list[C]:
+    """Return an httpx client for each of the `options`. Raises `BadRequest`.
+
+    Each client calls `on_request` before it sends a request.
+    """
     try:
-        return [kind(**given) for given in nodes]
+        return [kind(**given, event_hooks={"request": [on_request]}) for given in nodes]
     except (ImportError, ValueError, httpx.InvalidURL) as error:
         # Only the proxy settings are unchecked so far. A SOCKS proxy needs another package.
         raise BadRequest(f"the proxy in the environment cannot be used: {error}") from None
@@ -43,8 +48,9 @@ def options(
     shared = {"headers": headers, "timeout": timeout, "verify": tls or _default_tls(bases)}
     # Each open stream keeps a connection. With a cap, open queries would block their own replies.
     shared["limits"] = httpx.Limits(max_connections=None, max_keepalive_connections=20)
-    # Requests to this machine use no proxy, whatever NO_PROXY says.
-    return [shared | {"base_url": base, "trust_env": not is_loopback(base.host)} for base in bases]
+    # httpx must not read the proxy variables, because it can't parse address ranges in NO_PROXY.
+    shared["trust_env"] = False
+    return [shared | {"base_url": base, "proxy": proxy_for(base)} for base in bases]
 
 
 def _urls(given: str | Sequence[str]) -> list[httpx.URL]:

@@ -10,7 +10,9 @@ from typing import Any, Self, TypeVar
 import httpx
 
 from gossipnode.client import batches, endpoints, messages
-from gossipnode.client.address import clients, options
+from gossipnode.client.address import options
+from gossipnode.client.connections import AsyncConnections
+from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
 from gossipnode.client.listen import WAIT, MessageReader, QueryStream, Subscriber
 from gossipnode.client.models import (
@@ -57,7 +59,7 @@ class AsyncClient:
         import asyncio
 
         nodes = options(url, token, timeout, tls)
-        self._http = PerProcess(lambda: clients(httpx.AsyncClient, nodes))
+        self._connections = PerProcess(lambda: AsyncConnections(nodes))
         self._nodes = NodeSelector(len(nodes))
         self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
@@ -154,7 +156,7 @@ class AsyncClient:
             except FAILURES as error:
                 if export.has_begun:
                     raise to_client_error(error, is_read=True) from error.__cause__
-                await _sleep(attempts.retry_delay(error))
+                await self._connections.get().sleep(attempts.retry_delay(error))
             else:
                 return
 
@@ -197,17 +199,11 @@ class AsyncClient:
 
     async def listen(self, prefix: str = "") -> AsyncStream[Message | Gap]:
         """Return the messages with this prefix, from now on. See `Client.listen`."""
-        return await AsyncStream.open(
-            self._read_messages(
-                Subscriber(
-                    prefix,
-                    self._urls,
-                    self._retries,
-                    self._timeout,
-                    startup_timeout=self._startup_timeout,
-                )
-            )
+        subscriber = Subscriber(
+            prefix, self._urls, self._retries, self._timeout, startup_timeout=self._startup_timeout
         )
+        items = self._until_closed(self._read_messages(subscriber), must_open=True)
+        return await AsyncStream.open(items)
 
     async def reply(self, message: Message, value: object) -> None:
         """Reply to a query, as the member that delivered it."""
@@ -236,23 +232,22 @@ class AsyncClient:
         exact: bool = False,
         on_synced: Callable[[], object] | None = None,
     ) -> AsyncGenerator[Change, None]:
-        """Yield changes of all keys that begin with `prefix`, as they happen, without end.
+        """Yield changes of all keys that begin with `prefix`, until the client is closed.
 
         With `current` it begins with the current values. See `Client.watch`.
         """
         keys = KeysTarget(prefix, current=current, exact=exact)
-        return self._read_changes(self._watcher(keys, on_synced=on_synced))
+        return self._until_closed(self._read_changes(self._watcher(keys, on_synced=on_synced)))
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
     ) -> AsyncGenerator[Member, None]:
-        """Yield each member that appears or changes its status or tags, without end.
+        """Yield each member that appears or changes its status or tags, until `close()`.
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._read_changes(
-            self._watcher(MembersTarget(current=current), on_synced=on_synced)
-        )
+        watcher = self._watcher(MembersTarget(current=current), on_synced=on_synced)
+        return self._until_closed(self._read_changes(watcher))
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
@@ -261,16 +256,22 @@ class AsyncClient:
         """
         keys = KeysTarget(key, current=True, exact=True)
         watcher = self._watcher(keys, within=within)
-        async with aclosing(self._read_changes(watcher)) as changes:
+        async with (
+            self._connections.get().interruptible(),
+            aclosing(self._read_changes(watcher)) as changes,
+        ):
             while True:
                 entry = (await anext(changes)).entry
                 if entry is not None and entry.version > newer_than:
                     return entry
 
     async def close(self) -> None:
-        """Close the connections of this process."""
-        for http in self._http.get():
-            await http.aclose()
+        """Close this process's connections, and end its watches and listeners.
+
+        You can call this from any task. Loops over `watch()`, `watch_members()` and
+        `listen()` end without an error. A pending `wait()` and all later calls raise `BadRequest`.
+        """
+        await self._connections.get().close()
 
     async def __aenter__(self) -> Self:
         return self
@@ -286,22 +287,26 @@ class AsyncClient:
     async def _call(self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
         await self._probe(attempts.probes())
-        caught_up = None
+        connections, caught_up = self._connections.get(), None
         while True:
             try:
                 # Choose the node after the wait for the semaphore: it may have failed meanwhile.
                 async with self._semaphore.get():
                     node = attempts.begin()
-                    http = self._http.get()[node]
-                    response = await http.request(**call.request(), timeout=attempts.timeout)
+                    response = await connections.send(
+                        node, **call.request(), timeout=attempts.timeout
+                    )
                 result = call.parse_response(response)
                 if call.needs_readiness(response, result) and node != caught_up:
-                    require_caught_up(await http.get("readyz", timeout=attempts.timeout))
+                    readiness = await connections.send(
+                        node, method="GET", url="readyz", timeout=attempts.timeout
+                    )
+                    require_caught_up(readiness)
                     # Ask again: it may have caught up only after that response.
                     caught_up = node
                     continue
             except FAILURES as error:
-                await _sleep(attempts.retry_delay(error))
+                await self._connections.get().sleep(attempts.retry_delay(error))
             else:
                 self._nodes.note_response(node, response)
                 attempts.succeed()
@@ -312,7 +317,7 @@ class AsyncClient:
     async def _probe(self, probes: Iterable[Probe]) -> None:
         for probe in probes:
             try:
-                probe.finish(await self._http.get()[probe.node].request(**probe.request()))
+                probe.finish(await self._connections.get().send(probe.node, **probe.request()))
             except FAILURES as error:
                 probe.finish(error)
 
@@ -328,8 +333,8 @@ class AsyncClient:
         `check` raises the error for a response that is not wanted.
         In a forked process it ends early: the rest belongs to the parent.
         """
-        pid, http = os.getpid(), self._http.get()[node]
-        response = await http.send(http.build_request(**request), stream=True)
+        pid = os.getpid()
+        response = await self._connections.get().send(node, stream=True, **request)
         parts = response.aiter_bytes()
         try:
             if not response.is_success:
@@ -366,9 +371,12 @@ class AsyncClient:
                             break
             except FAILURES as error:
                 failure = error
-            await _sleep(reader.retry_delay(failure))
+            if reader.ends_on_close:
+                self._connections.get().check_open()
+            await self._connections.get().sleep(reader.retry_delay(failure))
 
     def _watcher(self, target: WatchTarget[T], **options: Any) -> Watcher[T]:
+        self._connections.get().check_open()
         return Watcher(
             target,
             self._nodes,
@@ -397,10 +405,26 @@ class AsyncClient:
                             break
             except FAILURES as error:
                 failure = error
-            await _sleep(watcher.retry_delay(failure))
+            self._connections.get().check_open()
+            await self._connections.get().sleep(watcher.retry_delay(failure))
 
+    async def _until_closed(
+        self, items: AsyncGenerator[T, None], *, must_open: bool = False
+    ) -> AsyncGenerator[T, None]:
+        """Yield the items of a stream, and end without an error when the client is closed.
 
-async def _sleep(seconds: float) -> None:
-    import asyncio  # late, as in `AsyncClient`
-
-    await asyncio.sleep(seconds)
+        With `must_open`, closing the client before the first item raises `BadRequest` instead.
+        """
+        async with aclosing(items):
+            while True:
+                try:
+                    async with self._connections.get().interruptible():
+                        item = await anext(items)
+                except StopAsyncIteration:
+                    return
+                except ClientError:
+                    if must_open or not self._connections.get().is_closed:
+                        raise
+                    return
+                must_open = False
+                yield item

@@ -32,7 +32,7 @@ class ClientError(Exception):
 
 
 class BadRequest(ClientError):
-    """The URL, the key, the value or an option cannot be used."""
+    """The URL, the key, the value or an option cannot be used, or the client is closed."""
 
 
 class Refused(ClientError):
@@ -61,6 +61,9 @@ class Unreachable(ClientError):
 
 class Unavailable(ClientError):
     """The node, or a proxy in front of it, cannot do it now."""
+
+    retry_after: float | None = None
+    """The seconds to wait if the request was throttled with status 429, and otherwise None."""
 
 
 class Congested(Unavailable):

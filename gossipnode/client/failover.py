@@ -18,6 +18,7 @@ import httpx
 
 from gossipnode.client.endpoints import FIRST
 from gossipnode.client.responses import STALE
+from gossipnode.client.throttling import MAX_WAIT, parse_retry_after
 
 PROBE_INTERVAL: Final = 2.0
 """Seconds for which a response shows the health of a node."""
@@ -104,9 +105,9 @@ class NodeSelector:
         was_pinned, self._is_pinned = self._is_pinned, False
         return was_pinned
 
-    def avoid(self, node: int) -> None:
+    def avoid(self, node: int, *, retry_after: float | None = None) -> None:
         """Note that a node has failed, and stop preferring it."""
-        self.note_failure(node)
+        self.note_failure(node, retry_after=retry_after)
         if self._preferred == node:
             self._preferred = (node + 1) % self.count
 
@@ -124,11 +125,14 @@ class NodeSelector:
         """Remember the mark of a response that the client can use."""
         self.note(node, response.headers.get(STALE, ""))
 
-    def note_failure(self, node: int, *, is_silent: bool = False) -> None:
-        """Remember that a node is not healthy."""
+    def note_failure(
+        self, node: int, *, is_silent: bool = False, retry_after: float | None = None
+    ) -> None:
+        """Remember that a node is not healthy. `retry_after` postpones its next probe."""
         now, health = self.clock(), self._health[node]
         health.mark_unhealthy(now)
-        health.next_probe = now + (SILENT_INTERVAL if is_silent else PROBE_INTERVAL)
+        interval = SILENT_INTERVAL if is_silent else PROBE_INTERVAL
+        health.next_probe = now + max(interval, min(retry_after or 0.0, MAX_WAIT))
 
     def has_marked(self, node: int) -> bool:
         """Whether the last response of this node had a mark."""
@@ -197,6 +201,8 @@ class Probe:
         """Remember the response, or the error of the request."""
         if isinstance(outcome, httpx.Response) and outcome.is_success:
             self.nodes.note_response(self.node, outcome)
+        elif isinstance(outcome, httpx.Response) and outcome.status_code == 429:
+            self.nodes.note_failure(self.node, retry_after=parse_retry_after(outcome))
         else:
             is_silent = isinstance(outcome, httpx.TimeoutException)
             self.nodes.note_failure(self.node, is_silent=is_silent)

@@ -47,6 +47,9 @@ _log = logging.getLogger("gossipnode.client")
 class MessageReader(ABC, Generic[T_co]):
     """Parses the items of a stream, across its connections."""
 
+    ends_on_close = True
+    """Whether closing the client ends the stream without an error."""
+
     def __init__(self, attempts: Attempts) -> None:
         self.nodes = attempts.nodes
         self.is_over = False
@@ -97,7 +100,9 @@ class Subscriber(MessageReader[Message | Gap]):
     ) -> None:
         # Not the nodes of the client: the first URL has the tags, so it gets the queries.
         nodes, startup = NodeSelector(len(urls), clock), Startup(startup_timeout, clock)
-        super().__init__(Attempts(nodes, retries, timeout, is_read=True, startup=startup))
+        super().__init__(
+            Attempts(nodes, retries, timeout, is_read=True, startup=startup, max_wait=None)
+        )
         self._prefix = prefix
         self._urls = urls
         self._retries = retries
@@ -222,13 +227,16 @@ class Subscriber(MessageReader[Message | Gap]):
     def _restart(self) -> None:
         """Begin a round over all nodes. Once the caller has the stream, the rounds have no end."""
         retries = sys.maxsize if self._is_open else self._retries
-        self._attempts = Attempts(self.nodes, retries, self._timeout, is_read=True)
+        self._attempts = Attempts(self.nodes, retries, self._timeout, is_read=True, max_wait=None)
         self._is_connected = False
         self.nodes.prefer(FIRST)
 
 
 class QueryStream(MessageReader[Message]):
     """Sends a query, and takes replies until the node says that the time is over."""
+
+    # The caller must learn that the query was sent and that replies may be missing.
+    ends_on_close = False
 
     def __init__(
         self, topic: str, value: object, to: str | None, wait: float, attempts: Attempts

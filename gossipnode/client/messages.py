@@ -7,7 +7,7 @@ from typing import Final
 import httpx
 
 from gossipnode.client.endpoints import Call, json_text
-from gossipnode.client.errors import BadRequest, Congested, MemberMissing
+from gossipnode.client.errors import BadRequest, MemberMissing
 from gossipnode.client.models import Message
 from gossipnode.client.responses import fields, log_query_warnings, require_route
 from gossipnode.client.watch import check_stream
@@ -54,9 +54,4 @@ def _sent(response: httpx.Response) -> None:
     require_route(response, "carry messages")
     if response.status_code == 404:
         raise MemberMissing(response.json()["message"])
-    if response.status_code == 429:
-        refusal = Congested("the node has too many messages to send: nothing was sent")
-        if (seconds := response.headers.get("Retry-After", "")).isdecimal():
-            refusal.retry_after = float(seconds)
-        raise refusal
     fields(response)

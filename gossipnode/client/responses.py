@@ -12,6 +12,7 @@ from gossipnode.client.errors import (
     BadRequest,
     ClientError,
     ConditionFailed,
+    Congested,
     KeyMissing,
     Refused,
     StateFull,
@@ -20,9 +21,13 @@ from gossipnode.client.errors import (
     UnexpectedAnswer,
     Unsupported,
 )
+from gossipnode.client.throttling import parse_retry_after
 
 MAY_STILL_HAPPEN: Final = "may still happen"
 """Ends the message of a 503 to a write whose outcome the node does not know."""
+_CONGESTED: Final = "sent, try again later"
+"""The end of the message in a 429 response from a node whose message queue is full. Any other 429
+response comes from a rate limit, such as a REST framework throttle or a proxy."""
 
 STALE: Final = "Gossip-Stale"
 """The header with which a node marks its responses while its data may be stale."""
@@ -45,7 +50,7 @@ def fields(response: httpx.Response) -> dict[str, Any]:
     payload = _object(response)
     if response.is_success and payload.get("success") is True:
         return payload
-    error = _error(response, payload)
+    error = _throttled(response) if response.status_code == 429 else _error(response, payload)
     if isinstance(key := payload.get("key"), str):
         error.key = key
     if isinstance(reason := payload.get("reason"), str):
@@ -62,6 +67,8 @@ def not_caught_up(word: str) -> Unavailable:
 
 def require_caught_up(readiness: httpx.Response) -> None:
     """Raise `Unavailable` unless this response of `/readyz` shows that the node has caught up."""
+    if readiness.status_code == 429:
+        raise _throttled(readiness)
     payload = _object(readiness)
     words = {str(reason).partition(":")[0] for reason in payload.get("reasons", ())}
     # `starting` is the only reason that proves it: `stopping`, say, hides all others.
@@ -132,6 +139,21 @@ def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
     if response.has_redirect_location:
         return UnexpectedAnswer(f"{response.url} leads to {response.headers['Location']}: use that")
     return UnexpectedAnswer(f"{response.url} is no node: HTTP {status} {message}".rstrip())
+
+
+def _throttled(response: httpx.Response) -> Unavailable:
+    """Return the error for a 429 response, after which nothing was written or sent."""
+    seconds, payload = parse_retry_after(response), _object(response)
+    error: Unavailable
+    if payload.get("success") is False and str(payload.get("message")).endswith(_CONGESTED):
+        error = Congested("the node has too many messages to send: nothing was sent")
+    else:
+        origin = f"{response.url.scheme}://{response.url.netloc.decode()}"
+        error = Unavailable(
+            f"{origin} is limiting requests (HTTP 429, retry after {seconds:.0f} s)"
+        )
+    error.retry_after = seconds
+    return error
 
 
 def _refusal(status: int, message: str) -> ClientError:

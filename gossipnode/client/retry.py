@@ -5,6 +5,9 @@ its response was lost, a second write would overwrite what others wrote in betwe
 goes on to another node if a node says that it has written nothing. A message counts as a write.
 A write that lacks copies is made, so it is not repeated either.
 A read that a stale node has served is repeated once, if another node is healthy.
+
+A request that was throttled with status 429 had no effect, so even a write goes to the next node.
+Later rounds skip the throttled node until the time in its `Retry-After` header has passed.
 """
 
 import logging
@@ -29,6 +32,7 @@ from gossipnode.client.errors import (
 )
 from gossipnode.client.failover import NodeSelector, Probe
 from gossipnode.client.responses import lost_response_hint
+from gossipnode.client.throttling import MAX_CALL_WAIT, Throttles, retry_after
 
 TIMEOUT: Final = 10.0
 """Seconds without progress after which a request fails: more than the node's own timeouts."""
@@ -86,8 +90,16 @@ class Attempts:
         only: int | None = None,
         waits_for_copies: bool = False,
         startup: Startup | None = None,
+        max_wait: float | None = MAX_CALL_WAIT,
     ) -> None:
-        """`retries`: how many rounds may follow the first; `only`: no other node may be asked."""
+        """Prepare the first round.
+
+        `retries` is the number of rounds that may follow the first. With `only`, no other node is
+        contacted. `max_wait` is the longest `Retry-After` to wait for. Streams pass None, because
+        they don't give up on account of a long delay.
+        """
+        self._max_wait = max_wait
+        self._throttles = Throttles(nodes.clock)
         self.nodes = nodes
         self._retries = retries
         self._timeout = timeout
@@ -144,7 +156,7 @@ class Attempts:
         if isinstance(failure, Congested):
             return self._back_off(failure)
         if is_transient(failure) or isinstance(failure, AnswerLost):
-            self.nodes.avoid(self._node)
+            self.nodes.avoid(self._node, retry_after=retry_after(failure))
         elif isinstance(failure, ConditionFailed):
             # The caller reads the key next, and needs the version that this node has.
             self.nodes.pin(self._node)
@@ -156,16 +168,45 @@ class Attempts:
         if not is_transient(failure):
             raise failure
         self._errors[self._node] = failure
+        self._throttles.note(self._node, failure)
         if len(self._errors) < self._count:
             return 0.0
-        errors, self._errors = list(self._errors.values()), {}
-        may_repeat = self._is_read or any(isinstance(each, Unreachable) for each in errors)
+        return self._skip_throttled(self._next_round())
+
+    def _next_round(self) -> float:
+        """Return the usual delay before the next round. Raises `ClientError` if none is left."""
+        errors = list(self._errors.values())
+        may_repeat = self._is_read or any(
+            isinstance(each, Unreachable) or retry_after(each) is not None for each in errors
+        )
         if self._rounds == self._retries or not may_repeat:
             if self._startup is None:
                 raise combine_errors(errors)
             return self._startup.retry_delay(combine_errors(errors))
         self._rounds += 1
         return backoff(self._rounds)
+
+    def _skip_throttled(self, delay: float) -> float:
+        """Extend the delay for `Retry-After`, and exclude the nodes that need still longer.
+
+        Raises `ClientError` if that leaves no node for the next round.
+        """
+        errors = self._errors
+        waits = {node: self._throttles.remaining(node) for node in errors}
+        if self._max_wait is None:
+            # A stream continues with whichever node is available first.
+            node = min(waits, key=waits.__getitem__)
+            if waits[node] > delay:
+                _log.warning("%s; waiting", errors[node])
+                delay = waits[node]
+        else:
+            # A call has few rounds, so don't use them up on other nodes during a short throttle.
+            short = [wait for wait in waits.values() if 0 < wait <= self._max_wait]
+            delay = max(delay, min(short, default=0.0))
+        self._errors = {node: error for node, error in errors.items() if waits[node] > delay}
+        if len(self._errors) == self._count:
+            raise combine_errors(list(errors.values()))
+        return delay
 
     def succeed(self) -> None:
         """Note that the node has responded."""
@@ -204,6 +245,9 @@ def combine_errors(errors: Sequence[ClientError]) -> ClientError:
         return errors[0]
     kind = Unreachable if all(isinstance(each, Unreachable) for each in errors) else Unavailable
     error = kind("; ".join(map(str, errors)))
+    if isinstance(error, Unavailable):
+        delays = (delay for each in errors if (delay := retry_after(each)) is not None)
+        error.retry_after = min(delays, default=None)
     error.__cause__ = errors[-1]
     return error
 

@@ -60,7 +60,10 @@ class EventReader:
 
 
 class Stream(Iterator[T]):
-    """Messages or replies as they come. Only the thread that reads it may close it."""
+    """Messages or replies as they come.
+
+    Only the thread that reads the stream may close it. From another thread, close the client.
+    """
 
     def __init__(self, items: Generator[T | None, None, None]) -> None:
         self._items = items

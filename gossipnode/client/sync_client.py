@@ -2,7 +2,6 @@
 
 import os
 import ssl
-import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from types import TracebackType
@@ -11,7 +10,9 @@ from typing import Any, Self, TypeVar
 import httpx
 
 from gossipnode.client import batches, endpoints, messages
-from gossipnode.client.address import clients, options
+from gossipnode.client.address import options
+from gossipnode.client.connections import Connections
+from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
 from gossipnode.client.listen import WAIT, MessageReader, QueryStream, Subscriber
 from gossipnode.client.models import (
@@ -60,7 +61,7 @@ class Client:
         `startup_timeout`: seconds for which watches, `wait` and `listen` wait for a node to start.
         """
         nodes = options(url, token, timeout, tls)
-        self._http = PerProcess(lambda: clients(httpx.Client, nodes))
+        self._connections = PerProcess(lambda: Connections(nodes))
         self._nodes = NodeSelector(len(nodes))
         self._urls = [str(node["base_url"]) for node in nodes]
         self._timeout = timeout
@@ -175,7 +176,7 @@ class Client:
             except FAILURES as error:
                 if export.has_begun:
                     raise to_client_error(error, is_read=True) from error.__cause__
-                time.sleep(attempts.retry_delay(error))
+                self._connections.get().sleep(attempts.retry_delay(error))
             else:
                 return
 
@@ -227,17 +228,11 @@ class Client:
         The node is listening when this returns. If the connection breaks, the stream connects
         again and yields a `Gap`. A query whose asker has given up is skipped.
         """
-        return Stream.open(
-            self._read_messages(
-                Subscriber(
-                    prefix,
-                    self._urls,
-                    self._retries,
-                    self._timeout,
-                    startup_timeout=self._startup_timeout,
-                )
-            )
+        subscriber = Subscriber(
+            prefix, self._urls, self._retries, self._timeout, startup_timeout=self._startup_timeout
         )
+        items = self._until_closed(self._read_messages(subscriber), must_open=True)
+        return Stream.open(items)
 
     def reply(self, message: Message, value: object) -> None:
         """Reply to a query, as the member that delivered it."""
@@ -267,7 +262,7 @@ class Client:
         exact: bool = False,
         on_synced: Callable[[], object] | None = None,
     ) -> Generator[Change, None, None]:
-        """Yield changes of all keys that begin with `prefix`, as they happen, without end.
+        """Yield changes of all keys that begin with `prefix`, until the client is closed.
 
         With `current` it begins with the current values. If the connection breaks, it connects
         again and yields what changed meanwhile: of several changes of a key perhaps only the last.
@@ -277,18 +272,17 @@ class Client:
         With it, the watch begins only at a node that has the state of its cluster.
         """
         keys = KeysTarget(prefix, current=current, exact=exact)
-        return self._read_changes(self._watcher(keys, on_synced=on_synced))
+        return self._until_closed(self._read_changes(self._watcher(keys, on_synced=on_synced)))
 
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
     ) -> Generator[Member, None, None]:
-        """Yield each member that appears or changes its status or tags, without end.
+        """Yield each member that appears or changes its status or tags, until `close()`.
 
         With `current` it begins with all members. One that is no longer listed is `removed`.
         """
-        return self._read_changes(
-            self._watcher(MembersTarget(current=current), on_synced=on_synced)
-        )
+        watcher = self._watcher(MembersTarget(current=current), on_synced=on_synced)
+        return self._until_closed(self._read_changes(watcher))
 
     def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
         """Return the entry of a key once it has a value with a version above `newer_than`.
@@ -304,9 +298,12 @@ class Client:
                     return entry
 
     def close(self) -> None:
-        """Close the connections of this process."""
-        for http in self._http.get():
-            http.close()
+        """Close this process's connections, and end its watches and listeners.
+
+        You can call this from any thread. Loops over `watch()`, `watch_members()` and
+        `listen()` end without an error. A pending `wait()` and all later calls raise `BadRequest`.
+        """
+        self._connections.get().close()
 
     def __enter__(self) -> Self:
         return self
@@ -322,20 +319,22 @@ class Client:
     def _call(self, call: endpoints.Call[T], attempts: Attempts | None = None) -> T:
         attempts = attempts or Attempts.of(call, self._nodes, self._retries, self._timeout)
         self._probe(attempts.probes())
-        caught_up = None
+        connections, caught_up = self._connections.get(), None
         while True:
             try:
                 node = attempts.begin()
-                http = self._http.get()[node]
-                response = http.request(**call.request(), timeout=attempts.timeout)
+                response = connections.send(node, **call.request(), timeout=attempts.timeout)
                 result = call.parse_response(response)
                 if call.needs_readiness(response, result) and node != caught_up:
-                    require_caught_up(http.get("readyz", timeout=attempts.timeout))
+                    readiness = connections.send(
+                        node, method="GET", url="readyz", timeout=attempts.timeout
+                    )
+                    require_caught_up(readiness)
                     # Ask again: it may have caught up only after that response.
                     caught_up = node
                     continue
             except FAILURES as error:
-                time.sleep(attempts.retry_delay(error))
+                self._connections.get().sleep(attempts.retry_delay(error))
             else:
                 self._nodes.note_response(node, response)
                 attempts.succeed()
@@ -346,7 +345,7 @@ class Client:
     def _probe(self, probes: Iterable[Probe]) -> None:
         for probe in probes:
             try:
-                probe.finish(self._http.get()[probe.node].request(**probe.request()))
+                probe.finish(self._connections.get().send(probe.node, **probe.request()))
             except FAILURES as error:
                 probe.finish(error)
 
@@ -362,8 +361,8 @@ class Client:
         `check` raises the error for a response that is not wanted.
         In a forked process it ends early: the rest belongs to the parent.
         """
-        pid, http = os.getpid(), self._http.get()[node]
-        response = http.send(http.build_request(**request), stream=True)
+        pid = os.getpid()
+        response = self._connections.get().send(node, stream=True, **request)
         parts = response.iter_bytes()
         try:
             if not response.is_success:
@@ -399,9 +398,12 @@ class Client:
                             break
             except FAILURES as error:
                 failure = error
-            time.sleep(reader.retry_delay(failure))
+            if reader.ends_on_close:
+                self._connections.get().check_open()
+            self._connections.get().sleep(reader.retry_delay(failure))
 
     def _watcher(self, target: WatchTarget[T], **options: Any) -> Watcher[T]:
+        self._connections.get().check_open()
         return Watcher(
             target,
             self._nodes,
@@ -426,4 +428,22 @@ class Client:
                             break
             except FAILURES as error:
                 failure = error
-            time.sleep(watcher.retry_delay(failure))
+            self._connections.get().check_open()
+            self._connections.get().sleep(watcher.retry_delay(failure))
+
+    def _until_closed(
+        self, items: Generator[T, None, None], *, must_open: bool = False
+    ) -> Generator[T, None, None]:
+        """Yield the items of a stream, and end without an error when the client is closed.
+
+        With `must_open`, closing the client before the first item raises `BadRequest` instead.
+        """
+        with closing(items):
+            try:
+                for item in items:
+                    must_open = False
+                    yield item
+                    self._connections.get().check_open()
+            except ClientError:
+                if must_open or not self._connections.get().is_closed:
+                    raise

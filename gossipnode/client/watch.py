@@ -36,6 +36,7 @@ from gossipnode.client.retry import (
     to_client_error,
 )
 from gossipnode.client.sse import COMMENT, EventReader
+from gossipnode.client.throttling import Throttles, retry_after
 from gossipnode.client.watch_targets import WatchTarget
 
 IDLE_TIMEOUT: Final = 40.0
@@ -114,6 +115,7 @@ class Watcher(Generic[T]):
         self._clock = nodes.clock
         self._end = math.inf if within is None else self._clock() + within
         self._startup = Startup(startup_timeout, self._clock)
+        self._throttles = Throttles(self._clock)
         self._events = EventReader()
         self._backlog = BacklogEstimator(self._clock)
         self._idle_timeout = IDLE_TIMEOUT
@@ -156,7 +158,11 @@ class Watcher(Generic[T]):
         """Return the attempts for `to_read`. If they fail, the watch fails over."""
         retries = 0 if self._has_others else self._retries
         timeout = min(timeout, SHORT_IDLE_TIMEOUT) if self._has_others else timeout
-        return Attempts(self.nodes, retries, timeout, is_read=True, only=self._reading_node)
+        # With a time limit, leave the waiting to `retry_delay()`, which respects that limit.
+        max_wait = None if self._end == math.inf else 0.0
+        return Attempts(
+            self.nodes, retries, timeout, is_read=True, only=self._reading_node, max_wait=max_wait
+        )
 
     def receive(self, received: bytes) -> Iterator[T]:
         """Yield the changes in these bytes of the stream."""
@@ -244,12 +250,29 @@ class Watcher(Generic[T]):
         )
         if not is_transient(failure):
             raise failure
-        return min(self._fail(failure, is_over=is_over), max(left, 0.0))
+        delay = self._skip_throttled(self._fail(failure, is_over=is_over))
+        return min(delay, max(left, 0.0))
+
+    def _skip_throttled(self, delay: float) -> float:
+        """Move on to the node that may be contacted first, and return the delay until then."""
+        in_order = ((self.node + step) % self.nodes.count for step in range(self.nodes.count))
+        waits = {node: max(delay, self._throttles.remaining(node)) for node in in_order}
+        self.node = min(waits, key=waits.__getitem__)
+        if waits[self.node] > delay and not self._keeps_trying:
+            # In the other case, `_fail()` has already logged a warning.
+            _log.warning("%s; waiting", self._errors[-1])
+        return waits[self.node]
+
+    @property
+    def _keeps_trying(self) -> bool:
+        # A time limit also covers waiting for a node to start.
+        return self._has_started or self._end < math.inf
 
     def _fail(self, error: ClientError, *, is_over: bool) -> float:
         """Move to the next node, and return the delay. Raises `ClientError` to give up."""
         self._target.distrust(self.node)
-        self.nodes.note_failure(self.node)
+        self.nodes.note_failure(self.node, retry_after=retry_after(error))
+        self._throttles.note(self.node, error)
         if self._has_others:
             self.node, self._complete = (self.node + 1) % self.nodes.count, False
         self._failed += 1
@@ -257,13 +280,11 @@ class Watcher(Generic[T]):
         rounds, into_round = divmod(self._failed, self.nodes.count)
         if is_over and not into_round:
             raise combine_errors(self._errors)
-        # A time limit also covers waiting for a node to start.
-        keeps_trying = self._has_started or self._end < math.inf
-        if keeps_trying and self._failed == 1:
+        if self._keeps_trying and self._failed == 1:
             _log.warning("%s; trying %s", error, "the next node" if self._has_others else "again")
         if into_round:
             return 0.0
-        if keeps_trying or rounds <= self._retries:
+        if self._keeps_trying or rounds <= self._retries:
             return backoff(rounds)
         return self._startup.retry_delay(combine_errors(self._errors))
 

@@ -8,6 +8,7 @@ from typing import Any, TypeAlias
 import pytest
 
 from gossipnode.client import AsyncClient, Client
+from tests.client.servers import Server, serving
 from tests.support.asked_node import node
 
 __all__ = ["node"]
@@ -56,3 +57,17 @@ def connect(request: pytest.FixtureRequest) -> Iterator[Connect]:
             return client
 
         yield make
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    """A fake node that can throttle or freeze."""
+    with serving() as running:
+        yield running
+
+
+@pytest.fixture
+def other_server() -> Iterator[Server]:
+    """A second fake node, which also works as an HTTP proxy."""
+    with serving() as running:
+        yield running

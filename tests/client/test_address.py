@@ -29,9 +29,11 @@ def test_url_and_token_come_from_the_environment_if_not_given(
     assert given["headers"]["Authorization"] == "Bearer given"
 
 
-def test_a_client_uses_no_proxy_for_a_loopback_address() -> None:
-    assert not options("http://127.0.0.1:3001", None, 1.0, None)[0]["trust_env"]
-    assert options("http://node.example", None, 1.0, None)[0]["trust_env"]
+def test_a_client_uses_no_proxy_for_a_loopback_address(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("http_proxy", "http://proxy.example")
+    monkeypatch.setenv("no_proxy", "")
+    assert options("http://127.0.0.1:3001", None, 1.0, None)[0]["proxy"] is None
+    assert options("http://node.example", None, 1.0, None)[0]["proxy"] == "http://proxy.example"
 
 
 @pytest.mark.parametrize("proxy", ["socks5://127.0.0.1:1080", "ftp://127.0.0.1", "http://[::1"])

@@ -179,7 +179,7 @@ def test_the_client_needs_no_django(node: NodeProcess) -> None:
         "import sys; sys.modules['django'] = None\n"
         "from gossipnode.client import Client\n"
         "with Client() as client: print(client.set('free', 1).value)\n"
-        "print([name for name in sys.modules if name.startswith('gossip.')])"
+        "print(sorted(name for name in sys.modules if name.startswith('gossip.')))"
     )
     done = subprocess.run(
         [sys.executable, "-c", program],
@@ -197,4 +197,4 @@ def test_the_client_needs_no_django(node: NodeProcess) -> None:
         "gossip.utils.loopback",
         "gossip.utils.secrecy",
     ]
-    assert done.stdout == f"1\n{loaded}\n"
+    assert done.stdout == f"1\n{sorted(loaded)}\n"

@@ -18,8 +18,11 @@ SLOW = b'event: end\ndata: {"reason":"slow","message":"Too slow"}\n\n'
 
 def test_a_congested_node_is_asked_again_after_its_time_and_never_left() -> None:
     attempts = Attempts(NodeSelector(2), 2, 10.0, is_read=False)
+    body = {"success": False, "message": "The queue is full: nothing was sent, try again later"}
     with pytest.raises(Congested) as refusal:
-        messages.send("t", 1, None).parse_response(answer(429, {}, "POST", **{"Retry-After": "3"}))
+        messages.send("t", 1, None).parse_response(
+            answer(429, body, "POST", **{"Retry-After": "3"})
+        )
     for _ in range(2):
         assert (attempts.begin(), attempts.retry_delay(refusal.value)) == (0, 3.0)
     with pytest.raises(Congested):

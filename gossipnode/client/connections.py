@@ -1,0 +1,164 @@
+"""The connections that a client has in one process, and how closing them interrupts their users.
+
+Closing an httpx client doesn't wake a thread that is waiting for a socket, or a task that is
+connecting. These classes do, so that watches and listeners end as soon as their client is closed.
+They find the sockets through the `trace` extension of httpx.
+"""
+
+import socket
+import time
+import weakref
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import TYPE_CHECKING, Any, Final
+
+import httpx
+
+from gossipnode.client.address import clients
+from gossipnode.client.errors import BadRequest
+
+if TYPE_CHECKING:
+    import asyncio
+
+SLEEP_SLICE: Final = 0.1
+"""The seconds between two checks of whether the client was closed while a thread sleeps. Waiting
+for a `threading.Event` would avoid the checks, but Ctrl-C can't interrupt that on Windows."""
+
+
+class _Closable:
+    is_closed = False
+
+    def check_open(self) -> None:
+        """Raise `BadRequest` if the client has been closed."""
+        if self.is_closed:
+            raise BadRequest("the client is closed") from None
+
+
+class Connections(_Closable):
+    """The httpx clients of a `Client`, one for each node."""
+
+    def __init__(self, nodes: Sequence[dict[str, Any]]) -> None:
+        self._clients = clients(httpx.Client, nodes, self._trace_request)
+        # Unlike a `WeakSet`, a plain set can be copied while other threads change it.
+        self._sockets: set[weakref.ref[socket.socket]] = set()
+
+    def send(self, node: int, *, stream: bool = False, **request: Any) -> httpx.Response:
+        """Send a request to a node. Raises `BadRequest` if the client has been closed."""
+        self.check_open()
+        http = self._clients[node]
+        try:
+            return http.send(http.build_request(**request), stream=stream)
+        except RuntimeError:
+            # Another thread may have closed the client since the check above.
+            self.check_open()
+            raise
+
+    def sleep(self, seconds: float) -> None:
+        """Wait before a retry. Raises `BadRequest` as soon as the client is closed."""
+        end = time.monotonic() + seconds
+        while not self.is_closed and (left := end - time.monotonic()) > 0:
+            time.sleep(min(left, SLEEP_SLICE))
+        self.check_open()
+
+    def close(self) -> None:
+        """Close all connections, and wake the threads that are waiting for them."""
+        self.is_closed = True
+        for reference in self._sockets.copy():
+            if (connection := reference()) is not None:
+                _shut_down(connection)
+        for http in self._clients:
+            http.close()
+
+    def _trace_request(self, request: httpx.Request) -> None:
+        """Track the socket of the connection that this request opens, if it opens one."""
+        current: socket.socket | None = None
+        duplicates: list[socket.socket] = []
+
+        def trace(event: str, info: dict[str, Any]) -> None:
+            nonlocal current
+            if event.endswith(".start_tls.started") and current is not None:
+                # The handshake takes over the socket's descriptor, so only a duplicate can
+                # interrupt it. If duplicating fails, the handshake runs until its timeout.
+                with suppress(OSError):
+                    current = socket.fromfd(current.fileno(), current.family, current.type)
+                    self._track(current)
+                    duplicates.append(current)
+            elif event.endswith((".start_tls.complete", ".start_tls.failed")) and duplicates:
+                duplicates.pop().close()
+            if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
+                current = info["return_value"].get_extra_info("socket")
+                if current is not None:
+                    self._track(current)
+
+        request.extensions["trace"] = trace
+
+    def _track(self, connection: socket.socket) -> None:
+        self._sockets.add(weakref.ref(connection, self._sockets.discard))
+        if self.is_closed:
+            _shut_down(connection)
+
+
+def _shut_down(connection: socket.socket) -> None:
+    # `SSLSocket.shutdown()` would also discard the TLS state, which another thread may be using.
+    with suppress(OSError):
+        socket.socket.shutdown(connection, socket.SHUT_RDWR)
+
+
+class AsyncConnections(_Closable):
+    """The httpx clients of an `AsyncClient`, one for each node."""
+
+    def __init__(self, nodes: Sequence[dict[str, Any]]) -> None:
+        self._clients = clients(httpx.AsyncClient, nodes, _close_after_failed_handshake)
+        self._scopes: set[asyncio.Timeout] = set()
+
+    async def send(self, node: int, *, stream: bool = False, **request: Any) -> httpx.Response:
+        """Send a request to a node. Raises `BadRequest` if the client has been closed."""
+        self.check_open()
+        http = self._clients[node]
+        return await http.send(http.build_request(**request), stream=stream)
+
+    async def sleep(self, seconds: float) -> None:
+        """Wait before a retry. Raises `BadRequest` as soon as the client is closed."""
+        # Importing asyncio at the top would slow down scripts that only use `Client`.
+        import asyncio
+
+        async with self.interruptible():
+            await asyncio.sleep(seconds)
+
+    @asynccontextmanager
+    async def interruptible(self) -> AsyncIterator[None]:
+        """Cancel the block, and raise `BadRequest`, when the client is closed."""
+        import asyncio
+
+        self.check_open()
+        try:
+            async with asyncio.timeout(None) as scope:
+                self._scopes.add(scope)
+                try:
+                    yield
+                finally:
+                    self._scopes.discard(scope)
+        except TimeoutError:
+            self.check_open()
+            raise
+
+    async def close(self) -> None:
+        """Close all connections, and interrupt the `interruptible()` blocks."""
+        self.is_closed = True
+        while self._scopes:
+            self._scopes.pop().reschedule(0)
+        for http in self._clients:
+            await http.aclose()
+
+
+async def _close_after_failed_handshake(request: httpx.Request) -> None:
+    """Close the request's connection if its TLS handshake is cancelled, which httpx doesn't do."""
+    opened: list[Any] = []
+
+    async def trace(event: str, info: dict[str, Any]) -> None:
+        if event.endswith(".connect_tcp.complete"):
+            opened.append(info["return_value"])
+        elif event.endswith(".start_tls.failed") and opened:
+            await opened.pop().aclose()
+
+    request.extensions["trace"] = trace

@@ -1,0 +1,88 @@
+"""Chooses the HTTP proxy for the URL of a node from the environment.
+
+httpx can read the same variables, but it ignores IPv4 ranges in `NO_PROXY` and raises an error for
+IPv6 ranges. The client therefore makes the choice itself, once for each URL. Every form of entry
+that httpx supports has the same meaning here.
+"""
+
+import logging
+import re
+from contextlib import suppress
+from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+from typing import Final
+from urllib.request import getproxies
+
+import httpx
+
+from gossip.utils.loopback import is_loopback
+
+_ENTRY: Final = re.compile(
+    r"(?:(?P<scheme>[a-z]+)://)?"
+    r"(?P<host>\[[^\]]+\](?:/\d+)?|\*?[\w.-]*(?:/\d+)?)"
+    r"(?::(?P<port>\d{1,5}))?/?"
+)
+_DEFAULT_PORTS: Final = {"http": 80, "https": 443}
+
+_log = logging.getLogger("gossipnode.client")
+
+
+def proxy_for(url: httpx.URL) -> str | None:
+    """Return the URL of the proxy to use for a node, or None to connect directly.
+
+    Loopback addresses never use a proxy. If a proxy applies, this logs a warning for each invalid
+    entry in `NO_PROXY`, because that entry may have been meant to exempt the node.
+    """
+    if is_loopback(url.host):
+        return None
+    proxies = getproxies()
+    proxy = proxies.get(url.scheme) or proxies.get("all")
+    if not proxy:
+        return None
+    invalid = []
+    for entry in proxies.get("no", "").replace(",", " ").split():
+        try:
+            if _matches(entry.lower(), url):
+                return None
+        except ValueError:
+            invalid.append(entry)
+    for entry in invalid:
+        _log.warning("ignoring %r in NO_PROXY: it is not a host name, address or range", entry)
+    return proxy if "://" in proxy else f"http://{proxy}"
+
+
+def _matches(entry: str, url: httpx.URL) -> bool:
+    """Return whether an entry of `NO_PROXY` exempts the URL. Raises `ValueError` if invalid."""
+    # An IPv6 address without brackets has colons that don't introduce a port.
+    with suppress(ValueError):
+        return _contains(ip_network(entry, strict=False), url.host)
+    parts = _ENTRY.fullmatch(entry)
+    if parts is None or not (parts["scheme"] or parts["host"]):
+        raise ValueError(entry)
+    scheme, pattern, port = parts.group("scheme", "host", "port")
+    return (
+        _matches_host(pattern, url.host, include_subdomains=scheme is None)
+        and scheme in {None, "all", url.scheme}
+        and (port is None or int(port) == (url.port or _DEFAULT_PORTS[url.scheme]))
+    )
+
+
+def _matches_host(pattern: str, host: str, *, include_subdomains: bool) -> bool:
+    if pattern in {"", "*"}:
+        return True
+    if pattern.startswith("[") or "/" in pattern:
+        return _contains(ip_network(re.sub(r"[\[\]]", "", pattern), strict=False), host)
+    name, host = pattern.removeprefix("*").removesuffix("."), host.removesuffix(".")
+    if name.startswith("."):
+        return host.endswith(name)
+    include_subdomains = include_subdomains or pattern.startswith("*")
+    return host == name or (include_subdomains and host.endswith(f".{name}"))
+
+
+def _contains(network: IPv4Network | IPv6Network, host: str) -> bool:
+    """Return whether the host is an address in the network. Host names are not resolved."""
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return False
+    mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
+    return address in network or (mapped is not None and mapped in network)

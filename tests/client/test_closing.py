@@ -1,0 +1,151 @@
+"""Closing a client ends its watches and listeners promptly and quietly."""
+
+import asyncio
+import inspect
+import socket
+import ssl
+import threading
+from collections.abc import AsyncIterator
+
+import pytest
+
+from gossipnode.client import AnswerLost, AsyncClient, BadRequest, Client, ClientError
+from tests.client.servers import serving
+from tests.support.asked_node import url
+from tests.support.certificate import certified
+
+PROMPTLY = 3.0
+"""Seconds. This is well below the timeouts that would end a stream anyway."""
+
+
+@pytest.fixture(params=[Client, AsyncClient])
+def kind(request):
+    return request.param
+
+
+async def outcome_of_closing(client, begin, is_blocked):
+    """Consume `begin()` in a thread or task, and close the client once `is_blocked()` is true.
+
+    Returns the exception that the consumer raised, or None.
+    """
+    outcome = []
+
+    def consume():
+        try:
+            list(begin())
+        except (ClientError, RuntimeError) as error:
+            outcome.append(error)
+        else:
+            outcome.append(None)
+
+    async def consume_async():
+        try:
+            items = begin()
+            if inspect.isawaitable(items):
+                items = await items
+            async for _ in items:
+                pass
+        except (ClientError, RuntimeError) as error:
+            outcome.append(error)
+        else:
+            outcome.append(None)
+
+    if isinstance(client, Client):
+        threading.Thread(target=consume, daemon=True).start()
+    else:
+        task = asyncio.create_task(consume_async())
+    await until(is_blocked, 10)
+    # Nothing shows when the consumer has read the response and is waiting again.
+    await asyncio.sleep(0.1)
+    assert not outcome
+    if isinstance(client, Client):
+        client.close()
+    else:
+        await client.close()
+        await asyncio.wait_for(task, PROMPTLY)
+    await until(lambda: outcome, PROMPTLY)
+    return outcome[0]
+
+
+async def until(condition, seconds):
+    async with asyncio.timeout(seconds):
+        while not condition():
+            await asyncio.sleep(0.01)
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize(("method", "requests"), [("watch", 2), ("listen", 1)])
+async def test_close_ends_idle_stream(kind, scheme, method, requests, tmp_path, caplog):
+    certificate = certified("localhost", tmp_path)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certificate)
+    with serving(tls if scheme == "https" else None) as server:
+        client = kind(server.url, tls=ssl.create_default_context(cafile=certificate))
+        begin = getattr(client, method)
+        error = await outcome_of_closing(client, begin, lambda: len(server.requests) == requests)
+    assert (error, caplog.messages) == (None, [])
+
+
+async def test_close_ends_member_watch_of_real_node(kind, node, caplog):
+    client, synced = kind(url(node)), threading.Event()
+    members = client.watch_members(current=True, on_synced=synced.set)
+    assert await outcome_of_closing(client, lambda: members, synced.is_set) is None
+    assert caplog.messages == []
+
+
+async def test_close_ends_watch_waiting_for_response_headers(kind, server, caplog):
+    server.is_frozen = True
+    client = kind(server.url)
+    assert await outcome_of_closing(client, client.watch, lambda: server.requests) is None
+    assert caplog.messages == []
+
+
+async def test_close_ends_watch_during_tls_handshake(kind):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        client = kind(f"https://127.0.0.1:{silent.getsockname()[1]}")
+        accepted = asyncio.create_task(asyncio.to_thread(silent.accept))
+        try:
+            assert await outcome_of_closing(client, client.watch, accepted.done) is None
+        finally:
+            (await accepted)[0].close()
+
+
+async def test_close_ends_watch_waiting_for_retry_after(kind, server):
+    server.throttle(1, "50")
+    client = kind(server.url)
+    assert await outcome_of_closing(client, client.watch, lambda: server.requests) is None
+    assert len(server.requests) == 1
+
+
+async def test_close_makes_pending_wait_raise(kind, server):
+    client = kind(server.url)
+    error = await outcome_of_closing(
+        client, lambda: client.wait("k", newer_than=5), lambda: len(server.requests) == 2
+    )
+    assert repr(error) == "BadRequest('the client is closed')"
+
+
+@pytest.mark.parametrize("method", ["set", "ask"])
+async def test_close_during_write_raises_answer_lost(kind, server, method):
+    server.is_frozen = True
+    client = kind(server.url)
+    write = getattr(client, method)
+    error = await outcome_of_closing(client, lambda: write("k", 1), lambda: server.requests)
+    assert isinstance(error, AnswerLost)
+
+
+@pytest.mark.parametrize("method", ["get", "watch", "listen", "wait"])
+async def test_closed_client_raises_bad_request(kind, server, method):
+    async def call(function, *arguments):
+        result = function(*arguments)
+        if inspect.isawaitable(result):
+            await result
+        elif isinstance(result, AsyncIterator):
+            await anext(result)
+
+    client = kind(server.url)
+    await call(client.close)
+    await call(client.close)
+    with pytest.raises(BadRequest, match="the client is closed"):
+        await call(getattr(client, method), "k")
+    assert server.requests == []

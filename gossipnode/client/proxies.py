@@ -18,8 +18,11 @@ from gossip.utils.loopback import is_loopback
 
 _ENTRY: Final = re.compile(
     r"(?:(?P<scheme>[a-z]+)://)?"
-    r"(?P<host>\[[^\]]+\](?:/\d+)?|\*?[\w.-]*(?:/\d+)?)"
-    r"(?::(?P<port>\d{1,5}))?/?"
+    r"(?P<host>(?:\[[^\]]+\]|\d+(?:\.\d+)*)(?:/\d+)?|\*?[\w.-]*)"
+    r"(?::(?P<port>\d{1,5})?)?"
+    # A path is ignored, as in httpx. One that starts with a digit must follow a scheme, so that a
+    # mistyped range is reported.
+    r"(?:/(?(scheme)|(?!\d)).*)?"
 )
 _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
@@ -71,11 +74,19 @@ def _matches_host(pattern: str, host: str, *, include_subdomains: bool) -> bool:
         return True
     if pattern.startswith("[") or "/" in pattern:
         return _contains(ip_network(re.sub(r"[\[\]]", "", pattern), strict=False), host)
-    name, host = pattern.removeprefix("*").removesuffix("."), host.removesuffix(".")
+    name, host = _normalize_name(pattern.removeprefix("*")), _normalize_name(host)
     if name.startswith("."):
         return host.endswith(name)
     include_subdomains = include_subdomains or pattern.startswith("*")
     return host == name or (include_subdomains and host.endswith(f".{name}"))
+
+
+def _normalize_name(name: str) -> str:
+    """Return a host name without its trailing dot, and with international labels in Punycode."""
+    return ".".join(
+        label if label.isascii() else f"xn--{label.encode('punycode').decode()}"
+        for label in name.removesuffix(".").split(".")
+    )
 
 
 def _contains(network: IPv4Network | IPv6Network, host: str) -> bool:

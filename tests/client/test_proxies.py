@@ -51,6 +51,14 @@ def address(server):
         ("node.example:80", "node.example", "node.example:3001"),
         ("http://node.example", "node.example:3001", "a.node.example"),
         ("all://*node.example,https://b.example", "a.node.example", "b.example"),
+        ("http://node.example:3001/app/", "node.example:3001/app", "node.example:3002/app"),
+        ("http://10.0.0.5/app", "10.0.0.5/app", "10.0.0.6/app"),
+        ("http://node.example/2024/app", "node.example/2024/app", "b.example"),
+        ("node.example/app", "node.example", "b.example"),
+        ("node.example:", "node.example:3001", "b.example"),
+        ("http://xn--bcher-kva.example", "xn--bcher-kva.example", "bucher.example"),
+        ("xn--bcher-kva.example", "bücher.example", "bucher.example"),
+        ("bücher.example", "a.bücher.example", "a.bucher.example"),
         ("a.example, ,fd00::/8 10.0.0.0/8,", "10.0.0.5", "b.example"),
     ],
 )
@@ -70,7 +78,7 @@ def test_proxy_depends_on_scheme_and_wildcard_disables_it(monkeypatch):
     assert proxy_of("https://node.example") is None
 
 
-@pytest.mark.parametrize("entry", ["10.0.0.0/33", "10.*", "fd00:::/8", "[fd00"])
+@pytest.mark.parametrize("entry", ["10.0.0.0/33", "10.0.0.0/8x", "10.*", "fd00:::/8", "[fd00"])
 def test_invalid_entry_logs_warning_only_if_proxy_is_used(monkeypatch, caplog, entry):
     monkeypatch.setenv("HTTP_PROXY", PROXY)
     monkeypatch.setenv("NO_PROXY", f"{entry},node.example")

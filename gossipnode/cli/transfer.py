@@ -84,6 +84,9 @@ def _export(client: Client, file: str, prefix: str) -> str:
     try:
         lines = _begun(client.export(prefix))
     except Unavailable as refusal:
+        if refusal.retry_after is not None:
+            # The request was throttled, which says nothing about missing keys.
+            raise
         # This fails too, unless missing keys were the cause.
         lines, why = _begun(client.export(prefix, partial=True)), refusal
     if why and would_replace(file):
@@ -170,8 +173,13 @@ def _probe_merge(client: Client, key: str) -> None:
 def _probe_writes(client: Client, plan: ImportPlan) -> None:
     for batch in in_batches(_impossible_write(entry.key) for entry in plan.spool):
         # A node checks the scope of all keys first.
-        with suppress(ConditionFailed, Unavailable):
-            client.batch(batch)
+        try:
+            with suppress(ConditionFailed):
+                client.batch(batch)
+        except Unavailable as error:
+            if error.retry_after is not None:
+                # The request was throttled, so the node hasn't checked the scope.
+                raise
     for owner, entries in groupby(plan.spool.entries(OWNED), lambda entry: owner_of(entry.key)):
         if owner is None:
             continue

@@ -6,6 +6,8 @@ from email.utils import formatdate
 import httpx
 import pytest
 
+from gossipnode.cli.exit_codes import ExitCode
+from gossipnode.cli.main import main
 from gossipnode.client import Congested, Unavailable, WaitTimeout, endpoints
 from gossipnode.client.failover import NodeSelector, Probe
 from gossipnode.client.listen import Subscriber
@@ -144,3 +146,12 @@ def test_throttled_node_is_not_probed_before_retry_after():
     assert list(nodes.probes(1)) == []
     clock.now += 1
     assert [probe.node for probe in nodes.probes(1)] == [0]
+
+
+def test_throttled_export_does_not_fall_back_to_partial(server, tmp_path, capsys, monkeypatch):
+    # The command sets this variable, so let the fixture restore it.
+    monkeypatch.setenv("GOSSIP_URL", "")
+    server.throttle(1, "11")
+    code = main(["export", str(tmp_path / "state.jsonl"), "--url", server.url])
+    assert (code, len(server.requests)) == (ExitCode.UNREACHABLE, 1)
+    assert "HTTP 429" in capsys.readouterr().err

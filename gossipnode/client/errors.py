@@ -9,7 +9,7 @@
     ├── ConditionFailed   the condition of the write does not hold; nothing was written
     ├── Unreachable       no connection could be made; nothing was done
     ├── Unavailable       the node cannot do it now; nothing was written, try again later
-    │   └── Congested     the node has too many messages to send; nothing was sent
+    │   └── Congested     a full queue or a rate limit refused a message; nothing was sent
     ├── AnswerLost        the response was lost; the write or the message may have arrived
     ├── Unconfirmed       the write is made, but fewer nodes than wanted have confirmed a copy
     ├── UnexpectedAnswer  the response is not from a node: perhaps the URL is wrong
@@ -67,7 +67,10 @@ class Unavailable(ClientError):
 
 
 class Congested(Unavailable):
-    """The node has too many messages to send, and refuses this one."""
+    """A message was refused with status 429, so nothing was sent."""
+
+    throttled: bool = False
+    """True if a rate limit refused the request, and False if the node's message queue is full."""
 
     retry_after: float = 1.0
     """Seconds that the node asks senders to wait."""

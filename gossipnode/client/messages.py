@@ -7,7 +7,7 @@ from typing import Final
 import httpx
 
 from gossipnode.client.endpoints import Call, json_text
-from gossipnode.client.errors import BadRequest, MemberMissing
+from gossipnode.client.errors import BadRequest, Congested, MemberMissing, Unavailable
 from gossipnode.client.models import Message
 from gossipnode.client.responses import fields, log_query_warnings, require_route
 from gossipnode.client.watch import check_stream
@@ -54,4 +54,12 @@ def _sent(response: httpx.Response) -> None:
     require_route(response, "carry messages")
     if response.status_code == 404:
         raise MemberMissing(response.json()["message"])
-    fields(response)
+    try:
+        fields(response)
+    except Unavailable as error:
+        if error.retry_after is None or isinstance(error, Congested):
+            raise
+        # Senders catch `Congested` for every 429 response, so a rate limit raises it too.
+        refusal = Congested(str(error))
+        refusal.throttled, refusal.retry_after = True, error.retry_after
+        raise refusal from None

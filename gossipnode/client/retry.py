@@ -153,7 +153,7 @@ class Attempts:
         Raises `ClientError` if there is none.
         """
         failure = to_client_error(error, is_read=self._is_read)
-        if isinstance(failure, Congested):
+        if isinstance(failure, Congested) and not failure.throttled:
             return self._back_off(failure)
         if is_transient(failure) or isinstance(failure, AnswerLost):
             self.nodes.avoid(self._node, retry_after=retry_after(failure))
@@ -244,7 +244,11 @@ def combine_errors(errors: Sequence[ClientError]) -> ClientError:
     if len(errors) == 1:
         return errors[0]
     kind = Unreachable if all(isinstance(each, Unreachable) for each in errors) else Unavailable
-    error = kind("; ".join(map(str, errors)))
+    message = "; ".join(map(str, errors))
+    error = kind(message)
+    if any(isinstance(each, Congested) for each in errors):
+        error = Congested(message)
+        error.throttled = True
     if isinstance(error, Unavailable):
         delays = (delay for each in errors if (delay := retry_after(each)) is not None)
         error.retry_after = min(delays, default=None)

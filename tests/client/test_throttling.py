@@ -56,8 +56,16 @@ def test_call_raises_instead_of_waiting_for_long_retry_after(connect, server, us
     server.throttle(1, "11")
     with pytest.raises(Unavailable, match="HTTP 429, retry after 11 s") as raised:
         USES[use](connect(server.url))
-    assert not isinstance(raised.value, Congested)
+    assert isinstance(raised.value, Congested) == (use == "send")
     assert (raised.value.retry_after, len(server.requests)) == (11, 1)
+
+
+def test_message_throttled_by_every_node_raises_congested(connect, server, other_server):
+    server.throttle(1, "30")
+    other_server.throttle(1, "20")
+    with pytest.raises(Congested) as raised:
+        connect([server.url, other_server.url]).send("topic", 1)
+    assert (raised.value.throttled, raised.value.retry_after) == (True, 20)
 
 
 def test_throttled_conditional_write_stays_at_first_url(connect, server, other_server):

@@ -216,7 +216,7 @@ class EntryAdmin(GossipAdmin):
         """Return the fields of the add page, the change page or the read-only page."""
         editable = "value", "as_text", "seen"
         if obj is None:
-            return "key", *editable
+            return "key", *editable, "seen_key"
         value = editable if self.has_change_permission(request, obj) else ("readonly_value",)
         return "key", *value, "version", "written", "writer", "expires"
 

@@ -74,6 +74,9 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     The write fails if the entry has changed since. Without this field, it is unconditional.
     """
 
+    seen_key = forms.CharField(required=False, strip=False, widget=forms.HiddenInput)
+    """The key to which `seen` refers after a conflict on the add page."""
+
     may_change = True
     """Whether the user has the change permission. Without it, no value is ever overwritten."""
     unchanged = False
@@ -130,8 +133,12 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             return cleaned
         # The key of an existing row is an alias. See `gossip.admin.changelist.alias()`.
         key = cleaned.get("key") or literal(self.instance.key)
+        # After a conflict on the add page, the user may have chosen another key. The user hasn't
+        # seen that key's value, even if it happens to have the same version.
+        is_other_key = cleaned["seen_key"] not in {"", key}
+        seen = cleaned["seen"] if self.may_change and not is_other_key else 0
         try:
-            self._write(key, cleaned["value"].encode(), cleaned["seen"] if self.may_change else 0)
+            self._write(key, cleaned["value"].encode(), seen)
         except WriteUnconfirmed as warning:
             self.unconfirmed = warning
         except WriteUnanswered as unknown:
@@ -160,14 +167,10 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             if refusal.reason != "condition":
                 raise
             current = services.get(key)
-            if self._is_already_stored(current, value):
-                # The second request of a double click finds the value that the first one wrote.
-                self.unchanged = True
-            elif current is None and seen and "key" in self.fields:
-                # After a conflict on the add page, the user has chosen an unused key instead.
-                self._write(key, value, 0)
-            else:
+            if not self._is_already_stored(current, value):
                 raise self._conflict_error(current) from None
+            # The second request of a double click finds the value that the first one wrote.
+            self.unchanged = True
 
     def _is_already_stored(self, current: Entry | None, value: bytes) -> bool:
         """Return True if writing this value would make no difference to the current entry."""
@@ -194,6 +197,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         # `copy()` returns a mutable QueryDict. Unpacking it would turn every value into a list.
         data: Any = copy(self.data)
         data[self.add_prefix("seen")] = str(0 if current is None else current.version)
+        data[self.add_prefix("seen_key")] = self.cleaned_data.get("key", "")
         self.data = data
         if current is None or current.value is None:
             return forms.ValidationError(

@@ -308,3 +308,15 @@ def test_view_only_user_sees_formatted_value_and_no_buttons(store):
     page = logged_in("view").get(CHANGE)
     assert "&lt;b&gt;<br>  second" in page.text.replace("\n", "<br>")
     assert (read_form(page).buttons, link(page, "Delete")) == ([], None)
+
+
+def test_choosing_other_existing_key_after_conflict_does_not_overwrite_value(client, store):
+    # Keys that are written in the same millisecond can have the same version.
+    store(THEIRS)
+    store(Entry("other", THEIRS.version, b'"kept"'))
+    page = open_form(client, ADD).fill(key="k", value="1").submit()
+    page = read_form(page).fill(key="other").submit()
+    assert stored("other") == b'"kept"'
+    assert 'Its current value is "kept"' in messages(page)[0]
+    read_form(page).submit()
+    assert (stored(), stored("other")) == (b'"theirs"', b"1")

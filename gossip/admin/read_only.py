@@ -73,6 +73,14 @@ class ReadOnlyAdmin(GossipAdmin):
         view = RedirectView.as_view(pattern_name=target, query_string=True)
         return path(f"now/{name}/", self.admin_site.admin_view(view), name=f"gossip_{name}")
 
+    def history_view(
+        self, request: HttpRequest, object_id: str, extra_context: Any = None
+    ) -> HttpResponse:
+        """Check the permission first, because Django's view reveals whether the object exists."""
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        return super().history_view(request, object_id, extra_context)
+
     def has_add_permission(self, _request: HttpRequest, _obj: Any = None) -> bool:
         """Return False, because only the node itself changes this data."""
         return False
@@ -176,6 +184,9 @@ class MemoryListAdmin(ReadOnlyAdmin):
         self, request: HttpRequest, queryset: Any, per_page: int, *arguments: Any, **options: Any
     ) -> "Paginator[Any]":
         """Paginate the items that match the filter and the search, in the requested order."""
+        if queryset.model is not self.model:
+            # Django also calls this method for the log entries on an object's history page.
+            return super().get_paginator(request, queryset, per_page, *arguments, **options)
         items = self.items()
         if only := request.GET.get("only"):
             items = list(filter(self.filters[only], items))

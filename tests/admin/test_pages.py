@@ -405,3 +405,17 @@ def test_login_hint_does_not_need_manage_py_in_wheel_installation(monkeypatch, t
     for response in stranger.get("/admin/login/"), failed_login:
         assert "python -m django createsuperuser --settings " in response.text
         assert "manage.py" not in response.text
+
+
+@pytest.mark.parametrize("query", ["", "?only=unknown"])
+def test_change_history_of_member_lists_log_entries_instead_of_members(client, port, query):
+    port.know("0xa")
+    page = client.get(f"{MEMBERS}0xa/history/{query}")
+    assert list(page.context["action_list"]) == []
+
+
+def test_change_history_does_not_reveal_members_to_user_without_permission(client, port):
+    port.know("0xa")
+    client.force_login(User.objects.create_user("nobody", is_staff=True))
+    for node_id in ("0xa", "0xb"):
+        assert client.get(f"{MEMBERS}{node_id}/history/").status_code == 403

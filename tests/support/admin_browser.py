@@ -29,6 +29,10 @@ class Browser:
         assert answer.status_code == 200, answer.text
         return answer.text
 
+    def status(self, path: str) -> int:
+        """Return the status code of a page, after following any redirects."""
+        return self._http.get(path).status_code
+
     def post(self, path: str, *, to: str | None = None, **fields: str) -> httpx.Response:
         """Send the form of this page, which may lead `to` another path."""
         token = TOKEN.search(self.get(path))

@@ -158,6 +158,12 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
         """
         if not self.has_view_permission(request):
             raise PermissionDenied
+        return self.no_node_page(request, error, **context)
+
+    def no_node_page(
+        self, request: HttpRequest, error: Exception, **context: Any
+    ) -> TemplateResponse:
+        """Return the 503 page for a view that has already checked the user's permission."""
         title = str(self.opts.verbose_name_plural).capitalize()
         message = with_code(str(error))
         response = self.page(request, "no_node", 503, title=title, message=message, **context)

@@ -181,9 +181,14 @@ class MemberAdmin(MemoryListAdmin):
         if request.method == "POST":
             self._forget(request, wanted)
             return HttpResponseRedirect(back)
+        try:
+            others = live.all_members()[1:]
+        except live.NO_NODE as error:
+            # `nothing_to_show()` requires the view permission, which this page doesn't.
+            return self.no_node_page(request, error)
         chosen = [
             (view.node_id, display_name(view.record))
-            for view in live.all_members()[1:]
+            for view in others
             if view.node_id in wanted or (not wanted and view.status == "lost")
         ]
         members, more = chosen[:FORGET_AT_ONCE], len(chosen[FORGET_AT_ONCE:])

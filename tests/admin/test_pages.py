@@ -419,3 +419,12 @@ def test_change_history_does_not_reveal_members_to_user_without_permission(clien
     client.force_login(User.objects.create_user("nobody", is_staff=True))
     for node_id in ("0xa", "0xb"):
         assert client.get(f"{MEMBERS}{node_id}/history/").status_code == 403
+
+
+def test_forget_page_explains_missing_node_to_user_who_may_only_forget(client):
+    user = User.objects.create_user("forgetter", is_staff=True)
+    user.user_permissions.add(Permission.objects.get(codename="delete_peerrow"))
+    client.force_login(user)
+    page = client.get(FORGET)
+    assert page.status_code == 503
+    assert "There is nothing to show" in page.text

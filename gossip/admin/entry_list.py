@@ -1,7 +1,7 @@
 """The admin's list of entries, and its delete action."""
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from django.contrib import admin, messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME, ActionForm
@@ -13,13 +13,11 @@ from django.http import HttpRequest, HttpResponse
 from gossip import services
 from gossip.admin import changelist
 from gossip.admin.changelist import MAX_ROWS, alias
+from gossip.admin.live import GossipAdmin
 from gossip.core.errors import GossipError
 from gossip.models import EntryRow
 from gossip.stores.sync_status import stored_sync_status
 from gossip.utils.escaping import in_line, literal
-
-if TYPE_CHECKING:
-    from gossip.admin.entries import EntryAdmin
 
 NOT_CAUGHT_UP: Final = "this node has not caught up with its cluster"
 COLUMN_FILTERS: Final = (changelist.StateFilter, changelist.WrittenFilter, changelist.WriterFilter)
@@ -90,7 +88,7 @@ class EntryActionForm(ActionForm):
 # the rows from this node's database only.
 @admin.action(description="Delete selected entries on all nodes", permissions=["delete"])
 def delete_selected(
-    model_admin: "EntryAdmin", request: HttpRequest, _rows: QuerySet[EntryRow]
+    model_admin: GossipAdmin, request: HttpRequest, _rows: QuerySet[EntryRow]
 ) -> HttpResponse | None:
     """Ask for confirmation, and then delete the selected entries through `gossip.services`."""
     if request.POST.get("select_across") == "1":

@@ -43,8 +43,8 @@ from gossip.cache import GossipCache
 from gossip.conf import NodeSettings
 from gossip.conf.backends import NODE_CACHE, node_cache_of
 from gossip.conf.databases import settings_of
-from gossip.host import runserver_command
 from gossip.host.django_project import has_added_app
+from gossip.host.launch import launch
 from gossip.stores.location import MOVE_GUIDE, SHIPPED_APPS, same_place, unsupported
 from gossip.utils.circumstances import is_tested
 
@@ -271,7 +271,7 @@ def runserver(*, arguments: Sequence[str] = sys.argv, **_: Any) -> list[CheckMes
     A WSGI project expects no node from its server: it runs `rungossip`.
     """
     is_asgi = settings.GOSSIP.embedded and getattr(settings, "ASGI_APPLICATION", None)
-    if not is_asgi or apps.is_installed("daphne") or not runserver_command.is_running(arguments):
+    if not is_asgi or apps.is_installed("daphne") or launch(arguments).command != "runserver":
         return []
     hint = 'Put "daphne" into INSTALLED_APPS, before "django.contrib.staticfiles".'
     return [CheckWarning("`runserver` starts no node.", hint=hint, id="gossip.W005")]

@@ -12,7 +12,7 @@
 | `uvicorn_server`, `uvicorn_protocols` | the server of `rungossip`, and its limits |
 | `daphne_command`, `daphne_server` | the `daphne` command as a node, and its limits |
 | `server_internals` | checks that both servers still have what these limits rely on |
-| `runserver_command` | Django's `runserver` as a node |
+| `launch` | the command that runs, and its address |
 | `process` | stop signals, forced exit, garbage collection and file descriptors |
 | `static_files`, `asgi_wrappers` | static files, lazy loading and the local-only check |
 """

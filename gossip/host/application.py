@@ -4,7 +4,6 @@ import asyncio
 import dataclasses
 import json
 import signal
-import sys
 from typing import Final
 
 from django.conf import settings
@@ -12,7 +11,8 @@ from django.core.checks import run_checks
 
 from gossip.conf.parsers import in_header
 from gossip.core.errors import GossipError
-from gossip.host import daphne_command, process
+from gossip.host import process
+from gossip.host.launch import launch
 from gossip.host.runner import Runner, run_command
 from gossip.host.workers.election import Role
 from gossip.routing import websocket_application
@@ -75,7 +75,7 @@ class NodeApplication:
             self._starting = None
             node = settings.GOSSIP
             # On a Unix socket or another endpoint, only the operator knows the URL.
-            is_tcp = daphne_command.address(sys.argv[1:]) is not None
+            is_tcp = bool(launch().address)
             url = f"http://{in_header(node.host)}:{node.port}" if is_tcp else node.public_url
             _log.info("listening", url=url, data_dir=str(node.data_dir))
 

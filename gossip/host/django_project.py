@@ -7,7 +7,6 @@ standalone project gets the same layout by `gossip.conf.backends.separate`.
 """
 
 import os
-import sys
 from collections.abc import Container, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -26,7 +25,7 @@ from gossip.conf.databases import sqlite_in
 from gossip.conf.loading import unread
 from gossip.conf.variables import NAMES, VARIABLES
 from gossip.core.errors import ConfigurationError
-from gossip.host import daphne_command, runserver_command
+from gossip.host.launch import launch
 from gossip.stores.location import SHIPPED_APPS, outdated_sqlite, unsupported
 
 T = TypeVar("T")
@@ -152,10 +151,10 @@ def _apply_override(*, setting: str, value: Any, **_: Any) -> None:
 
 
 def _node_settings(settings: Any) -> NodeSettings:
-    address = _address()
+    address = launch().address
     node = _load(settings, address)
     has_daphne = any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS)
-    if runserver_command.is_running(sys.argv) and not has_daphne:
+    if launch().command == "runserver" and not has_daphne:
         # Django's own server serves no peers, so its port names no node.
         of_commands = _load(settings, _without(address, {"PORT"}))
         return data_dir.borrow(node, of_commands.data_dir)
@@ -181,7 +180,7 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     except ConfigurationError as error:
         raise ImproperlyConfigured(f"GOSSIP: {error}") from None
     # Other servers listen behind a proxy, which forwards requests from everybody.
-    ours = runserver_command.is_running(sys.argv) or "rungossip" in sys.argv[1:2]
+    ours = launch().command in {"runserver", "rungossip"}
     misplaced = tuple(
         f"{variable.name} is a setting of its own: it belongs into the dict GOSSIP"
         for variable in VARIABLES
@@ -210,12 +209,3 @@ def _foreign(environ: Mapping[str, str]) -> Iterator[str]:
 
 def _without(variables: Mapping[str, T], names: Container[str]) -> dict[str, T]:
     return {name: value for name, value in variables.items() if name not in names}
-
-
-def _address() -> Mapping[str, str]:
-    """Return `PORT` and `HOST` if the running command sets them."""
-    if daphne_command.is_running():
-        return daphne_command.address(sys.argv[1:]) or {}
-    if runserver_command.is_running(sys.argv):
-        return runserver_command.address(sys.argv)
-    return {}

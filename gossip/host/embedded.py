@@ -6,7 +6,6 @@ node starts before the site's start-up and stops after its shutdown, so that bot
 
 import asyncio
 import signal
-import sys
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final
@@ -15,8 +14,9 @@ from django.apps import apps
 from django.conf import settings
 
 from gossip.core.errors import GossipError
-from gossip.host import daphne_command, process, runserver_command
+from gossip.host import daphne_command, process
 from gossip.host.application import log_warnings
+from gossip.host.launch import launch
 from gossip.host.runner import Runner
 from gossip.host.workers.election import Role
 from gossip.routing import websocket_application
@@ -41,11 +41,12 @@ _log = get_logger()
 def embed(site: Application) -> Application:
     """Return the site's application, extended by the node and the links of its peers."""
     application = EmbeddedApplication(site)
-    developing = runserver_command.is_running(sys.argv) and apps.is_installed("daphne")
+    command = launch().command
+    developing = command == "runserver" and apps.is_installed("daphne")
     if not (developing or is_tested()):
         # Under `runserver`, the system checks have already shown these warnings.
         log_warnings()
-    if developing or daphne_command.is_running():
+    if developing or command == "daphne":
         application.expects_lifespan = False
         daphne_command.with_reactor(application.run_until)
     return application

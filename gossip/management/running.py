@@ -19,7 +19,8 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from gossip.core.errors import GossipError
-from gossip.host import django_project, runserver_command
+from gossip.host import django_project
+from gossip.host.launch import launch
 from gossip.stores.files import prepare_directory
 from gossip.utils.escaping import for_stream
 
@@ -74,8 +75,8 @@ def run(arguments: list[str]) -> None:
         # Imports leave little garbage. The command enables the collector once they are done.
         gc.disable()
     try:
-        if runserver_command.is_running(arguments):
-            runserver_command.settle_address(os.environ, arguments)
+        if name == "runserver":
+            launch(arguments).settle(os.environ)
         commands.execute()
         if name == "test" and not django_project.has_added_app():
             _print_stderr("this runs the tests of your apps; run ours with `pytest` or `make test`")

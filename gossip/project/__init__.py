@@ -9,7 +9,6 @@
 """
 
 import os
-import sys
 from collections.abc import Sequence
 
 import django
@@ -18,17 +17,18 @@ from django.urls import URLPattern
 
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command, server_internals
+from gossip.host.launch import launch
 from gossip.runtime import logs
 from gossip.utils.asgi import Application
 
 
 def setup() -> None:
     """Set Django up for a server."""
-    if daphne_command.is_running():
+    if launch().command == "daphne":
         try:
             server_internals.check(server_internals.DAPHNE)
             # Before the settings are read, because this sets `PORT` and `HOST` for them.
-            daphne_command.settle_address(os.environ, sys.argv[1:])
+            launch().settle(os.environ)
         except ConfigurationError as error:
             raise SystemExit(f"gossipnode: {error}") from None
     django.setup(set_prefix=False)
@@ -47,7 +47,7 @@ def get_asgi_application(websocket_urlpatterns: Sequence[URLPattern]) -> Applica
     if prefix := settings.GOSSIP.path_prefix:
         http, websocket = Prefixed(http, prefix), Prefixed(websocket, prefix)
     application = NodeApplication(http, websocket)
-    if daphne_command.is_running():
+    if launch().command == "daphne":
         daphne_command.install()
         daphne_command.with_reactor(application.run_until)
     return application

@@ -2,7 +2,12 @@ import pytest
 
 from gossip.conf import load
 from gossip.core.errors import ConfigurationError
-from gossip.host.daphne_command import settle_address
+from gossip.host.launch import of_daphne
+
+
+def settle_address(environ, words):
+    of_daphne(words).settle(environ)
+
 
 APPLICATION = "gossipnode.asgi:application"
 

@@ -1,6 +1,14 @@
 import pytest
 
-from gossip.host.runserver_command import address, is_running
+from gossip.host.launch import launch
+
+
+def address(words):
+    return launch(words).address
+
+
+def is_running(words):
+    return launch(words).command == "runserver"
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from gossip.conf import NodeSettings, data_dir
 from gossip.conf.settings import DEFAULT_PORT
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback, place
-from gossip.host import daphne_command
+from gossip.host.launch import launch
 from gossip.host.workers import snapshot_cache
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
@@ -207,7 +207,8 @@ class _LockElection:
             return True
         if holder.port == self._settings.port:
             if self._role is Role.WEB and holder.web:
-                return daphne_command.may_share_port() and holder.url == self._settings.public_url
+                # The `PORT` of a Daphne without an address may be that of a supervisor or a proxy.
+                return not launch().address and holder.url == self._settings.public_url
             return self._role is Role.SIBLING
         # The default URL has the port in it.
         return holder.url == self._settings.public_url or self._is_web_beside_rungossip(holder)

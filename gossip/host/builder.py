@@ -18,14 +18,11 @@ from gossip.conf.loading import fixed_limits
 from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
-from gossip.core.events import Restored
-from gossip.core.members.record import PeerRecord
+from gossip.core.events import Restored, Started
 from gossip.core.node import Node
-from gossip.core.replica.entries import Entry
-from gossip.core.replica.sync_status import SyncStatus
-from gossip.runtime.engine import Engine, EngineComponents
-from gossip.runtime.history import Record
+from gossip.runtime.engine import Engine, EngineComponents, Loaded
 from gossip.runtime.ports import Committed, Failed
+from gossip.runtime.timers import instant
 from gossip.stores.files import keep_private
 from gossip.stores.identity import resolve
 from gossip.stores.journal import DatabaseJournal
@@ -49,7 +46,6 @@ from gossip.stores.location import (
     unused_state,
 )
 from gossip.stores.migrating import Pending, prepare_database, warn_of_unapplied
-from gossip.stores.pinned_file import PinnedFile
 from gossip.stores.project_tables import left_behind, refuse_writes
 from gossip.stores.sqlite import files_of
 from gossip.transport.client import WebsocketDialer
@@ -75,18 +71,10 @@ class EngineBuilder:
         self._settings = settings
         self._files = AdmissionFiles(settings)
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
-        self._database_file = PinnedFile(settings.database_alias)
 
     def build(self, last_epoch: int) -> tuple[Engine, "DatabaseState"]:
         """Migrate the tables and assemble the engine. Only the election's winner may call this."""
         settings, files = self._settings, self._files
-        if self._database_file.is_lost():
-            # An embedded node tries again, with a new builder.
-            self._database_file.enforce()
-            raise ConfigurationError(
-                f"{self._database_file.path} was deleted or replaced while this process stood by:"
-                " restart it to use what is there now"
-            )
         prepare_tables(settings)
         identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
@@ -108,7 +96,7 @@ class EngineBuilder:
             config=config,
             # Secure randomness, because the challenges for peers must be new and unpredictable.
             node=Node(config, SystemRandom()),
-            stored_state=database,
+            load=database.load,
             journal=database.journal,
             dialer=WebsocketDialer(resolver, self._tls, admission=settings.admission),
             fetcher=HttpFetcher(resolver, self._tls),
@@ -201,81 +189,56 @@ def _keep_files_private(settings: NodeSettings) -> None:
 
 
 class DatabaseState:
-    """Implements `gossip.runtime.engine.StoredState` on Django's database; creates the journal."""
+    """The node's database during one start: it takes an epoch, loads, and creates the journal."""
 
     def __init__(
-        self, config: Config, *, alias: str, after_epoch: int = 0, lock_timeout: float = 0.0
+        self, config: Config, *, alias: str, after_epoch: int, lock_timeout: float
     ) -> None:
         """`after_epoch`: the latest epoch that others have seen; they ignore lower ones.
 
         `lock_timeout`: seconds to wait for a database that another process has locked.
         """
+        self._config, self._alias = config, alias
         self._lock_timeout = lock_timeout
         self._given_up = threading.Event()
-        self._alias = alias
-        self._after_epoch = after_epoch
-        self._node_id = config.node_id
-        self._cluster = config.admission.cluster
-        self._epoch: Epoch | None = None
+        self.epoch = after_epoch
+        """The epoch of this start, once `load` has taken it."""
 
-    @property
-    def epoch(self) -> int:
-        """The epoch of this start, once `begin_epoch` has taken it."""
-        return self._current_epoch.epoch
+    def load(self) -> Iterator[Restored | Loaded]:
+        """See `EngineComponents.load`."""
+        alias, begun = self._alias, self._begin_epoch()
+        self.epoch = begun.epoch
+        yield from map(Restored, restore_entries(alias=alias))
+        yield from restore_hashes(alias=alias)
+        peers, damaged = load_peers(alias=alias), load_damaged(alias=alias)
+        started = Started(begun.incarnation, peers, begun.sync_status, damaged)
+        yield Loaded(started, load_history(alias=alias))
 
-    @property
-    def _current_epoch(self) -> Epoch:
-        if self._epoch is None:
-            raise RuntimeError("no epoch has begun")
-        return self._epoch
-
-    def begin_epoch(self, wall: int) -> int:
+    def _begin_epoch(self) -> Epoch:
         """Take the node over, once no other process is in the middle of a transaction.
 
         A process that was paused there keeps SQLite locked until it continues or is killed. We do
         not kill it: its process id may belong to another process by now.
         """
-        deadline = monotonic() + self._lock_timeout
-        while self._epoch is None:
+        deadline, wall = monotonic() + self._lock_timeout, instant().wall
+        node_id, cluster = self._config.node_id, self._config.admission.cluster
+        while True:
             try:
-                self._epoch = begin_epoch(
-                    self._node_id,
-                    wall,
-                    after_epoch=self._after_epoch,
-                    cluster=self._cluster,
-                    alias=self._alias,
+                return begin_epoch(
+                    node_id, wall, after_epoch=self.epoch, cluster=cluster, alias=self._alias
                 )
             except ConfigurationError as error:
                 if monotonic() >= deadline or self._given_up.is_set():
                     raise
                 _log.warning("take_over_waits", detail=str(error))
                 self._given_up.wait(_RETRY_INTERVAL)
-        return self._epoch.incarnation
 
     def give_up(self) -> None:
         """Stop retrying the takeover; the attempt under way may still succeed."""
         self._given_up.set()
 
-    def entries(self) -> Iterator[tuple[Entry, ...]]:
-        return restore_entries(alias=self._alias)
-
-    def hashes(self) -> Iterator[Restored]:
-        return restore_hashes(alias=self._alias)
-
-    def sync_status(self) -> SyncStatus:
-        return self._current_epoch.sync_status
-
-    def damaged(self) -> tuple[str, ...]:
-        return load_damaged(alias=self._alias)
-
-    def peers(self) -> tuple[PeerRecord, ...]:
-        return load_peers(alias=self._alias)
-
-    def history(self) -> tuple[Record, ...]:
-        return load_history(alias=self._alias)
-
     def journal(self, committed: Committed, failed: Failed) -> DatabaseJournal:
         """Return the journal of this start."""
         return DatabaseJournal(
-            committed, failed, epoch=self.epoch, alias=self._alias, node_id=self._node_id
+            committed, failed, epoch=self.epoch, alias=self._alias, node_id=self._config.node_id
         )

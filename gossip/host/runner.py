@@ -71,7 +71,7 @@ from gossip.runtime.engine import Engine
 from gossip.runtime.ports import DatabaseLost, Unavailable
 from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
-from gossip.stores.pinned_file import PinnedFile
+from gossip.stores.pinned_file import pinned
 from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
 
@@ -229,8 +229,12 @@ class Runner:
             config_reload.register_problems(tokens.problems)
         self._tags = tag_follower = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
-            if settings.redis_url is not None and self._role is not Role.WORKER:
-                # With Redis, only processes without a port stand for election.
+            # With Redis, only processes without a port stand for election.
+            is_client = settings.redis_url is not None and self._role is not Role.WORKER
+            if not (is_client and settings.embedded):
+                final = self._role is Role.EMBEDDED
+                file = held.enter_context(pinned(settings.database_alias, final=final))
+            if is_client:
                 await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(asyncio.Event().wait())
             # First, so that a standby with wrong settings fails now, and not when it is needed.
@@ -248,6 +252,11 @@ class Runner:
                     _log.info("forwarding", **about)
                     remote = await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(election.wait_won())
+            if file.is_lost():
+                raise ConfigurationError(
+                    f"{file.path} was deleted or replaced while this process stood by:"
+                    " restart it to use what is there now"
+                )
             tags = tag_follower.table
             await until_won.aclose()
             try:
@@ -262,11 +271,6 @@ class Runner:
         self, held: AsyncExitStack, until_won: AsyncExitStack, tag_follower: TagFollower
     ) -> RemoteNode:
         """Serve as a client of the process that runs the node, or without one."""
-        if not self._settings.embedded:
-            # The admin, and reads without a worker, must not open a file that has replaced ours.
-            file = PinnedFile(self._settings.database_alias)
-            file.enforce()
-            held.callback(file.release)
         node = await self._wait(connect.connect(self._settings))
         node.in_other_thread = connect.shared_node
         held.callback(registry.unregister, node)

@@ -12,7 +12,6 @@ from typing import Final, TypeVar
 from weakref import WeakKeyDictionary
 
 from django.core.exceptions import SynchronousOnlyOperation
-from django.db import Error as DatabaseFailure
 from django.db import connections
 
 from gossip.core.errors import ConfigurationError
@@ -22,7 +21,7 @@ from gossip.rpc.protocol import WORKER
 from gossip.runtime.ports import NO_LOOP, STEP, Unavailable
 from gossip.runtime.timers import instant
 from gossip.stores.damage import gap
-from gossip.stores.loading import contents, lacks_file, load_entries, load_entry
+from gossip.stores.loading import Contents, contents, load_entries, load_entry
 from gossip.stores.sqlite import is_read_only
 from gossip.utils.circumstances import NEEDS_THREADS
 
@@ -92,9 +91,9 @@ class StoredEntries:
             yield step
             after = step[-1].key
 
-    async def last_start(self) -> tuple[str, int] | None:
-        """Return the id and incarnation of the node that last started on the database, if any."""
-        return await self._run(partial(_last_start, self._alias))
+    async def contents(self) -> Contents:
+        """Return what the database holds."""
+        return await self._run(partial(contents, alias=self._alias))
 
     async def _run(self, read: Callable[[], T]) -> T:
         try:
@@ -207,18 +206,6 @@ class DirectReads:
             # Each of a thousand green threads would keep a connection of its own.
             with suppress(SynchronousOnlyOperation):
                 connections[self._alias].close()
-
-
-def _last_start(alias: str) -> tuple[str, int] | None:
-    # A query would create the file.
-    if lacks_file(alias) or (node_id := contents(alias=alias).node_id) is None:
-        return None
-    try:
-        with connections[alias].cursor() as cursor:
-            cursor.execute("SELECT incarnation FROM gossip_node")
-            return next(((node_id, row[0]) for row in cursor.fetchall()), None)
-    except DatabaseFailure as error:
-        raise Unavailable(str(error)) from error
 
 
 def _get(alias: str, key: str) -> Entry | None:

@@ -12,15 +12,11 @@ that was taken over sends no `leave`, because it continues in the other process.
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass
-from itertools import chain
-from typing import Any, Protocol
+from typing import Any, NamedTuple
 
 from gossip.core.config import Config
 from gossip.core.events import Copies, Restored, Started
 from gossip.core.health import Problem
-from gossip.core.members.record import PeerRecord
-from gossip.core.replica.entries import Entry
-from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime import registry
 from gossip.runtime.change_counters import ChangeCounters
 from gossip.runtime.config_reload import RulesFiles, process_problems, reload_rules
@@ -40,32 +36,11 @@ LEAVE_WITHIN = 1.0
 """Seconds that a stop waits for the node to leave; it first handles the events that wait."""
 
 
-class StoredState(Protocol):
-    """What earlier runs left in the store. Its methods block, and run in threads, one at a time."""
+class Loaded(NamedTuple):
+    """What earlier runs left in the store, apart from entries and hashes."""
 
-    def begin_epoch(self, wall: int) -> int:
-        """Return the next incarnation, made durable.
-
-        From now on no earlier run can store anything, so the other methods return the final state.
-        """
-
-    def entries(self) -> Iterator[tuple[Entry, ...]]:
-        """Return all entries, in slices that the node handles in a few milliseconds."""
-
-    def hashes(self) -> Iterator[Restored]:
-        """Return the hashes of dropped tombstones, and the signed ones whole, also in slices."""
-
-    def sync_status(self) -> SyncStatus:
-        """Return what the store remembers about itself."""
-
-    def damaged(self) -> tuple[str, ...]:
-        """Return the keys whose rows were damaged and not replaced. Call `entries` first."""
-
-    def peers(self) -> tuple[PeerRecord, ...]:
-        """Return the remembered members."""
-
-    def history(self) -> tuple[Record, ...]:
-        """Return the records of the last days, oldest first."""
+    started: Started
+    history: tuple[Record, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,7 +49,9 @@ class EngineComponents:
 
     config: Config
     node: Core
-    stored_state: StoredState
+    load: Callable[[], Iterator[Restored | Loaded]]
+    """Begins an epoch, so that no earlier run can store anything more. Then it yields the state in
+    slices that the node handles in a few milliseconds, and `Loaded` last. Each step blocks."""
     journal: JournalFactory
     dialer: Dialer
     fetcher: Fetcher
@@ -178,23 +155,16 @@ class Engine:
 
         Raises the errors of the store. Call `finish` even then.
         """
-        node, stored_state = self._components.node, self._components.stored_state
+        node, steps = self._components.node, self._components.load()
         # A start that is cancelled does not wait for the store.
-        incarnation = await in_thread(lambda: stored_state.begin_epoch(instant().wall))
-        slices = chain(map(Restored, stored_state.entries()), stored_state.hashes())
-        while (restored := await in_thread(lambda: next(slices, None))) is not None:
+        while not isinstance(step := await in_thread(lambda: next(steps)), Loaded):
             # Returns no effects: a node does nothing before it is started.
-            node.handle(restored, instant())
-        peers, records = await in_thread(stored_state.peers), await in_thread(stored_state.history)
-        sync_status, damaged = (
-            await in_thread(stored_state.sync_status),
-            await in_thread(stored_state.damaged),
-        )
+            node.handle(step, instant())
+        self._started, sync_status = step.started, step.started.sync_status
         if self._components.offline_dir and (sync_status.shortfall or not sync_status.complete):
             self.add_reason(
                 Problem.BEHIND.reason("the node had not caught up when this copy was made")
             )
-        self._started = Started(incarnation, peers, sync_status, damaged)
         self._driver = Driver(
             node,
             dialer=self._components.dialer,
@@ -203,7 +173,7 @@ class Engine:
             pending_writes=self._components.config.limits.pending_writes,
             copies=self._components.copies,
         )
-        self._driver.recorder.history.restore(records)
+        self._driver.recorder.history.restore(step.history)
         self._port = InProcessPort(node, self._driver, self, self._components.offline_dir)
 
     def share(

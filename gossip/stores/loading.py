@@ -55,10 +55,14 @@ class Contents(NamedTuple):
     members: bool = False
     entries: bool = False
     node_id: str | None = None
+    incarnation: int | None = None
 
 
 def contents(*, alias: str = "default") -> Contents:
     """Return what a database holds; nothing if it has no tables. The connection stays open."""
+    if lacks_file(alias):
+        # A query would create the file.
+        return Contents()
     connection = connections[alias]
     try:
         with connection.cursor() as cursor:
@@ -67,13 +71,13 @@ def contents(*, alias: str = "default") -> Contents:
             # Plain SQL, because each read on a laptop runs it, and the ORM is far slower.
             cursor.execute(
                 "SELECT EXISTS (SELECT 1 FROM gossip_peer), EXISTS (SELECT 1 FROM gossip_entry),"
-                " (SELECT node_id FROM gossip_node)"
+                " (SELECT node_id FROM gossip_node), (SELECT incarnation FROM gossip_node)"
             )
-            members, entries, node_id = cursor.fetchone()
+            members, entries, *last_start = cursor.fetchone()
     except DatabaseFailure as error:
         connection.close()
         raise database_error(alias, error) from error
-    return Contents(bool(members), bool(entries), node_id)
+    return Contents(bool(members), bool(entries), *last_start)
 
 
 def lacks_file(alias: str) -> bool:

@@ -5,12 +5,14 @@ one opens whatever has the name. A copy *onto* the file keeps its inode, so we c
 """
 
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 from django.db import connections
 
-_enforced: Final[dict[Path, "PinnedFile"]] = {}
+_pinned: Final[dict[Path, "PinnedFile"]] = {}
 
 
 class PinnedFile:
@@ -39,15 +41,19 @@ class PinnedFile:
                     self._lost = True
         return self._lost
 
-    def enforce(self) -> None:
-        """Keep all threads of this process from opening another file under this name."""
-        _enforced[self.path] = self
 
-    def release(self) -> None:
-        """Undo `enforce`."""
-        _enforced.pop(self.path, None)
+@contextmanager
+def pinned(alias: str, *, final: bool) -> Iterator[PinnedFile]:
+    """Keep this process to one file during the block. `final`: after a loss, until it ends."""
+    file = PinnedFile(alias)
+    file = _pinned.setdefault(file.path, file)
+    try:
+        yield file
+    finally:
+        if not (final and file.is_lost()):
+            _pinned.pop(file.path, None)
 
 
-def may_open(file: Path) -> bool:
-    """Return False if the node of this process has lost the file of this name."""
-    return (pinned := _enforced.get(file)) is None or not pinned.is_lost()
+def is_lost(file: Path) -> bool:
+    """Whether the node of this process has lost the file of this name."""
+    return (known := _pinned.get(file)) is not None and known.is_lost()

@@ -53,7 +53,7 @@ def _state_left_behind(alias: str) -> str | None:
     if not (left := _filled("default", belonging_in=alias)):
         return None
     found = f"your database still has the node's rows in {_names(left)}"
-    if contents().entries and (lacks_file(alias) or not contents(alias=alias).entries):
+    if contents().entries and not contents(alias=alias).entries:
         raise ConfigurationError(
             f"{database_name(alias)} has no keys, and {found}: move them, or drop those tables if"
             f" you have moved them before, as {MOVE_GUIDE} says"

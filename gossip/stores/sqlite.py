@@ -25,7 +25,7 @@ from weakref import WeakSet
 from django.db import connections
 
 from gossip.stores.files import keep_private
-from gossip.stores.pinned_file import may_open
+from gossip.stores.pinned_file import is_lost
 
 CHECKPOINT: Final = 1_000
 """Pages in the log at which a commit of the journal ends with a checkpoint: SQLite's own default.
@@ -64,7 +64,7 @@ class Connection(sqlite3.Connection):
             self.file = file = Path(database)
             if is_inherited(file):
                 raise sqlite3.OperationalError(_FORKED)
-            if not may_open(file):
+            if is_lost(file):
                 raise sqlite3.OperationalError(_LOST)
             # First, because another thread may fork while SQLite opens the file.
             _open.add(self)

@@ -20,7 +20,7 @@ from gossip.runtime.ports import DatabaseLost, EpochOver
 from gossip.stores import sqlite
 from gossip.stores.backlog import BacklogBatch
 from gossip.stores.damage import note_dropped, replace_damaged
-from gossip.stores.pinned_file import PinnedFile
+from gossip.stores.pinned_file import is_lost
 from gossip.stores.rows import (
     delete_peers,
     delete_tombstones,
@@ -42,9 +42,8 @@ class Transactions:
         """`node_id`: our id, to tell a takeover by another node from one by our own standby."""
         self.in_doubt = False
         """Whether a commit that failed may have succeeded. The next that succeeds ends this."""
-        self.file = PinnedFile(alias)
-        self.file.enforce()
-        self._rescue = f"{self.file.path}.lost-{time.time_ns() // 1_000_000}"
+        self.file = Path(connections[alias].settings_dict["NAME"] or "")
+        self._rescue = f"{self.file}.lost-{time.time_ns() // 1_000_000}"
         """Where a lost file is saved. Each start has its own name, so it overwrites no other."""
         self._alias = alias
         self._epoch = epoch
@@ -57,7 +56,7 @@ class Transactions:
 
         Raises `django.db.Error`, or `TakenOver` if another process has taken over.
         """
-        if self.file.is_lost():
+        if is_lost(self.file):
             self._empty_lost_log()
             raise DatabaseFailure(
                 "the database file was deleted or replaced: save the keys with"
@@ -87,10 +86,9 @@ class Transactions:
 
     def close(self) -> None:
         """Close the connection."""
-        if self.file.is_lost():
+        if is_lost(self.file):
             self._empty_lost_log()
         connections[self._alias].close()
-        self.file.release()
 
     def _empty_lost_log(self) -> None:
         """SQLite would leave the log of a lost file behind, and apply it to the next file there."""
@@ -98,7 +96,7 @@ class Transactions:
             # Each retry of the journal comes here again.
             with suppress(OSError, sqlite3.Error):
                 # The log may have the only copy of acknowledged writes.
-                if Path(f"{self.file.path}-wal").exists():
+                if Path(f"{self.file}-wal").exists():
                     with closing(sqlite.Connection(self._rescue)) as copy:
                         driver.backup(copy)
                 sqlite.empty_log(driver)

@@ -98,7 +98,7 @@ async def in_process(
         EngineComponents(
             config=config,
             node=node,
-            stored_state=EmptyPast(),
+            load=EmptyPast().load,
             journal=journal,
             dialer=nobody,
             fetcher=no_fetcher,

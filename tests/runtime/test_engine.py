@@ -93,7 +93,7 @@ class World:
         self.parts = EngineComponents(
             config=Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint=""),
             node=self.node,
-            stored_state=self.stored_state,
+            load=self.stored_state.load,
             journal=self.journal,
             dialer=nobody,
             fetcher=no_fetcher,
@@ -240,7 +240,7 @@ async def test_a_cancelled_finish_completes_in_the_background(world: World) -> N
 
 async def test_an_unreadable_store_prevents_the_start() -> None:
     world = World()
-    engine = Engine(replace(world.parts, stored_state=UnreadablePast()))
+    engine = Engine(replace(world.parts, load=UnreadablePast().load))
     with pytest.raises(ConfigurationError, match="damaged"):
         await engine.prepare()
     await engine.finish()
@@ -402,7 +402,7 @@ async def test_a_cancelled_start_does_not_wait_for_a_slow_store() -> None:
             return super().begin_epoch(wall)
 
     world = World()
-    engine = Engine(replace(world.parts, stored_state=SlowPast()))
+    engine = Engine(replace(world.parts, load=SlowPast().load))
     preparing = asyncio.create_task(engine.prepare())
     try:
         await asyncio.to_thread(asked.wait, 5)

@@ -126,6 +126,16 @@ def writing(event: Event) -> list[Effect]:
 class EmptyPast:
     """The empty store of a node's first start."""
 
+    def load(self):
+        from gossip.core.events import Restored, Started
+        from gossip.runtime.engine import Loaded
+        from gossip.runtime.timers import instant
+
+        incarnation = self.begin_epoch(instant().wall)
+        yield from map(Restored, self.entries())
+        started = Started(incarnation, self.peers(), self.sync_status(), self.damaged())
+        yield Loaded(started, self.history())
+
     def entries(self) -> Iterator[tuple[Entry, ...]]:
         return iter(())
 

@@ -46,7 +46,7 @@ async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
     if nearby and name == theirs.database:
         return Match.SAME
     try:
-        if (start := await stored.last_start()) is None:
+        if (ours := await stored.contents()).incarnation is None:
             return Match.UNUSED
     except Unavailable:
         return Match.UNKNOWN
@@ -54,9 +54,8 @@ async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
         # A copy that was made while the worker ran has its incarnation too.
         if nearby and not await in_thread(lambda: Path(name).samefile(theirs.database)):
             return Match.OTHER
-    node_id, incarnation = start
     # A later incarnation is that of a standby which is taking over.
-    same = node_id == theirs.node_id and incarnation >= theirs.incarnation
+    same = ours.node_id == theirs.node_id and ours.incarnation >= theirs.incarnation
     return Match.SAME if same else Match.OTHER
 
 

@@ -48,7 +48,7 @@ class World:
             EngineComponents(
                 config=config,
                 node=self.node,
-                stored_state=EmptyPast(),
+                load=EmptyPast().load,
                 journal=MemoryJournal(),
                 dialer=nobody,
                 fetcher=no_fetcher,

@@ -43,7 +43,7 @@ async def engine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
         EngineComponents(
             config=config,
             node=node,
-            stored_state=Past(),
+            load=Past().load,
             journal=journal,
             dialer=nobody,
             fetcher=no_fetcher,

@@ -31,7 +31,7 @@ from redis.exceptions import RedisError
 
 from gossip.conf.variables import FIELDS
 from gossip.core.errors import ConfigurationError
-from gossip.host.workers.redis_server import SOCKET, socket_url
+from gossip.host.redis.server import SOCKET, socket_url
 from gossip.utils.escaping import for_stream
 
 NODES: Final = 3

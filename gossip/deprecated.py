@@ -15,8 +15,8 @@ from gossip.core.members.record import PeerRecord
 from gossip.runtime.instruments import Distribution
 
 MOVED: Final = {
-    "gossip.runtime.server_flow": ("gossip.host.uvicorn_server", ["STALLED"]),
-    "gossip.runtime.server_websocket": ("gossip.host.daphne_server", ["READ_SIZE"]),
+    "gossip.runtime.server_flow": ("gossip.host.servers.uvicorn_server", ["STALLED"]),
+    "gossip.runtime.server_websocket": ("gossip.host.servers.daphne_server", ["READ_SIZE"]),
     "gossipnode.handler": ("gossip.project.routers", ["http_router", "websocket_router"]),
     "gossipnode.prefix": ("gossip.project.prefix", ["Prefixed"]),
     "gossipnode.static_files": ("gossip.host.static_files", ["AT_ONCE", "MAX_AGE", "StaticFiles"]),

@@ -80,7 +80,7 @@ class Lookup(registry.Fallback):
             return guest
         node = self._connected.get(os.getpid())
         if node is None and apps.apps_ready and can_have_threads():
-            from gossip.host.workers import connect
+            from gossip.host import connect
 
             node = self._connected[os.getpid()] = connect.project_node()
         return node if node is not None and node.client.connected else None
@@ -96,7 +96,7 @@ class Lookup(registry.Fallback):
         return self._database() if apps.apps_ready and not self.why_refused() else None
 
     def _database(self) -> NodePort | None:
-        from gossip.host.workers import connect
+        from gossip.host import connect
 
         data_dir.warn_of_surprises(settings.GOSSIP)
         if self._laptop_has_entries and connect.node_has_run():
@@ -162,7 +162,7 @@ def _judge_store() -> "tuple[Contents | None, str]":
     and its database may lack what they have written. And a node that starts on the database of
     another node stops that node for good.
     """
-    from gossip.host.workers import connect
+    from gossip.host import connect
 
     try:
         stored = connect.stored_contents()

@@ -15,7 +15,7 @@ from hypothesis import HealthCheck, settings
 from pytest_django import DjangoDbBlocker
 from redis.asyncio import Redis
 
-from gossip.host.workers.redis_client import open_redis
+from gossip.host.redis.client import open_redis
 from gossip.lookup import Lookup
 from gossip.runtime import registry, timers
 from tests.support import system

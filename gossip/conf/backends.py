@@ -71,18 +71,14 @@ def node_cache_of(settings: NodeSettings) -> dict[str, Any]:
         return {"BACKEND": _IN_MEMORY, "LOCATION": NODE_CACHE}
     url = parse_redis_url(settings.redis_url)
     return {
-        "BACKEND": "gossip.host.workers.redis_cache.NodeRedisCache",
+        "BACKEND": "gossip.host.redis.cache.NodeRedisCache",
         # A list, because Django splits a text at commas, which a path may contain.
         "LOCATION": [url.service or _address(url)],
         # Beside the keys of the lease, so that one rule of an ACL covers both.
         "KEY_PREFIX": f"{{{settings.redis_prefix}}}:cache",
         "OPTIONS": {
-            "serializer": "gossip.host.workers.redis_cache.JsonSerializer",
-            **(
-                {"pool_class": "gossip.host.workers.redis_cache.SentinelPool"}
-                if url.service
-                else {}
-            ),
+            "serializer": "gossip.host.redis.cache.JsonSerializer",
+            **({"pool_class": "gossip.host.redis.cache.SentinelPool"} if url.service else {}),
             **_pool_options(url),
         },
     }

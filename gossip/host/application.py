@@ -12,9 +12,9 @@ from django.core.checks import run_checks
 from gossip.conf.parsers import in_header
 from gossip.core.errors import GossipError
 from gossip.host import process
+from gossip.host.election import Role
 from gossip.host.launch import launch
 from gossip.host.runner import Runner, run_command
-from gossip.host.workers.election import Role
 from gossip.routing import websocket_application
 from gossip.runtime import registry
 from gossip.runtime.tasks import cancel

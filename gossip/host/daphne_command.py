@@ -25,7 +25,7 @@ def install() -> None:
     """
     from daphne.cli import CommandLineInterface
 
-    from gossip.host.daphne_server import GuardedServer
+    from gossip.host.servers.daphne_server import GuardedServer
 
     try:
         # After `load_dotenv(override=True)`, an exposed node might believe that it is on loopback.

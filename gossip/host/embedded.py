@@ -16,9 +16,9 @@ from django.conf import settings
 from gossip.core.errors import GossipError
 from gossip.host import daphne_command, process
 from gossip.host.application import log_warnings
+from gossip.host.election import Role
 from gossip.host.launch import launch
 from gossip.host.runner import Runner
-from gossip.host.workers.election import Role
 from gossip.routing import websocket_application
 from gossip.runtime import registry
 from gossip.runtime.tasks import cancel

@@ -22,7 +22,7 @@ after the last request of its site, and dials a peer to send `leave`.
 
 Without Redis, all of these processes stand for election. With Redis, only `--no-web` does, and the
 others stay clients. Outside development, shells, commands and WSGI processes run no `Runner`: they
-are always clients (`gossip.host.workers.connect`).
+are always clients (`gossip.host.connect`).
 
 A start takes the steps below. A stop may come at any step. It first keeps serving for
 `GOSSIP_DRAIN_TIME`, except with `--no-web`, and then undoes the steps in reverse order. A process
@@ -58,10 +58,9 @@ from gossip.conf.loading import unread_dotenv
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.core.stats import MemberView
-from gossip.host import process
+from gossip.host import connect, process
 from gossip.host.builder import EngineBuilder
-from gossip.host.workers import connect
-from gossip.host.workers.election import Election, PortServed, Role, by_lock
+from gossip.host.election import Election, PortServed, Role, by_lock
 from gossip.layer import publisher
 from gossip.rpc import settings_check
 from gossip.rpc.remote import RemoteNode
@@ -383,7 +382,7 @@ def _election_of(settings: NodeSettings, role: Role) -> AbstractAsyncContextMana
     if settings.redis_url is None:
         return by_lock(settings, role)
     # Imports Redis and the channel layer, which other nodes do not need.
-    from gossip.host.workers.lease_election import by_lease
+    from gossip.host.redis.lease_election import by_lease
 
     return by_lease(settings, settings.redis_url)
 

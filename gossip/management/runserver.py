@@ -64,7 +64,7 @@ class Command(BaseCommand):
         if addrport is not None and not naiveip_re.match(addrport):
             raise CommandError(f"{addrport!r} is neither a port nor address:port")
         # Imported here: after a failed setup, our models would raise an error of their own.
-        from gossip.host.workers.election import Role
+        from gossip.host.election import Role
 
         run_node(Role.WEB, run=None if noreload else _run_until_edit, wrap=_with_request_log)
 

@@ -16,8 +16,9 @@ from django.conf import settings
 from django.urls import URLPattern
 
 from gossip.core.errors import ConfigurationError
-from gossip.host import daphne_command, server_internals
+from gossip.host import daphne_command
 from gossip.host.launch import launch
+from gossip.host.servers import server_internals
 from gossip.runtime import logs
 from gossip.utils.asgi import Application
 

@@ -5,7 +5,7 @@
       requests  ── RemoteNode ─────┴─ RpcClient ── WebSocket ──▶ RpcServer ──▶ hub and port
 
 Calls travel over WebSockets, because a channel layer may lose messages: on a Unix socket in the
-data directory, or to the address that the lease in Redis names (`gossip.host.workers.addresses`).
+data directory, or to the address that the lease in Redis names (`gossip.host.redis.addresses`).
 
 | module | content |
 |---|---|

@@ -59,7 +59,7 @@ _OPTIONS: Final[dict[str, Any]] = {
 
 
 class Store(msgspec.Struct, frozen=True):
-    """The store of a worker: see `gossip.host.workers.store_check`."""
+    """The store of a worker: see `gossip.host.redis.store_check`."""
 
     node_id: str
     incarnation: int

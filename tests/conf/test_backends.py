@@ -19,9 +19,9 @@ from redis.exceptions import RedisError
 from gossip.conf import NodeSettings, load
 from gossip.conf.backends import caches_of, channel_layer_of
 from gossip.core.errors import ConfigurationError
-from gossip.host.workers.redis_backends import node_cache, open_layer, reconfigure
-from gossip.host.workers.redis_cache import LARGEST
-from tests.host.workers.test_redis_client import tls_before
+from gossip.host.redis.backends import node_cache, open_layer, reconfigure
+from gossip.host.redis.cache import LARGEST
+from tests.host.redis_node.test_redis_client import tls_before
 from tests.support.certificate import certified
 from tests.support.runtime import until
 from tests.support.valkey import Valkey, replicated, valkey

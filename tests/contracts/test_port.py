@@ -21,11 +21,11 @@ from gossip.core.node import Node
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
 from gossip.core.user_messages import Outgoing
-from gossip.host.workers import lease_election
-from gossip.host.workers.lease import worker_address
-from gossip.host.workers.lease_election import LeaseElection
-from gossip.host.workers.redis_backends import open_layer
-from gossip.host.workers.redis_client import open_redis
+from gossip.host.redis import lease_election
+from gossip.host.redis.backends import open_layer
+from gossip.host.redis.client import open_redis
+from gossip.host.redis.lease import worker_address
+from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer
 from gossip.runtime.backpressure import SendRefused

@@ -17,11 +17,11 @@ from gossip import background
 from gossip.conf import NodeSettings, load
 from gossip.conf.admission_files import member_line
 from gossip.core.errors import ConfigurationError, WriteRefused
+from gossip.host import connect
 from gossip.host import runner as running_nodes
+from gossip.host.election import Role
 from gossip.host.embedded import EmbeddedApplication
 from gossip.host.runner import NodeFailed, Runner
-from gossip.host.workers import connect
-from gossip.host.workers.election import Role
 from gossip.models import NodeRow
 from gossip.runtime import registry
 from gossip.runtime.engine import Engine

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.server_internals import DAPHNE, TESTED, UVICORN, Needs, check
+from gossip.host.servers.server_internals import DAPHNE, TESTED, UVICORN, Needs, check
 from tests.support.ports import free_port
 from tests.support.process import ROOT, Launch, NodeProcess
 from tests.support.serving import running
@@ -16,7 +16,7 @@ from tests.support.serving import running
 OVERRIDES = """
 import asyncio, django
 django.setup()
-from gossip.host import daphne_server, uvicorn_protocols, uvicorn_server
+from gossip.host.servers import daphne_server, uvicorn_protocols, uvicorn_server
 
 for module in daphne_server, uvicorn_protocols, uvicorn_server:
     for ours in vars(module).values():

@@ -17,7 +17,7 @@ from django.conf import settings
 from structlog.testing import capture_logs
 
 from gossip.core.errors import ConfigurationError, GossipError
-from gossip.host import uvicorn_protocols, uvicorn_server
+from gossip.host.servers import uvicorn_protocols, uvicorn_server
 from gossip.runtime.config_reload import process_problems
 from gossip.transport import tls
 from gossip.utils.asgi import Receive, Scope, Send

@@ -15,7 +15,7 @@ import pytest
 from django.conf import settings
 
 from gossip.conf.cluster_key import new_key, write_key
-from gossip.host.workers.redis_server import SOCKET
+from gossip.host.redis.server import SOCKET
 from gossip.runtime.ports import Unavailable
 from gossip.scaled import attached
 from tests.support.ports import free_port, free_ports

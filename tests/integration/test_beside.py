@@ -36,7 +36,7 @@ import os, signal, threading
 import django
 django.setup()
 from gossip import services
-from gossip.host.workers import connect  # a slow import would use up the pause
+from gossip.host import connect  # a slow import would use up the pause
 os.kill({pid}, signal.SIGSTOP)
 threading.Timer(1.3, os.kill, ({pid}, signal.SIGCONT)).start()
 print(services.set("k", 1).data)

@@ -159,7 +159,7 @@ def wait_publishing(writer: NodeProcess, *consumers: Consumer, field: str = "key
 # Without `attached`, a shell gives the node a second to accept its connection.
 ATTACHED = """
 from django.conf import settings
-from gossip.host.workers.connect import attached
+from gossip.host.connect import attached
 with attached(settings.GOSSIP, within=30):
     {}
 """

@@ -22,14 +22,14 @@ from redis.asyncio import Redis
 from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
-from gossip.host.workers import announcements, snapshot_cache, store_check
-from gossip.host.workers.addresses import worker_hosts
-from gossip.host.workers.election import POLL_INTERVAL, RUNS_ELSEWHERE, Election
-from gossip.host.workers.lease import Lease, worker_address
-from gossip.host.workers.lease_guard import LeaseGuard
-from gossip.host.workers.redis_backends import open_layer
-from gossip.host.workers.redis_client import RedisUnavailable, RedisUnfit, open_redis
-from gossip.host.workers.store_check import Match
+from gossip.host.election import POLL_INTERVAL, RUNS_ELSEWHERE, Election
+from gossip.host.redis import announcements, snapshot_cache, store_check
+from gossip.host.redis.addresses import worker_hosts
+from gossip.host.redis.backends import open_layer
+from gossip.host.redis.client import RedisUnavailable, RedisUnfit, open_redis
+from gossip.host.redis.lease import Lease, worker_address
+from gossip.host.redis.lease_guard import LeaseGuard
+from gossip.host.redis.store_check import Match
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.server import Address, RpcServer, serve_locally
 from gossip.runtime.engine import Engine

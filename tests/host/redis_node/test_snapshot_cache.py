@@ -12,12 +12,12 @@ from django.core.cache import caches
 from gossip.core.config import Config
 from gossip.core.members.record import PeerRecord
 from gossip.core.node import Node
-from gossip.host.workers import snapshot_cache
-from gossip.host.workers.redis_cache import JsonSerializer
+from gossip.host.redis import snapshot_cache
+from gossip.host.redis.cache import JsonSerializer
 from gossip.rpc.snapshot import EncodedMembers, parse, take
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.timers import instant
-from tests.host.workers.test_lease_election import nobody
+from tests.host.redis_node.test_lease_election import nobody
 from tests.support.fake_port import FakePort
 from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
 

@@ -9,10 +9,10 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.conf import load
-from gossip.host.workers.connect import connect
-from gossip.host.workers.lease import Lease
-from gossip.host.workers.lease_election import LeaseElection
-from gossip.host.workers.redis_backends import open_layer
+from gossip.host.connect import connect
+from gossip.host.redis.backends import open_layer
+from gossip.host.redis.lease import Lease
+from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.server import Address, RpcServer, Store
 from gossip.runtime import registry
 from gossip.stores.loading import begin_epoch

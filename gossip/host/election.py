@@ -17,7 +17,7 @@ from gossip.conf.settings import DEFAULT_PORT
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.host.launch import launch
-from gossip.host.workers import snapshot_cache
+from gossip.host.redis import snapshot_cache
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
 from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock, LockHolder

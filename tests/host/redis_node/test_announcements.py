@@ -11,8 +11,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.conf import load
-from gossip.host.workers import announcements
-from gossip.host.workers.redis_backends import open_layer
+from gossip.host.redis import announcements
+from gossip.host.redis.backends import open_layer
 from gossip.runtime.tasks import cancel
 from tests.support.runtime import until
 from tests.support.valkey import Valkey, replicated

@@ -19,7 +19,12 @@ from uvicorn.protocols.utils import ClientDisconnected
 from gossip.conf import NodeSettings
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets, force_exit
-from gossip.host.uvicorn_protocols import CLOSE_TIMEOUT, HttpProtocol, Sockets, WebSocketProtocol
+from gossip.host.servers.uvicorn_protocols import (
+    CLOSE_TIMEOUT,
+    HttpProtocol,
+    Sockets,
+    WebSocketProtocol,
+)
 from gossip.runtime.tasks import Tasks, report_failure
 from gossip.runtime.websocket import NOT_A_LINK, PING_INTERVAL, PING_TIMEOUT, message_limit
 from gossip.transport.tls import FollowedTls, server_tls

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from redis.asyncio import Redis
 
-from gossip.host.workers.redis_client import RedisUnavailable, Script, open_redis, redis_timeout
+from gossip.host.redis.client import RedisUnavailable, Script, open_redis, redis_timeout
 from tests.support.certificate import certified
 from tests.support.ports import free_port
 from tests.support.valkey import Valkey, replicated, valkey

@@ -16,11 +16,11 @@ from gossip.conf import NodeSettings, load
 from gossip.core.config import Config
 from gossip.core.effects import Dial
 from gossip.core.node import Node
-from gossip.host.workers import lease_election
-from gossip.host.workers.lease import Lease, worker_address
-from gossip.host.workers.lease_election import LeaseElection
-from gossip.host.workers.redis_backends import open_layer
-from gossip.host.workers.redis_client import open_redis
+from gossip.host.redis import lease_election
+from gossip.host.redis.backends import open_layer
+from gossip.host.redis.client import open_redis
+from gossip.host.redis.lease import Lease, worker_address
+from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.client import RpcClient
 from gossip.rpc.protocol import RemotePort
 from gossip.rpc.server import Address

@@ -15,8 +15,8 @@ from collections.abc import Awaitable, Callable, Coroutine
 from time import monotonic
 from typing import Any, Final
 
-from gossip.host.workers.lease import Lease
-from gossip.host.workers.redis_client import RedisUnavailable
+from gossip.host.redis.client import RedisUnavailable
+from gossip.host.redis.lease import Lease
 from gossip.runtime.ports import TakenOver, Unavailable
 from gossip.runtime.tasks import cancel
 from gossip.utils.log import Outage

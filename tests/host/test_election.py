@@ -4,7 +4,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from gossip.conf import load
-from gossip.host.workers.election import Role, by_lock
+from gossip.host.election import Role, by_lock
 from gossip.stores.lock import DirectoryTaken
 
 

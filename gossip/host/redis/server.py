@@ -19,7 +19,7 @@ from urllib.parse import quote
 from redis.exceptions import RedisError
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.workers.redis_client import open_redis
+from gossip.host.redis.client import open_redis
 from gossip.stores.files import LONGEST_SOCKET, prepare_directory
 from gossip.utils.log import get_logger
 

@@ -6,8 +6,8 @@ import pytest
 from redis.asyncio import Redis
 from structlog.testing import capture_logs
 
-from gossip.host.workers.lease import Lease
-from gossip.host.workers.lease_guard import TRUSTED, LeaseGuard
+from gossip.host.redis.lease import Lease
+from gossip.host.redis.lease_guard import TRUSTED, LeaseGuard
 from gossip.runtime.ports import TakenOver
 from gossip.utils.log import Outage
 from tests.support.runtime import until

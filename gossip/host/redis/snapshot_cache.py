@@ -15,7 +15,7 @@ from django.core.cache import BaseCache
 from gossip.conf import NodeSettings
 from gossip.core.health import Problem
 from gossip.core.stats import Overview
-from gossip.host.workers.redis_backends import node_cache
+from gossip.host.redis.backends import node_cache
 from gossip.rpc import snapshot
 from gossip.rpc.remote import RemoteNode
 from gossip.runtime import registry

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossip.conf import load
-from gossip.host.workers.addresses import worker_hosts
+from gossip.host.redis.addresses import worker_hosts
 
 
 class Debian(socket.socket):
@@ -30,5 +30,5 @@ class Debian(socket.socket):
 def test_a_worker_announces_an_address_that_its_web_processes_reach(
     redis: str, variables: dict[str, str], hosts: tuple[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gossip.host.workers.addresses.socket", Debian)
+    monkeypatch.setattr("gossip.host.redis.addresses.socket", Debian)
     assert worker_hosts(load({"GOSSIP_REDIS_URL": redis} | variables, Path())) == hosts

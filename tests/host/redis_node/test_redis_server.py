@@ -14,9 +14,9 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.workers import redis_server
-from gossip.host.workers.redis_client import open_redis
-from gossip.host.workers.redis_server import SOCKET, local_redis, socket_url
+from gossip.host.redis import server as redis_server
+from gossip.host.redis.client import open_redis
+from gossip.host.redis.server import SOCKET, local_redis, socket_url
 from gossip.stores.files import LONGEST_SOCKET
 from tests.support.process import suspend
 from tests.support.waiting import eventually

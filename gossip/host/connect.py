@@ -19,9 +19,9 @@ from django.conf import settings as django_settings
 from django.db import connections
 
 from gossip.conf import NodeSettings
-from gossip.host.workers import snapshot_cache, store_check
-from gossip.host.workers.redis_backends import open_layer
-from gossip.host.workers.store_check import Match
+from gossip.host.redis import snapshot_cache, store_check
+from gossip.host.redis.backends import open_layer
+from gossip.host.redis.store_check import Match
 from gossip.rpc.database_reads import DirectReads
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, Store, local_address
@@ -88,9 +88,9 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
 
 async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: str) -> RemoteNode:
     # Imported here, because other nodes need no client of Redis.
-    from gossip.host.workers import announcements
-    from gossip.host.workers.lease import is_vacant, worker_address
-    from gossip.host.workers.redis_client import RedisUnavailable, open_redis
+    from gossip.host.redis import announcements
+    from gossip.host.redis.client import RedisUnavailable, open_redis
+    from gossip.host.redis.lease import is_vacant, worker_address
 
     last: Address | None = None
     checked: Store | None = None

@@ -18,7 +18,7 @@ import msgspec
 from redis.asyncio import Redis
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.workers.redis_client import RedisUnavailable, Script, redis_timeout
+from gossip.host.redis.client import RedisUnavailable, Script, redis_timeout
 
 GRACE: Final = 2
 """Terms that the active worker has to take back a lease that Redis lost."""

@@ -8,8 +8,8 @@ import pytest
 from redis.asyncio import Redis
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.workers.lease import Lease, worker_address
-from gossip.host.workers.redis_client import RedisUnavailable
+from gossip.host.redis.client import RedisUnavailable
+from gossip.host.redis.lease import Lease, worker_address
 from tests.support.valkey import Valkey
 
 EPOCH, LEASE, PLACE = "{p}:epoch", "{p}:lease", "{p}:place"

@@ -43,7 +43,8 @@ def batch_delete(client: Client, key: str) -> int:
 def test_delete_removes_key_that_has_not_arrived_yet(proxied) -> None:
     cluster, network = proxied
     writer, deleter = cluster.clients
-    stall = network.disturb_links(Trouble.STALL, list, 0)
+    # Stall new connections too. A node that opens another one would receive the keys through it.
+    stalls = [network.disturb_node(Trouble.STALL, index, 0) for index in range(len(cluster))]
     for key in "http", "batch", "consul", "conditional", "kept":
         version = writer.set(key, 1)
     assert deleter.data() == {}
@@ -52,7 +53,8 @@ def test_delete_removes_key_that_has_not_arrived_yet(proxied) -> None:
     assert batch_delete(deleter, "batch") == 0
     assert deleter.request("DELETE", "/v1/kv/consul").json is True
     assert deleter.request("DELETE", f"/gossip/data/conditional?ifVersion={version}").status == 404
-    stall.end()
+    for stall in stalls:
+        stall.end()
 
     cluster.wait_equal(within=30)
     assert writer.data() == deleter.data() == {"conditional": 1, "kept": 1}

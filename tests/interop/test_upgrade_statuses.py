@@ -7,7 +7,13 @@ import pytest
 
 from tests.support.cluster import Cluster
 from tests.support.process import NodeProcess
-from tests.support.released import EARLIER_RELEASES, checkout, create_database_file, run_from
+from tests.support.released import (
+    EARLIER_RELEASES,
+    REVISION,
+    checkout,
+    create_database_file,
+    run_from,
+)
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
@@ -17,6 +23,7 @@ pytestmark = pytest.mark.full
 def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """One node of an earlier release, followed by two current nodes."""
     cluster = Cluster(tmp_path, 3)
+    cluster.has_legacy_node = EARLIER_RELEASES[request.param] == REVISION
     old = cluster.nodes[0]
     create_database_file(old)
     run_from(old, checkout(tmp_path / "released", EARLIER_RELEASES[request.param]))

@@ -76,8 +76,8 @@ class Lookup(registry.Fallback):
     def running(self) -> NodeHandle | None:
         if is_tested():
             return None
-        if (guest := registry.guest()) is not None:
-            return guest
+        if (own := registry.development()) is not None:
+            return own
         node = self._connected.get(os.getpid())
         if node is None and apps.apps_ready and can_have_threads():
             from gossip.host import connect

@@ -12,8 +12,7 @@ from django.core.checks import run_checks
 from gossip.conf.parsers import in_header
 from gossip.core.errors import GossipError
 from gossip.host import process
-from gossip.host.election import Role
-from gossip.host.launch import launch
+from gossip.host.launch import Role, launch
 from gossip.host.runner import Runner, run_command
 from gossip.routing import websocket_application
 from gossip.runtime import registry

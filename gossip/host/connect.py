@@ -164,7 +164,7 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
     if settings.redis_url is None and not foreign:
         shared = _shared_connection()
         shared.run(shared.node.client.wait_connected(within))
-        ours = None, shared.node, registry.guest()
+        ours = None, shared.node, registry.development()
         if not registry.has_own_node() and registry.running() not in ours:
             raise RuntimeError("this process is attached to another node already")
         yield

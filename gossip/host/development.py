@@ -16,7 +16,8 @@ from django.conf import settings
 from django.db import connections
 
 from gossip.core.errors import GossipError
-from gossip.host.election import POLL_INTERVAL, Role
+from gossip.host.election import POLL_INTERVAL
+from gossip.host.launch import Role
 from gossip.host.runner import STOP_WITHIN, Runner
 from gossip.runtime import registry
 from gossip.runtime.ports import Unavailable

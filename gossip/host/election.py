@@ -9,14 +9,13 @@ import os
 import time
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from enum import Enum, auto
 from typing import Final, Protocol
 
 from gossip.conf import NodeSettings, data_dir
 from gossip.conf.settings import DEFAULT_PORT
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback, place
-from gossip.host.launch import launch
+from gossip.host.launch import Role, launch
 from gossip.host.redis import snapshot_cache
 from gossip.rpc.server import RpcServer, serve_locally
 from gossip.runtime.engine import Engine
@@ -32,33 +31,6 @@ RUNS_ELSEWHERE: Final = (
 )
 
 _log = get_logger()
-
-
-class Role(Enum):
-    """What kind of process this is. Its entry point knows."""
-
-    SERVER = auto()
-    """It is the only process on its port."""
-    WEB = auto()
-    """Like `SERVER`, but it is `daphne` or `runserver`, beside which people start `rungossip`."""
-    SIBLING = auto()
-    """Its server may run more processes on the same port."""
-    EMBEDDED = auto()
-    """A sibling within a host project, which the node must not disturb."""
-    WORKER = auto()
-    """It has no port."""
-    DEVELOPMENT = auto()
-    """It has no port and no peers, and gives way to all others: see `gossip.host.development`."""
-
-    @property
-    def has_port(self) -> bool:
-        """Whether the process serves the node's clients and peers."""
-        return self not in {Role.WORKER, Role.DEVELOPMENT}
-
-    @property
-    def is_guest(self) -> bool:
-        """Whether the process belongs to a site, whose limits and memory the node leaves alone."""
-        return self in {Role.EMBEDDED, Role.DEVELOPMENT}
 
 
 class PortServed(Exception):
@@ -203,7 +175,7 @@ class _LockElection:
             # A development node would ignore our settings, such as peers and cluster keys.
             return False
         # A site may have two servers at once, on two ports, while it is deployed.
-        if self._role in {Role.WORKER, Role.EMBEDDED} or holder.port == NO_PORT:
+        if self._role in {Role.WORKER, Role.IN_SITE} or holder.port == NO_PORT:
             return True
         if holder.port == self._settings.port:
             if self._role is Role.WEB and holder.web:

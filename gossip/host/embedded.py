@@ -16,8 +16,7 @@ from django.conf import settings
 from gossip.core.errors import GossipError
 from gossip.host import daphne_command, process
 from gossip.host.application import log_warnings
-from gossip.host.election import Role
-from gossip.host.launch import launch
+from gossip.host.launch import Role, launch
 from gossip.host.runner import Runner
 from gossip.routing import websocket_application
 from gossip.runtime import registry
@@ -127,7 +126,7 @@ class EmbeddedApplication:
     @asynccontextmanager
     async def _node(self, ending: asyncio.Event | None = None) -> AsyncIterator[None]:
         """Run the node during this block. `ending` cancels its start, which may take long."""
-        runner = Runner(settings.GOSSIP, Role.EMBEDDED)
+        runner = Runner(settings.GOSSIP, Role.IN_SITE)
         self._starting = starting = asyncio.Event()
         running = asyncio.create_task(runner.run())
         waits = [asyncio.create_task(each.wait()) for each in (runner.started, ending) if each]

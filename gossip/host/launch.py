@@ -6,6 +6,7 @@ node only if Daphne serves in it (`"daphne"` in `INSTALLED_APPS`).
 
 import sys
 from collections.abc import Mapping, MutableMapping, Sequence
+from enum import Enum, auto
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -21,6 +22,42 @@ _WITH_VALUE: Final = frozenset(
 )
 """Options of `runserver` that take the next word. Its own parser needs apps, which are not loaded
 yet."""
+
+
+class Role(Enum):
+    """The kind of process that takes part in a node. Each entry point chooses its own role."""
+
+    SERVER = auto()
+    """`rungossip`, which is the only process on its port."""
+    WEB = auto()
+    """The `daphne` or `runserver` command of a standalone node.
+
+    It is the only process on its port too, but people often start `rungossip` next to it.
+    """
+    SIBLING = auto()
+    """A process of a server such as uvicorn, which may run several processes on one port."""
+    IN_SITE = auto()
+    """A process of a site's own server, which the node must not disturb."""
+    WORKER = auto()
+    """`rungossip --no-web`, which has no port."""
+    DEVELOPMENT = auto()
+    """A process in which a write has started a node. See `gossip.host.development`.
+
+    The node has no port and no peers, and stops when any other process wants to run it.
+    """
+
+    @property
+    def has_port(self) -> bool:
+        """Whether the process serves the node's clients and peers."""
+        return self not in {Role.WORKER, Role.DEVELOPMENT}
+
+    @property
+    def is_guest(self) -> bool:
+        """Whether the process belongs to a site.
+
+        The node doesn't change the resource limits or the garbage collector of such a process.
+        """
+        return self in {Role.IN_SITE, Role.DEVELOPMENT}
 
 
 class Launch(NamedTuple):

@@ -10,9 +10,9 @@ clients. `rungossip --no-web` serves no HTTP, so it is either the worker or a st
     the node under daphne         WEB       Twisted's reactor  a signal            `application`
     the node under uvicorn,       SIBLING   ASGI lifespan      a signal; then the  `application`
       gunicorn and others                                        server gets it
-    a site under daphne           EMBEDDED  Twisted's reactor  the reactor's end   `embedded`
-    a site under runserver        EMBEDDED  Twisted's reactor  an abrupt exit      `embedded`
-    a site under uvicorn,         EMBEDDED  ASGI lifespan      ASGI lifespan       `embedded`
+    a site under daphne           IN_SITE   Twisted's reactor  the reactor's end   `embedded`
+    a site under runserver        IN_SITE   Twisted's reactor  an abrupt exit      `embedded`
+    a site under uvicorn,         IN_SITE   ASGI lifespan      ASGI lifespan       `embedded`
       gunicorn and others
     a site in development         DEVELOP-  its first write    the process's end   `development`
                                     MENT
@@ -60,14 +60,16 @@ from gossip.core.errors import ConfigurationError, GossipError
 from gossip.core.stats import MemberView
 from gossip.host import connect, process
 from gossip.host.builder import EngineBuilder
-from gossip.host.election import Election, PortServed, Role, by_lock
+from gossip.host.election import Election, PortServed, by_lock
+from gossip.host.launch import Role
 from gossip.layer import publisher
 from gossip.rpc import settings_check
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.tag_follower import TagFollower
-from gossip.runtime import config_reload, registry
+from gossip.runtime import registry
 from gossip.runtime.engine import Engine
 from gossip.runtime.ports import DatabaseLost, Unavailable
+from gossip.runtime.problems import register_problems
 from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.stores.pinned_file import pinned
@@ -190,8 +192,8 @@ class Runner:
         async with self._outer:
             await self._outer.enter_async_context(self._redis)
             with suppress(_Stopped):
-                embedded = self._role is Role.EMBEDDED
-                await (self._run_with_retries() if embedded else self._run_or_become_worker())
+                in_site = self._role is Role.IN_SITE
+                await (self._run_with_retries() if in_site else self._run_or_become_worker())
 
     async def _run_or_become_worker(self) -> None:
         try:
@@ -225,13 +227,13 @@ class Runner:
         if settings.tokens_file and (
             tokens := await self._wait(in_thread(lambda: tokens_file(settings)))
         ):
-            config_reload.register_problems(tokens.problems)
+            register_problems(tokens.problems)
         self._tags = tag_follower = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             # With Redis, only processes without a port stand for election.
             is_client = settings.redis_url is not None and self._role is not Role.WORKER
             if not (is_client and settings.embedded):
-                final = self._role is Role.EMBEDDED
+                final = self._role is Role.IN_SITE
                 file = held.enter_context(pinned(settings.database_alias, final=final))
             if is_client:
                 await self._serve_as_client(held, until_won, tag_follower)
@@ -311,7 +313,7 @@ class Runner:
             await self._open_port()
             if remote is not None:
                 registry.unregister(remote)
-            await engine.begin(guest=self._role is Role.DEVELOPMENT)
+            await engine.begin(development=self._role is Role.DEVELOPMENT)
             if any(self._published):
                 publishing = Tasks()
                 held.push_async_callback(publishing.stop)
@@ -329,7 +331,7 @@ class Runner:
     async def _leave(self, engine: Engine, election: Election) -> None:
         # Wait for a link even if the node is not ready yet: a process may take the node over while
         # its server stops, and a peer that has just got its `join` would miss the `leave`.
-        if self._role is Role.EMBEDDED and engine.error is None:
+        if self._role is Role.IN_SITE and engine.error is None:
             await _wait_for_a_link(engine)
         # If a standby goes on with this node, the cluster need not notice.
         await engine.finish(leave=not election.has_successor)

@@ -18,6 +18,7 @@ from django.core.management.commands.runserver import naiveip_re
 from django.utils import autoreload
 
 from gossip.core.errors import GossipError
+from gossip.host.launch import Role
 from gossip.management.commands.rungossip import run_node
 from gossip.runtime.tasks import in_thread
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
@@ -63,9 +64,6 @@ class Command(BaseCommand):
         """Serve until a stop signal."""
         if addrport is not None and not naiveip_re.match(addrport):
             raise CommandError(f"{addrport!r} is neither a port nor address:port")
-        # Imported here: after a failed setup, our models would raise an error of their own.
-        from gossip.host.election import Role
-
         run_node(Role.WEB, run=None if noreload else _run_until_edit, wrap=_with_request_log)
 
 
@@ -84,6 +82,7 @@ def _with_request_log(application: Application) -> Application:
 
 
 async def _run_until_edit(runner: "Runner") -> int:
+    # Imported here, because after a failed setup our models would raise an error of their own.
     from gossip.host.runner import run_command
 
     edit = in_thread(_wait_for_edit)

@@ -22,24 +22,6 @@ class RulesFiles(Protocol):
         """Return new rules if a file has changed. Blocks as long as the disk does."""
 
 
-_process_problems: dict[Callable[[], tuple[str, ...]], None] = {}
-
-
-def register_problems(problems: Callable[[], tuple[str, ...]]) -> None:
-    """Add to the health report problems that this process finds, as in a file that it reads."""
-    _process_problems[problems] = None
-
-
-def unregister_problems(problems: Callable[[], tuple[str, ...]]) -> None:
-    """Undo `register_problems`."""
-    del _process_problems[problems]
-
-
-def process_problems() -> tuple[str, ...]:
-    """Return what the functions given to `register_problems` return now. Thread-safe."""
-    return tuple(problem for problems in _process_problems.copy() for problem in problems())
-
-
 async def reload_rules(files: RulesFiles, changed: Callable[[Rules], None]) -> None:
     """Poll the files, and call `changed` with new rules, until cancelled."""
     while True:

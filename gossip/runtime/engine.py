@@ -19,12 +19,13 @@ from gossip.core.events import Copies, Restored, Started
 from gossip.core.health import Problem
 from gossip.runtime import registry
 from gossip.runtime.change_counters import ChangeCounters
-from gossip.runtime.config_reload import RulesFiles, process_problems, reload_rules
+from gossip.runtime.config_reload import RulesFiles, reload_rules
 from gossip.runtime.driver import Core, Driver, JournalFactory
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import InProcessPort
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.ports import Dialer, Fetcher, Hub, NodePort, OwnershipGuard, TakenOver
+from gossip.runtime.problems import process_problems
 from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 from gossip.runtime.timers import instant
@@ -192,11 +193,15 @@ class Engine:
         if self._port is not None:
             self._port.extend_vitals = extend_vitals
 
-    async def begin(self, *, guest: bool = False) -> None:
-        """Start the node. The port that its peers dial must be bound. `guest`: see `registry`."""
+    async def begin(self, *, development: bool = False) -> None:
+        """Start the node. The port that its peers connect to must be bound already.
+
+        Args:
+            development: Whether to register the engine as this process's development node.
+        """
         if self._started is None:
             raise RuntimeError("the engine is not prepared")
-        (registry.register_guest if guest else registry.register)(self)
+        (registry.register_development if development else registry.register)(self)
         if not self._components.offline_dir:
             # A backup shows the history of its node, not that of this process.
             self._prepared.recorder.begin(self._components.config.software)

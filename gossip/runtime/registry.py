@@ -56,7 +56,7 @@ class _Lookup:
 
     def __init__(self) -> None:
         self.registered: NodeHandle | None = None
-        self.guest: NodeHandle | None = None
+        self.development: NodeHandle | None = None
         self.fallback = Fallback()
         self.given_up = ""
         self.used = False
@@ -116,28 +116,28 @@ def register(node: NodeHandle) -> None:
     _lookup.registered = node
 
 
-def register_guest(node: NodeHandle) -> None:
-    """Make `guest` return this development node. `running` finds it only through the fallback."""
-    _lookup.guest = node
+def register_development(node: NodeHandle) -> None:
+    """Make `development` return this node. `running` finds it only through the fallback."""
+    _lookup.development = node
 
 
-def guest() -> NodeHandle | None:
-    """Return the node that a write has started in this process, while it serves."""
-    return _lookup.guest
+def development() -> NodeHandle | None:
+    """Return the development node that a write has started in this process, while it serves."""
+    return _lookup.development
 
 
 def unregister(node: NodeHandle) -> None:
     """Remove this node, if it is the one that is registered."""
     if _lookup.registered is node:
         _lookup.registered = None
-    if _lookup.guest is node:
-        _lookup.guest = None
+    if _lookup.development is node:
+        _lookup.development = None
 
 
 def _reset_after_fork() -> None:
     """Reset a forked process: it does not run its parent's node, but finds it by the fallback."""
     global _draining, _runs_itself
-    _lookup.registered, _lookup.guest, _lookup.given_up = None, None, ""
+    _lookup.registered, _lookup.development, _lookup.given_up = None, None, ""
     _draining, _runs_itself = False, False
 
 

@@ -13,10 +13,10 @@ from gossip.core.members.tags import checked_name, checked_value
 from gossip.core.stats import MemberFilter as MemberFilter  # noqa: PLC0414  # for the interfaces
 from gossip.core.stats import MemberView, Overview
 from gossip.runtime import registry
-from gossip.runtime.config_reload import process_problems
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals
 from gossip.runtime.ports import NodePort
+from gossip.runtime.problems import process_problems
 from gossip.services.dispatch import (
     ForgetRefused,
     NoEngine,

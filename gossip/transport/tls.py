@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from gossip.conf.followed_files import POLL_INTERVAL, WatchedFiles
 from gossip.core.errors import ConfigurationError
 from gossip.core.health import Problem
-from gossip.runtime.config_reload import register_problems, unregister_problems
+from gossip.runtime.problems import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger
 from gossip.utils.secrecy import named_file

@@ -19,8 +19,8 @@ from gossip.conf.admission_files import member_line
 from gossip.core.errors import ConfigurationError, WriteRefused
 from gossip.host import connect
 from gossip.host import runner as running_nodes
-from gossip.host.election import Role
 from gossip.host.embedded import EmbeddedApplication
+from gossip.host.launch import Role
 from gossip.host.runner import NodeFailed, Runner
 from gossip.models import NodeRow
 from gossip.runtime import registry
@@ -141,7 +141,7 @@ async def test_a_guest_starts_its_node_again_after_a_failure(
     file = settings.data_dir / "gossip.sqlite3"
     file.write_bytes(b"no database" * 1_000)
     with capture_logs() as logs:
-        async with started(settings, Role.EMBEDDED):
+        async with started(settings, Role.IN_SITE):
             assert running() is None
             file.unlink()
             async with asyncio.timeout(30):
@@ -158,7 +158,7 @@ async def test_a_guest_starts_its_node_again_after_a_failure(
     )
 
 
-@pytest.mark.parametrize("role", [Role.SERVER, Role.EMBEDDED])
+@pytest.mark.parametrize("role", [Role.SERVER, Role.IN_SITE])
 async def test_only_a_standalone_node_freezes_garbage_collection(
     settings: NodeSettings, role: Role
 ) -> None:

@@ -18,7 +18,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.host.servers import uvicorn_protocols, uvicorn_server
-from gossip.runtime.config_reload import process_problems
+from gossip.runtime.problems import process_problems
 from gossip.transport import tls
 from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.certificate import certified

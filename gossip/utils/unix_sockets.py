@@ -1,0 +1,68 @@
+"""Unix sockets whose paths may be longer than the operating system accepts.
+
+The limit applies only to the path that is passed to `bind()` or `connect()`. A socket in a deep
+directory can therefore be reached through a shorter path, which only has to exist during that call.
+"""
+
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+LONGEST_PATH: Final = 103
+"""The longest socket path, in bytes, that every system accepts."""
+DESCRIPTORS: Final = Path("/proc/self/fd")
+"""The directory in which Linux provides a path for each open file of the process."""
+LINKS: Final = Path("/tmp")  # noqa: S108  # `short_path` creates a private directory in it.
+"""The directory for temporary links on other systems. The path in `TMPDIR` may be too long."""
+
+
+@contextmanager
+def short_path(path: Path) -> Iterator[str]:
+    """Provide a path to the same socket that is short enough for `bind()` and `connect()`.
+
+    The path is only valid inside the block. Keep the block brief, because on a system without
+    `/proc`, a process that is killed inside it leaves a link behind.
+
+    Raises:
+        OSError: The socket's directory can't be opened, or the link can't be created.
+    """
+    if len(os.fsencode(path)) <= LONGEST_PATH:
+        yield str(path)
+    elif DESCRIPTORS.is_dir():
+        # This also works in a container that has no writable temporary directory.
+        descriptor = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            yield str(DESCRIPTORS / str(descriptor) / path.name)
+        finally:
+            os.close(descriptor)
+    else:
+        # The new directory has a random name and only its owner can enter it, so other users can
+        # neither create the link in advance nor redirect it.
+        with TemporaryDirectory(prefix="gossip-", dir=LINKS) as private:
+            link = Path(private, "link")
+            link.symlink_to(path.parent.absolute())
+            yield str(link / path.name)
+
+
+def connected_socket(path: str) -> socket.socket:
+    """Return a non-blocking socket that is connected to the Unix socket at `path`.
+
+    This never waits, because the kernel accepts or refuses a local connection immediately, even if
+    the server is paused.
+
+    Raises:
+        OSError: No server is listening there, or its queue of new connections is full.
+    """
+    sock = socket.socket(socket.AF_UNIX)
+    try:
+        sock.setblocking(False)
+        with short_path(Path(path)) as short:
+            sock.connect(short)
+    except BaseException:
+        sock.close()
+        raise
+    return sock

@@ -43,7 +43,7 @@ from gossip.cache import GossipCache
 from gossip.conf import NodeSettings
 from gossip.conf.backends import NODE_CACHE, node_cache_of
 from gossip.conf.databases import settings_of
-from gossip.host.django_project import has_added_app
+from gossip.host.checkout import has_added_app
 from gossip.host.launch import launch
 from gossip.stores.location import MOVE_GUIDE, SHIPPED_APPS, same_place, unsupported
 from gossip.utils.circumstances import is_tested

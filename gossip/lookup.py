@@ -20,7 +20,11 @@ The imports are in the functions, because they need our models, and most command
 """
 
 import os
+import socket
+import threading
+import time
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, cast
 
 from django.apps import apps
@@ -34,11 +38,18 @@ from gossip.runtime import registry
 from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
 from gossip.runtime.registry import NodeHandle
 from gossip.stores.location import KEY_FILE, database_name, external_database
+from gossip.stores.lock import EngineLock
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads, is_tested
+from gossip.utils.log import WARN_EVERY, get_logger
 
 if TYPE_CHECKING:
     from gossip.rpc.remote import RemoteNode
     from gossip.stores.loading import Contents
+
+_PROBE_TIMEOUT: Final = 0.5
+"""Seconds to wait for a node that may be frozen. Under gevent, one read a minute probes it."""
+
+_log = get_logger()
 
 
 class _EmptyState:
@@ -72,6 +83,8 @@ class Lookup(registry.Fallback):
         """Once it has, every read uses the database, so we skip `_development_store`."""
         self._why_deployed = ""
         """Why `_development_store` last found none although the settings allow development."""
+        self._quiet_until = 0.0
+        """The monotonic time until which the warning `node_missing` is not repeated."""
 
     def running(self) -> NodeHandle | None:
         if is_tested():
@@ -80,9 +93,7 @@ class Lookup(registry.Fallback):
             return own
         node = self._connected.get(os.getpid())
         if node is None and apps.apps_ready and can_have_threads():
-            from gossip.host import connect
-
-            node = self._connected[os.getpid()] = connect.project_node()
+            node = self._connected[os.getpid()] = _project_node()
         return node if node is not None and node.client.connected else None
 
     def reader(self) -> NodePort | None:
@@ -96,18 +107,30 @@ class Lookup(registry.Fallback):
         return self._database() if apps.apps_ready and not self.why_refused() else None
 
     def _database(self) -> NodePort | None:
-        from gossip.host import connect
-
         data_dir.warn_of_surprises(settings.GOSSIP)
-        if self._laptop_has_entries and connect.node_has_run():
-            return connect.database_port()
+        if self._laptop_has_entries and _node_has_run():
+            return _database_port()
         if (stored := self._development_store()) is not None:
             self._laptop_has_entries = stored.entries
-            return connect.database_port() if stored.entries else _EMPTY
-        if not connect.node_has_run():
+            return _database_port() if stored.entries else _EMPTY
+        if not _node_has_run():
             return None
-        connect.warn_if_node_is_missing()
-        return connect.database_port()
+        self._warn_if_node_is_missing()
+        return _database_port()
+
+    def _warn_if_node_is_missing(self) -> None:
+        """Log, at most once a minute, that reads use the database because the node is down."""
+        if (now := time.monotonic()) < self._quiet_until:
+            return
+        self._quiet_until = now + WARN_EVERY
+        node = settings.GOSSIP
+        # A process without threads reads the database even while the node is running.
+        if can_have_threads() or not (_may_run_elsewhere(node) or _responds(node)):
+            detail = (
+                "reads use its database, and miss changes of peers;"
+                " check `manage.py rungossip --no-web`"
+            )
+            _log.warning("node_missing", data_dir=str(node.data_dir), detail=detail)
 
     def writer(self) -> NodeHandle | None:
         if registry.has_own_node() or not can_have_threads():
@@ -155,6 +178,75 @@ class Lookup(registry.Fallback):
         return stored
 
 
+def _project_node() -> "RemoteNode | None":
+    """Return the connection to the project's node, or None if it has neither a socket nor Redis."""
+    from gossip.host.connect import shared_node
+    from gossip.rpc.server import local_address
+
+    node = settings.GOSSIP
+    # Without a socket or Redis no node is running, so there is no reason to start a thread.
+    return shared_node() if node.redis_url or local_address(node.data_dir) else None
+
+
+def _node_has_run() -> bool:
+    """Return True if the project's node may have left a database."""
+    node = settings.GOSSIP
+    # `Path.exists` would raise an exception for the directory of another user.
+    return _may_run_elsewhere(node) or os.path.exists(EngineLock(node.data_dir).path)  # noqa: PTH110
+
+
+def _may_run_elsewhere(node: NodeSettings) -> bool:
+    """Return True if workers may be on other machines, and so leave no lock and no socket here."""
+    return bool(node.redis_url) and connections[node.database_alias].vendor != "sqlite"
+
+
+def _responds(node: NodeSettings) -> bool:
+    """Return True if the node responds on its socket. This works without an event loop.
+
+    It isn't enough that the socket file exists, because a killed node leaves that file behind.
+    """
+    from gossip.rpc.server import local_address
+
+    if address := local_address(node.data_dir):
+        with suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
+            probe.settimeout(_PROBE_TIMEOUT)
+            probe.connect(address.path)
+            # Send a whole request. The node refuses that quietly, but logs a silent connection.
+            probe.sendall(b"GET / HTTP/1.1\r\n\r\n")
+            return bool(probe.recv(1_024))
+    return False
+
+
+def _database_port() -> NodePort:
+    """Return a port that reads the database of the project's node."""
+    if _can_use_thread_pools():
+        from gossip.host.connect import shared_node
+
+        return shared_node()
+    from gossip.rpc.database_reads import DirectReads
+
+    return cast("NodePort", DirectReads(settings.GOSSIP.database_alias))
+
+
+def _stored_contents() -> "Contents":
+    """Return a summary of what the node's database contains. Raises `Unavailable`."""
+    from gossip.host.connect import shared_node
+    from gossip.rpc.database_reads import DirectReads
+    from gossip.stores.loading import Contents, contents, lacks_file
+
+    alias = settings.GOSSIP.database_alias
+    if lacks_file(alias):
+        # Don't run the query, because it would create the file.
+        return Contents()
+    reader = shared_node().stored if _can_use_thread_pools() else DirectReads(alias)
+    return reader.read_now(lambda: contents(alias=alias))
+
+
+def _can_use_thread_pools() -> bool:
+    """Return True if thread pools accept work, which they don't once the main thread has ended."""
+    return can_have_threads() and threading.main_thread().is_alive()
+
+
 def _judge_store() -> "tuple[Contents | None, str]":
     """Return what a laptop's database holds, or else why the database is not a laptop's.
 
@@ -162,10 +254,8 @@ def _judge_store() -> "tuple[Contents | None, str]":
     and its database may lack what they have written. And a node that starts on the database of
     another node stops that node for good.
     """
-    from gossip.host import connect
-
     try:
-        stored = connect.stored_contents()
+        stored = _stored_contents()
         if stored.members:
             return None, "its node has stored other members"
         if _is_of_another_directory(settings.GOSSIP, stored):

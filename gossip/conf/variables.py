@@ -28,6 +28,13 @@ OLD_PORT: Final = Variable(
 )
 VARIABLES: Final[tuple[Variable[Any], ...]] = (*FIELDS.values(), OLD_BOOTSTRAP_PEERS, OLD_PORT)
 NAMES: Final = frozenset(variable.name for variable in VARIABLES)
+STANDALONE_ONLY: Final = frozenset(
+    {
+        *("DATABASE_URL", "DJANGO_SECRET_KEY"),
+        *("DJANGO_SUPERUSER_USERNAME", "DJANGO_SUPERUSER_PASSWORD", "DJANGO_SUPERUSER_EMAIL"),
+    }
+)
+"""Variables that only a standalone node reads. In a site, they mean something else."""
 
 
 def describe_variables() -> str:

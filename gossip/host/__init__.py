@@ -5,15 +5,18 @@
 | `runner` | start-up and shutdown, under every server |
 | `builder` | builds the engine from the core, the store and the transport |
 | `election` | elects the process that runs the engine |
+| `same_node` | decides whether the winner of the election belongs to our node |
 | `connect` | connects all other processes to that one, through `gossip.rpc` |
 | `redis` | everything that only a node with Redis needs |
 | `application` | the ASGI application of a standalone node |
 | `embedded`, `wsgi` | `gossip.embed` for the ASGI or WSGI application of a host project |
 | `development` | the node that a write starts on a laptop |
-| `django_project` | the node's settings and database in a host project |
+| `django_project` | adds the node's settings and database to a Django project |
+| `site_settings` | builds the settings of a site's node |
+| `checkout` | finds mistakes in the settings of the standalone project |
 | `daphne_command` | runs a node in the `daphne` command |
 | `servers` | the limits that a node adds to uvicorn and Daphne |
-| `launch` | the command that runs, and its address |
+| `launch` | the role of this process, its command, and the address that it listens on |
 | `process` | stop signals, forced exit, garbage collection and file descriptors |
 | `static_files`, `asgi_wrappers` | static files, lazy loading and the local-only check |
 """

@@ -1,49 +1,39 @@
 """Connects a process to the node that another one runs.
 
 A web process connects in its event loop. A program that serves nothing, such as a shell, a command
-or a WSGI process, connects in a thread when it first uses `gossip.services`. `gossip.lookup` calls
-the functions that open this connection, and those that read the node's database instead.
+or a WSGI process, connects in a thread when it first uses `gossip.services`. `gossip.lookup`
+decides whether to use that connection, or to read the node's database instead.
 """
 
 import asyncio
 import os
-import socket
 import threading
-import time
 from collections.abc import Coroutine, Iterator
-from contextlib import contextmanager, suppress
-from typing import Any, Final, TypeVar, cast
+from contextlib import contextmanager
+from typing import Any, Final, TypeVar
 
 import msgspec
 from django.conf import settings as django_settings
-from django.db import connections
 
 from gossip.conf import NodeSettings
 from gossip.host.redis import snapshot_cache, store_check
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.store_check import Match
-from gossip.rpc.database_reads import DirectReads
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, Store, local_address
 from gossip.runtime import registry
-from gossip.runtime.ports import NodePort, Unavailable
+from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import cancel
-from gossip.stores.loading import Contents, contents, lacks_file
 from gossip.stores.location import database_name
-from gossip.stores.lock import EngineLock
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
-from gossip.utils.log import WARN_EVERY, get_logger
+from gossip.utils.log import get_logger
 
 T = TypeVar("T")
 
 FIND_WITHIN: Final = 5.0
 """Seconds to find the node, which another process may be taking over."""
-_PROBE_TIMEOUT: Final = 0.5
-"""Seconds to wait for a node that may be frozen. Under gevent, one read a minute probes it."""
 
 _log = get_logger()
-_quiet_until = 0.0
-"""Monotonic time until which the warning `node_missing` is not repeated."""
 _connections: Final[dict[int, "_Connection"]] = {}
 _connecting: Final[dict[int, threading.Lock]] = {}
 """Both by process id: no thread survives a fork, and uWSGI forks without Python's hooks."""
@@ -213,80 +203,9 @@ class _Connection:
         self._loop.close()
 
 
-def project_node() -> RemoteNode | None:
-    """Return the connection to the project's node; None if that has neither a socket nor Redis."""
-    settings = django_settings.GOSSIP
-    # Without a socket or Redis no node is running, so we need not start a thread.
-    if settings.redis_url or local_address(settings.data_dir):
-        return shared_node()
-    return None
-
-
 def shared_node() -> RemoteNode:
     """Return the project's node through a connection that has a thread of its own."""
     return _shared_connection().node
-
-
-def node_has_run() -> bool:
-    """Whether the project's node may have left a database."""
-    settings = django_settings.GOSSIP
-    # `Path.exists` would raise for the directory of another user.
-    return _runs_elsewhere(settings) or os.path.exists(EngineLock(settings.data_dir).path)  # noqa: PTH110
-
-
-def database_port() -> NodePort:
-    """Return a port that reads the database of the project's node."""
-    if _has_pools():
-        return shared_node()
-    return cast("NodePort", DirectReads(django_settings.GOSSIP.database_alias))
-
-
-def stored_contents() -> Contents:
-    """Return what the database of the project's node holds. Raises `Unavailable`."""
-    alias = django_settings.GOSSIP.database_alias
-    if lacks_file(alias):
-        # A query would create the file.
-        return Contents()
-    reader = shared_node().stored if _has_pools() else DirectReads(alias)
-    return reader.read_now(lambda: contents(alias=alias))
-
-
-def _has_pools() -> bool:
-    """Whether pools of threads take work. They do not once the main thread has ended."""
-    return can_have_threads() and threading.main_thread().is_alive()
-
-
-def warn_if_node_is_missing() -> None:
-    """Log, once a minute, that reads use the database because the node is down."""
-    global _quiet_until  # noqa: PLW0603
-    if (now := time.monotonic()) < _quiet_until:
-        return
-    _quiet_until = now + WARN_EVERY
-    settings = django_settings.GOSSIP
-    # A process without threads reads the database beside a running node too.
-    if can_have_threads() or not (_runs_elsewhere(settings) or _responds(settings)):
-        detail = (
-            "reads use its database, and miss changes of peers;"
-            " check `manage.py rungossip --no-web`"
-        )
-        _log.warning("node_missing", data_dir=str(settings.data_dir), detail=detail)
-
-
-def _runs_elsewhere(settings: NodeSettings) -> bool:
-    """Whether the node may have workers on other machines, which leave no lock and no socket."""
-    return bool(settings.redis_url) and connections[settings.database_alias].vendor != "sqlite"
-
-
-def _responds(settings: NodeSettings) -> bool:
-    """Probe the node without an event loop. A killed node leaves its socket file behind."""
-    if address := local_address(settings.data_dir):
-        with suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
-            probe.settimeout(_PROBE_TIMEOUT)
-            probe.connect(address.path)
-            # Send a whole request: the node refuses that quietly, but logs a silent connection.
-            probe.sendall(b"GET / HTTP/1.1\r\n\r\n")
-            return bool(probe.recv(1_024))
-    return False
 
 
 def _shared_connection() -> _Connection:

@@ -60,8 +60,9 @@ from gossip.core.errors import ConfigurationError, GossipError
 from gossip.core.stats import MemberView
 from gossip.host import connect, process
 from gossip.host.builder import EngineBuilder
-from gossip.host.election import Election, PortServed, by_lock
+from gossip.host.election import Election, by_lock
 from gossip.host.launch import Role
+from gossip.host.same_node import PortServed
 from gossip.layer import publisher
 from gossip.rpc import settings_check
 from gossip.rpc.remote import RemoteNode

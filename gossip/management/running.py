@@ -19,7 +19,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from gossip.core.errors import GossipError
-from gossip.host import django_project
+from gossip.host.checkout import has_added_app
 from gossip.host.launch import launch
 from gossip.stores.files import prepare_directory
 from gossip.utils.escaping import for_stream
@@ -78,7 +78,7 @@ def run(arguments: list[str]) -> None:
         if name == "runserver":
             launch(arguments).settle(os.environ)
         commands.execute()
-        if name == "test" and not django_project.has_added_app():
+        if name == "test" and not has_added_app():
             _print_stderr("this runs the tests of your apps; run ours with `pytest` or `make test`")
     except (DatabaseFailure, GossipError) as error:
         is_ours = isinstance(error, GossipError) or _shares_database()

@@ -1,0 +1,59 @@
+"""Finds the changes that an owner has made to the standalone project, and mistakes in them."""
+
+import os
+from collections.abc import Iterator
+from typing import Any
+
+from django.apps import apps
+
+from gossip.conf import NodeSettings
+from gossip.conf.loading import unread
+from gossip.conf.variables import NAMES, STANDALONE_ONLY
+from gossip.stores.location import SHIPPED_APPS
+
+
+def has_added_app() -> bool:
+    """Whether the owner has added an app to a standalone project."""
+    tableless = {"channels", "drf_spectacular_sidecar", "messages", "rest_framework", "staticfiles"}
+    return any(app.label not in SHIPPED_APPS | tableless for app in apps.get_app_configs())
+
+
+def mistakes(settings: Any) -> Iterator[str]:
+    """Return warnings about Django settings that don't configure the node as their author expects.
+
+    Raises:
+        SystemExit: The mistake would leave the node's views without their permission checks.
+    """
+    node = settings.GOSSIP
+    # A checkout that has a `GOSSIP` dictionary is treated as a site, so its node is embedded.
+    return _dict_in_checkout(settings, node) if node.embedded else _set_in_vain(settings, node)
+
+
+def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
+    """Yield a warning if the standalone project has a `GOSSIP` dictionary, as a site would.
+
+    We can't simply read the dictionary as a standalone node's variables. The node may have run with
+    it already, and its data is then in the directory and the database that a site would use.
+    """
+    is_named_so = getattr(settings, "ASGI_APPLICATION", "") == "gossipnode.asgi.application"
+    if not (is_named_so and "gossip.api.middleware.HostCheck" in settings.MIDDLEWARE):
+        return
+    text = (
+        "the dict GOSSIP is for a site of your own. With it the node ignores DATABASE_URL, and"
+        " REST_FRAMEWORK does not guard it: set the variables in the environment instead. A node"
+        f" that has run with the dict has PORT={node.port} and GOSSIP_DATA_DIR={node.data_dir}"
+    )
+    if getattr(settings, "REST_FRAMEWORK", {}).get("DEFAULT_PERMISSION_CLASSES"):
+        raise SystemExit(f"gossipnode: {text}")
+    yield text
+
+
+def _set_in_vain(settings: Any, node: NodeSettings) -> Iterator[str]:
+    """Yield a warning for each variable that a standalone project sets where no node reads it."""
+    remedy = "put it into the environment before `GOSSIP = load(...)` in gossipnode/settings.py"
+    for name in unread(os.environ, node):
+        yield f"{name} was set too late for the node: {remedy}"
+    # Projects often use these names for settings of their own.
+    names = NAMES - STANDALONE_ONLY - {"HOST", "PORT"}
+    for name in unread({name: getattr(settings, name, None) for name in names}, node):
+        yield f"{name} is a Django setting, which the node does not read: {remedy}"

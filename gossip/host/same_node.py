@@ -1,0 +1,119 @@
+"""Decides whether the process that holds the lock of a data directory belongs to our node.
+
+Several processes of one node share a data directory, and those that lose the election serve as
+clients of the winner. But two different nodes may also be started in one directory by mistake. The
+second of them must be refused, because it would silently serve the data of the first.
+"""
+
+from gossip.conf import NodeSettings, data_dir
+from gossip.conf.settings import DEFAULT_PORT
+from gossip.core.errors import ConfigurationError
+from gossip.core.wire.addresses import names_loopback, place
+from gossip.host.launch import Role, launch
+from gossip.stores.lock import NO_PORT, DirectoryTaken, LockHolder
+from gossip.utils.log import get_logger
+
+_log = get_logger()
+
+
+class PortServed(Exception):
+    """The node's web server already uses the port, so this `rungossip` can only be a worker."""
+
+
+def check_same_node(node: NodeSettings, role: Role, taken: DirectoryTaken | None) -> None:
+    """Check the result of an attempt to take the lock, and warn about URLs that look wrong.
+
+    Args:
+        node: The settings of this process.
+        role: The role of this process.
+        taken: The error from the attempt, or None if this process now holds the lock.
+
+    Raises:
+        ConfigurationError: The lock is held by a process of another node.
+        PortServed: The lock is held by our node's web server, which also has our port.
+    """
+    advice = _port_advice(node, role)
+    if taken is None and advice:
+        _log.warning("port_differs", detail=f"{advice}, unless a proxy forwards that port")
+    if taken is None or (holder := taken.holder) is None:
+        return
+    if advice and holder.endpoint != node.gossip_public_url:
+        raise ConfigurationError(
+            f"GOSSIP_DATA_DIR={node.data_dir} is in use: process {holder.pid} runs another node"
+            f" there; {advice}"
+        )
+    if role is Role.SERVER and holder.web and holder.port == node.port:
+        raise PortServed(f"process {holder.pid} serves port {holder.port}")
+    if not _is_ours(node, role, holder):
+        raise taken
+    _compare_urls(node, role, holder)
+
+
+def _port_advice(node: NodeSettings, role: Role) -> str | None:
+    """Return advice if this server announces a local port other than the one that it listens on."""
+    url = node.gossip_public_url
+    if role not in {Role.SERVER, Role.WEB} or node.embedded or url is None:
+        return None
+    there = place(url)
+    if there.port == node.port or not (names_loopback(url) or there.host == node.host):
+        return None
+    return (
+        f"GOSSIP_PUBLIC_URL announces port {there.port}, but this process listens on"
+        f" {node.port}: set PORT={there.port}"
+    )
+
+
+def _is_ours(node: NodeSettings, role: Role, holder: LockHolder) -> bool:
+    """Return True if the holder of the lock is a process of our own node."""
+    if holder.shared:
+        # The node has workers with Redis, and `GOSSIP_REDIS_URL` is missing in this process.
+        return False
+    if holder.development:
+        # A development node would ignore our settings, such as peers and cluster keys.
+        return False
+    # While a site is being deployed, it may have two servers on two different ports.
+    if role in {Role.WORKER, Role.IN_SITE} or holder.port == NO_PORT:
+        return True
+    if holder.port == node.port:
+        if role is Role.WEB and holder.web:
+            # Two servers can't bind one port. But if Daphne listens on a Unix socket or a file
+            # descriptor, `PORT` may be that of a proxy or a supervisor in front of several Daphnes.
+            return not launch().address and holder.url == node.public_url
+        return role is Role.SIBLING
+    # The default URL contains the port, so on different ports the URLs match only if they were set.
+    return holder.url == node.public_url or _is_web_and_rungossip(node, role, holder)
+
+
+def _is_web_and_rungossip(node: NodeSettings, role: Role, holder: LockHolder) -> bool:
+    """Return True if one process is the web server and the other `rungossip` on the default port.
+
+    These two may have different URLs. By default, whichever runs the engine announces its own port,
+    so peers can reach the node either way.
+    """
+    # If one process has the other as a bootstrap peer, they are meant to be two nodes.
+    if holder.port in data_dir.local_peer_ports(node) or node.port in holder.joins:
+        return False
+    if holder.web:
+        return role is Role.SERVER and node.port == DEFAULT_PORT
+    return role is Role.WEB and holder.port == DEFAULT_PORT
+
+
+def _compare_urls(node: NodeSettings, role: Role, holder: LockHolder) -> None:
+    """Warn if `rungossip` and the node's web server would announce different URLs."""
+    is_web = role is Role.WEB
+    ours, theirs = (node.public_url, node.gossip_public_url), (holder.url, holder.endpoint)
+    defaults = _default_urls(node.port), _default_urls(holder.port)
+    # With the default URLs, each of two servers announces a port that it really listens on.
+    both_right = role.has_port and (ours, theirs) == defaults
+    if is_web == holder.web or ours == theirs or both_right:
+        return
+    url, endpoint = ours if is_web else theirs
+    detail = (
+        "peers may not reach the node while `rungossip` runs it: give both processes the same"
+        f" URLs, such as PUBLIC_URL={url} GOSSIP_PUBLIC_URL={endpoint or 'none'}"
+    )
+    _log.warning("urls_differ", detail=detail)
+
+
+def _default_urls(port: int) -> tuple[str, str]:
+    return f"http://localhost:{port}", f"ws://localhost:{port}/ws"

@@ -1,0 +1,86 @@
+"""Builds the settings of a site's node.
+
+A variable can come from three places. In order of priority, they are the address that the running
+command listens on, the dictionary `GOSSIP` in the site's settings, and the environment.
+`docs/reference/settings.md` describes the variables.
+"""
+
+import os
+from collections.abc import Container, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from django.core.exceptions import ImproperlyConfigured
+
+from gossip.conf import ALIAS, NodeSettings, data_dir, load_given
+from gossip.conf.variables import STANDALONE_ONLY, VARIABLES
+from gossip.core.errors import ConfigurationError
+from gossip.host.launch import launch
+
+T = TypeVar("T")
+
+PORT: Final = "8000"
+"""The default port of the servers for Django projects."""
+
+
+def node_settings(settings: Any) -> NodeSettings:
+    """Return the node's settings for these Django settings. Raises `ImproperlyConfigured`."""
+    address = launch().address
+    node = _load(settings, address)
+    has_daphne = any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS)
+    if launch().command == "runserver" and not has_daphne:
+        # Django's own server serves no peers, so its port names no node.
+        of_commands = _load(settings, _without(address, {"PORT"}))
+        return data_dir.borrow(node, of_commands.data_dir)
+    return node
+
+
+def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
+    given = getattr(settings, "GOSSIP", {})
+    if not isinstance(given, Mapping):
+        raise ImproperlyConfigured(
+            "GOSSIP must be a dict of variables: see docs/reference/settings.md"
+        )
+    if standalone_only := STANDALONE_ONLY & given.keys():
+        raise ImproperlyConfigured(f"GOSSIP: {min(standalone_only)} is for a node of its own")
+    environ = _without(os.environ, STANDALONE_ONLY)
+    # The command that runs knows its address better than the settings do.
+    environ |= address
+    given = _without(given, address)
+    ignored = tuple(_foreign(_without(environ, given)))
+    environ = {"PORT": PORT} | _without(environ, ignored)
+    try:
+        node = load_given(given, environ, Path(getattr(settings, "BASE_DIR", "")).absolute())
+    except ConfigurationError as error:
+        raise ImproperlyConfigured(f"GOSSIP: {error}") from None
+    # Other servers listen behind a proxy, which forwards requests from everybody.
+    ours = launch().command in {"runserver", "rungossip"}
+    misplaced = tuple(
+        f"{variable.name} is a setting of its own: it belongs into the dict GOSSIP"
+        for variable in VARIABLES
+        if variable.name.startswith("GOSSIP_") and hasattr(settings, variable.name)
+    )
+    warnings = (*node.warnings, *misplaced)
+    return replace(
+        node,
+        embedded=True,
+        database_alias=ALIAS,
+        ignored=ignored,
+        binds_itself=ours,
+        warnings=warnings,
+    )
+
+
+def _foreign(environ: Mapping[str, str]) -> Iterator[str]:
+    """Yield unprefixed variables, such as `HOST`, with invalid values: they are the project's."""
+    for variable in VARIABLES:
+        if variable.name in environ and not variable.name.startswith("GOSSIP_"):
+            try:
+                variable.read(environ, int(PORT))
+            except ConfigurationError:
+                yield variable.name
+
+
+def _without(variables: Mapping[str, T], names: Container[str]) -> dict[str, T]:
+    return {name: value for name, value in variables.items() if name not in names}

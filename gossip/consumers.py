@@ -29,9 +29,25 @@ _warnings: Final = ThrottledWarnings()
 
 
 class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels has no types
-    """Carries frames between one accepted WebSocket and the node of this process.
+    """Carries frames between a peer's WebSocket connection and the node.
 
-    The node sends through `send` and `close`: the consumer is the `Wire` of its link.
+    A subclass can override the following methods, and must call `super()` in each of them:
+
+    - `connect()` is called once, for the handshake. To reject a peer, call `close()` instead of
+      `super().connect()`. `self.scope` is available, as in any consumer.
+    - `receive()` is called for each incoming frame, in order. The next frame isn't read until the
+      method returns.
+    - `send()` is called for each frame that the node sends. The node passes the frame as the only
+      positional argument, so `text_data` is `bytes` if the frame is binary.
+    - `close()` is called when the node closes the connection.
+    - `disconnect()` is called once when the connection ends, even if the server cancels the
+      consumer. It isn't called if `connect()` didn't hand the connection to the node.
+
+    Unlike other Channels consumers, this one doesn't use the channel layer. It has no
+    `channel_layer` or `channel_name`, doesn't support `groups`, and never calls `dispatch()` or
+    `websocket_disconnect()`. It doesn't close old database connections either, so wrap queries in
+    `database_sync_to_async`. To exchange your own messages with browsers, write a separate
+    consumer: the node treats frames that aren't part of its protocol as errors.
     """
 
     _link: OpenLink | None = None
@@ -87,30 +103,65 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             await link.room()
 
     async def disconnect(self, code: int | None) -> None:
-        """Tell the node that the link has closed."""
+        """Tell the node that the connection has closed.
+
+        `code` is None if the server cancelled the consumer or reported no close code.
+        """
         self._closed = True
         if self._link is not None:
             self._link.closed(self._sent_code if code in _NO_CLOSE_FRAME else code)
 
-    async def send(self, text_data: str | bytes) -> None:
-        """Send a frame, unless the connection has closed. Waits while the server takes no more."""
+    async def send(
+        self,
+        text_data: str | bytes | None = None,
+        bytes_data: bytes | None = None,
+        close: bool | int = False,
+    ) -> None:
+        """Send a frame to the peer.
+
+        This waits while the server applies backpressure. If the connection has closed, the frame
+        is discarded and no exception is raised.
+
+        Args:
+            text_data: The content of a text frame. Unlike in Channels, it may also be `bytes`,
+                which are sent as a binary frame.
+            bytes_data: The content of a binary frame. As in Channels, it is used only if
+                `text_data` is None.
+            close: True or a close code, to close the connection after the frame.
+
+        Raises:
+            ValueError: Both `text_data` and `bytes_data` are None.
+        """
+        frame = bytes_data if text_data is None else text_data
+        if frame is None:
+            raise ValueError("You must pass one of bytes_data or text_data")
         if self._closed:
             return
-        kind = "text" if isinstance(text_data, str) else "bytes"
+        kind = "text" if isinstance(frame, str) else "bytes"
         try:
-            await self.base_send({"type": "websocket.send", kind: text_data})
+            await self.base_send({"type": "websocket.send", kind: frame})
         except Exception:  # noqa: BLE001
             # The socket has closed, and `websocket.disconnect` is on its way. ASGI asks for an
             # `OSError` here, but uvicorn may raise a `RuntimeError`, and Daphne one of Autobahn's.
             self._closed = True
+        if close:
+            await self.close(None if close is True else close)
 
-    async def close(self, code: int | None = None, reason: str = "") -> None:
-        """Send a close frame after all other frames. Before `accept`, refuse the handshake."""
+    async def close(self, code: int | None = None, reason: str | None = "") -> None:
+        """Close the connection after the frames that were already sent.
+
+        Before `accept()`, this rejects the handshake. It does nothing if the connection has closed.
+
+        Args:
+            code: The close code. Daphne refuses to send the codes from 1001 to 2999, so 3000 is
+                added to them there. For example, 1013 becomes 4013.
+            reason: An explanation for the peer, which is truncated to fit into a close frame.
+        """
         if self._closed:
             return
         self._closed, self._sent_code = True, code
         try:
-            await super().close(code, truncate_reason(reason))
+            await super().close(code, truncate_reason(reason or ""))
         except (OSError, RuntimeError):
             pass  # The peer was faster.
         except Exception:

@@ -265,3 +265,74 @@ async def test_the_hub_learns_whether_a_peer_is_on_this_machine(hub: Listening) 
 def test_the_server_or_its_proxy_tells_of_tls(scheme, forwarded, expected) -> None:
     scope = {"scheme": scheme, "headers": [(b"x-forwarded-proto", forwarded)]}
     assert came_by_tls(scope) is expected
+
+
+@pytest.mark.parametrize(
+    ("args", "kwargs", "frame"),
+    [
+        (("a",), {}, {"text": "a"}),
+        ((b"a",), {}, {"bytes": b"a"}),
+        ((), {"text_data": ""}, {"text": ""}),
+        ((), {"text_data": b"a"}, {"bytes": b"a"}),
+        ((), {"bytes_data": b""}, {"bytes": b""}),
+        ((None, b"a", False), {}, {"bytes": b"a"}),
+        (("a", b"b"), {}, {"text": "a"}),
+    ],
+)
+async def test_send_accepts_channels_arguments_and_bytes_as_first_argument(
+    hub, args, kwargs, frame
+):
+    peer = await connected()
+    await hub.links[0].wire.send(*args, **kwargs)
+    assert await peer.receive_output() == {"type": "websocket.send", **frame}
+    await peer.disconnect()
+    assert peer.output_queue.empty()
+
+
+@pytest.mark.parametrize(("close", "fields"), [(True, {}), (4400, {"code": 4400})])
+async def test_send_with_close_argument_closes_connection_after_frame(hub, close, fields):
+    peer = await connected()
+    await hub.links[0].wire.send("last", close=close)
+    assert await peer.receive_from() == "last"
+    assert await peer.receive_output() == {"type": "websocket.close", **fields}
+    await peer.disconnect(1006)
+    assert hub.links[0].codes == [fields.get("code")]
+
+
+async def test_send_without_data_raises_value_error(hub):
+    peer = await connected()
+    with pytest.raises(ValueError, match="bytes_data or text_data"):
+        await hub.links[0].wire.send()
+    await peer.disconnect()
+
+
+async def test_close_accepts_none_as_reason(hub):
+    peer = await connected()
+    await hub.links[0].wire.close(code=4400, reason=None)
+    assert await peer.receive_output() == {"type": "websocket.close", "code": 4400}
+    await peer.disconnect()
+
+
+async def test_subclass_with_channels_signatures_sees_frames_and_disconnect(hub):
+    seen = []
+
+    class Recording(GossipConsumer):
+        async def receive(self, text_data=None, bytes_data=None):
+            seen.append(("received", text_data, bytes_data))
+            await super().receive(text_data, bytes_data)
+
+        async def send(self, text_data=None, bytes_data=None, close=False):
+            seen.append(("sent", text_data, bytes_data))
+            await super().send(text_data, bytes_data, close)
+
+        async def disconnect(self, code):
+            seen.append(("closed", code))
+            await super().disconnect(code)
+
+    peer = await connected(Recording.as_asgi())
+    await hub.links[0].wire.send(b"out")
+    assert await peer.receive_from() == b"out"
+    await peer.send_to("in")
+    await peer.disconnect()
+    assert seen == [("sent", b"out", None), ("received", "in", None), ("closed", 1000)]
+    assert (hub.links[0].frames, hub.links[0].codes) == (["in"], [1000])

@@ -249,6 +249,20 @@ def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
         ),
     ):
         yield GaugeMetricFamily(name, text, value)
+    # The standard `process_*` metrics describe the process that serves this request, which may be
+    # a web server next to the worker.
+    if vitals.resident_memory is not None:
+        yield GaugeMetricFamily(
+            "gossip_worker_resident_memory_bytes",
+            "Resident memory of the process that runs the node.",
+            vitals.resident_memory,
+        )
+    if vitals.cpu_seconds is not None:
+        yield CounterMetricFamily(
+            "gossip_worker_cpu_seconds",
+            "CPU time of the process that runs the node, since it started to run the node.",
+            vitals.cpu_seconds,
+        )
     if vitals.worker:
         info = {"process": vitals.worker}
         yield InfoMetricFamily("gossip_worker", "The process that runs the node.", info)

@@ -5,6 +5,7 @@ It returns the node's own entry objects, which never change, so other threads ma
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from time import process_time
 from typing import Protocol
 
 import msgspec
@@ -21,7 +22,7 @@ from gossip.core.user_messages import Outgoing
 from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
-from gossip.runtime.instruments import Vitals
+from gossip.runtime.instruments import Vitals, resident_memory
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.ports import STEP, Incomplete, Unsure
 from gossip.runtime.timers import instant
@@ -65,6 +66,7 @@ class InProcessPort:
         self._loop = asyncio.get_running_loop()
         self._stale: tuple[int, str | None] = -1, None
         self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
+        self._cpu_seconds_at_start = process_time()
         self.extend_vitals: Callable[[Vitals], Vitals] = lambda vitals: vitals
         """Adds the metrics of the processes that share the node."""
 
@@ -215,6 +217,8 @@ class InProcessPort:
                 outbound_waiting=driver.outbound_waiting,
                 sends_waiting=len(driver.senders),
                 sends_refused=driver.senders.refused,
+                resident_memory=resident_memory(),
+                cpu_seconds=process_time() - self._cpu_seconds_at_start,
             )
         )
 

@@ -1,8 +1,10 @@
-"""Metrics of the runtime around the node: the lengths of its queues, and its delays."""
+"""Metrics of the runtime around the node: the lengths of its queues, its delays and its memory."""
 
+import mmap
 from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import accumulate
+from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgspec
@@ -38,6 +40,14 @@ class Histogram:
     def read(self) -> Distribution:
         """Return the durations observed so far."""
         return Distribution(self._bounds, tuple(accumulate(self._counts)), self._sum)
+
+
+def resident_memory() -> int | None:
+    """Return the resident memory of this process in bytes, or None on a system without `/proc`."""
+    try:
+        return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
+    except OSError:
+        return None
 
 
 class LayerCounts(msgspec.Struct, frozen=True):
@@ -83,3 +93,15 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """Other processes of this node that are connected to the one that runs it."""
     layer: dict[str, LayerCounts] = {}
     """Deprecated: zeros for `web` and `worker`, if the node has a `worker`."""
+    resident_memory: int | None = None
+    """The resident memory of the process that runs the node, in bytes.
+
+    It is None if that process has no `/proc`, or runs a release that doesn't report it.
+    """
+    cpu_seconds: float | None = None
+    """The CPU time that the process has used since it started to run the node.
+
+    Earlier CPU time is left out so that a takeover resets the counter. Otherwise, Prometheus would
+    show all the previous work of the new process as one spike. It is None if the process runs a
+    release that doesn't report it.
+    """

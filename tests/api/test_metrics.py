@@ -174,8 +174,9 @@ async def test_a_refusal_reason_chosen_by_a_peer_cannot_forge_a_metric(
 
 
 async def test_the_alert_rules_and_the_dashboard_query_only_existing_metrics(
-    client: httpx.AsyncClient,
+    client: httpx.AsyncClient, port: FakePort
 ) -> None:
+    port.set_vitals(resident_memory=4096, cpu_seconds=1.0)
     exposition = (await client.get("/metrics")).text
     known = set(re.findall(r"^# TYPE (\w+)", exposition, re.MULTILINE))
     manual = ROOT / "docs" / "monitoring"
@@ -193,3 +194,16 @@ def test_the_prometheus_library_is_not_loaded_before_the_first_use() -> None:
         "sys.exit('prometheus_client' in sys.modules)"
     )
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
+
+
+async def test_worker_metrics_are_separate_from_metrics_of_serving_process(client, port):
+    port.set_vitals(resident_memory=4096, cpu_seconds=0.0)
+    found = await samples(client)
+    assert found["gossip_worker_resident_memory_bytes", ""] == 4096
+    assert found["gossip_worker_cpu_seconds_total", ""] == 0
+    assert found.get(("process_resident_memory_bytes", "")) != 4096
+
+
+async def test_worker_metrics_are_omitted_if_worker_does_not_report_them(client, port):
+    port.set_vitals(resident_memory=None, cpu_seconds=None)
+    assert not [name for name, _ in await samples(client) if name.startswith("gossip_worker_")]

@@ -1,15 +1,18 @@
-"""The alert rules of docs/monitoring, with Prometheus and real nodes."""
+"""The alert rules and the dashboard of docs/monitoring, with Prometheus and real nodes."""
 
+import json
 from pathlib import Path
 
+import httpx
 import pytest
+from prometheus_client.parser import text_string_to_metric_families
 
 from tests.integration.test_broken_store import locked
 from tests.support.clock import LIBRARY, Clock
 from tests.support.cluster import Cluster
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
-from tests.support.prometheus import Prometheus, prometheus
+from tests.support.process import NodeProcess, cpu_seconds, resident
+from tests.support.prometheus import RULES, Prometheus, prometheus
 from tests.support.scaled import ScaledNode
 from tests.support.waiting import eventually
 
@@ -81,3 +84,40 @@ def test_alerts_fire_for_an_open_node_and_for_an_unreachable_bootstrap_peer(tmp_
     ):
         fires(server, "GossipOpenToStrangers")
         fires(server, "GossipTrouble", "reports trouble: bootstrap")
+
+
+def test_memory_and_cpu_panels_show_worker_and_scraped_web_process(tmp_path):
+    panels = json.loads(RULES.with_name("dashboard.json").read_text())["panels"]
+    memory, cpu = (
+        [
+            target["expr"].replace("$job", "gossipnode").replace("$__rate_interval", "10s")
+            for panel in panels
+            if panel["title"] == title
+            for target in panel["targets"]
+        ]
+        for title in ("Memory", "Processor time")
+    )
+    with (
+        ScaledNode(tmp_path / "scaled", web=1, workers=1) as scaled,
+        prometheus([scaled.web[0].port]) as server,
+    ):
+        eventually(lambda: all(len(server.query(query)) == 1 for query in memory + cpu), within=30)
+        assert [series["__name__"] for query in memory for series in server.query(query)] == [
+            "gossip_worker_resident_memory_bytes",
+            "process_resident_memory_bytes",
+        ]
+        assert "gossip_worker_cpu_seconds_total" in cpu[0]
+
+
+@pytest.mark.skipif(not Path("/proc/self").exists(), reason="needs /proc")
+def test_web_process_reports_memory_and_cpu_time_of_worker(tmp_path):
+    with ScaledNode(tmp_path / "scaled", web=1, workers=1) as scaled:
+        [web], worker = scaled.web, scaled.active
+        url = f"http://localhost:{web.port}/metrics"
+        families = text_string_to_metric_families(httpx.get(url, trust_env=False).text)
+        found = {sample.name: sample.value for family in families for sample in family.samples}
+        assert found["gossip_worker_resident_memory_bytes"] == pytest.approx(
+            resident(worker.pid), rel=0.05
+        )
+        # The CPU time that the worker used to import Django isn't counted.
+        assert 0 < found["gossip_worker_cpu_seconds_total"] < cpu_seconds(worker.pid) - 0.1

@@ -20,7 +20,6 @@ The imports are in the functions, because they need our models, and most command
 """
 
 import os
-import socket
 import threading
 import time
 from collections.abc import AsyncIterator
@@ -41,6 +40,7 @@ from gossip.stores.location import KEY_FILE, database_name, external_database
 from gossip.stores.lock import EngineLock
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads, is_tested
 from gossip.utils.log import WARN_EVERY, get_logger
+from gossip.utils.unix_sockets import connected_socket
 
 if TYPE_CHECKING:
     from gossip.rpc.remote import RemoteNode
@@ -208,9 +208,8 @@ def _responds(node: NodeSettings) -> bool:
     from gossip.rpc.server import local_address
 
     if address := local_address(node.data_dir):
-        with suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
+        with suppress(OSError), connected_socket(address.path) as probe:
             probe.settimeout(_PROBE_TIMEOUT)
-            probe.connect(address.path)
             # Send a whole request. The node refuses that quietly, but logs a silent connection.
             probe.sendall(b"GET / HTTP/1.1\r\n\r\n")
             return bool(probe.recv(1_024))

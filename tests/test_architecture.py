@@ -41,7 +41,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "api": {"conf", "core", "formats", "services", "utils"},
     "templatetags": {"core", "services", "utils"},
     "dashboard": {"api", "core", "services", "templatetags", "utils"},
-    "admin": {"columns", "core", "dashboard", "models", "services", "stores", "utils"},
+    "admin": {"api", "columns", "core", "dashboard", "models", "services", "stores", "utils"},
     "consul": {"api", "conf", "services"},
     "urls": {"api", "consul", "dashboard"},
     # The composition root, and what starts it.
@@ -49,7 +49,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
         *("layer", "signals", "templatetags", "transport", "utils"),
     },
-    "project": {"api", "core", "host", "routing", "runtime", "utils"},
+    "project": {"admin", "api", "core", "host", "routing", "runtime", "utils"},
     "checks": {"cache", "conf", "host", "stores", "utils"},
     "lookup": {"conf", "core", "host", "rpc", "runtime", "stores", "testing", "utils"},
     "apps": {"checks", "host", "lookup", "runtime", "utils"},

@@ -8,5 +8,5 @@ nothing on a node where nobody uses it. All changes go through `gossip.services`
   `read_only`.
 - `entries`, the `entry_*` modules and `changelist` show and edit the table of entries.
 - `tables` registers the four model admins with any admin site.
-- `site`, `auth` and `urls` are used only by a standalone node.
+- `site`, `auth`, `guards`, `login_limit` and `urls` are used only by a standalone node.
 """

@@ -1,12 +1,7 @@
-"""Authentication for the admin: the first superuser, a rate limit on logins, and CSRF failures."""
+"""Authentication for the admin: the first superuser, and the page for CSRF failures."""
 
-import threading
-import time
-from collections import OrderedDict, deque
-from collections.abc import Callable
 from contextlib import suppress
-from ipaddress import ip_address, ip_network
-from typing import Any, Final
+from typing import Any
 
 from django.http import HttpRequest, HttpResponseForbidden
 from django.middleware.csrf import REASON_NO_CSRF_COOKIE
@@ -15,14 +10,6 @@ from django.template.loader import render_to_string
 
 from gossip.utils.log import get_logger
 
-ATTEMPTS: Final = 10
-"""Failed logins of one address in `WINDOW`. An estimate: people need fewer, attackers many more."""
-PROXY_ATTEMPTS: Final = 100
-"""The same for all clients of one proxy, which may let a client forge its address."""
-WINDOW: Final = 300.0
-"""Seconds."""
-ADDRESSES: Final = 10_000
-"""Addresses remembered; a new one replaces the one whose last failure is the oldest."""
 NO_COOKIE = (
     "The browser sent no cookie. Where PUBLIC_URL begins with https://, cookies travel over TLS"
     " alone: open the page below PUBLIC_URL."
@@ -57,45 +44,6 @@ def make_first_user(name: str, password: str, email: str) -> None:
     finally:
         connection.close()
     _log.info("administrator_made", name=name)
-
-
-class FailedLogins:
-    """Counts failed logins by address, in this process, safely from any thread."""
-
-    def __init__(
-        self, clock: Callable[[], float] = time.monotonic, attempts: int = ATTEMPTS
-    ) -> None:
-        self._clock = clock
-        self._attempts = attempts
-        self._lock = threading.Lock()
-        self._failed: OrderedDict[str, deque[float]] = OrderedDict()
-
-    def wait(self, address: str) -> float:
-        """Return the seconds until this address may try again; 0 if it may now."""
-        with self._lock:
-            times = self._failed.get(_network(address))
-            if times is None or len(times) < self._attempts:
-                return 0.0
-            return max(0.0, times[0] + WINDOW - self._clock())
-
-    def failed(self, address: str) -> None:
-        """Record a failed login of this address."""
-        network = _network(address)
-        with self._lock:
-            times = self._failed.setdefault(network, deque(maxlen=self._attempts))
-            self._failed.move_to_end(network)
-            times.append(self._clock())
-            while len(self._failed) > ADDRESSES:
-                self._failed.popitem(last=False)
-
-
-def _network(address: str) -> str:
-    """Return an IPv4 address as it is, and for IPv6 the /64 network, which one subscriber has."""
-    try:
-        parsed = ip_address(address)
-    except ValueError:
-        return address
-    return address if parsed.version == 4 else str(ip_network((address, 64), strict=False))
 
 
 def form_refused(request: HttpRequest, reason: str = "") -> HttpResponseForbidden:

@@ -3,7 +3,6 @@
 import os
 from contextlib import suppress
 from http import HTTPStatus
-from math import ceil
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +18,8 @@ from django.utils.decorators import method_decorator
 from django.utils.html import format_html
 
 from gossip.admin import tables
-from gossip.admin.auth import PROXY_ATTEMPTS, FailedLogins
+from gossip.admin.guards import View, client_address, same_origin_only
+from gossip.admin.login_limit import LoginLimit, TooManyAttempts
 from gossip.core.wire.addresses import host_and_port
 from gossip.models import NodeRow, PeerRow
 from gossip.utils.log import get_logger
@@ -31,7 +31,7 @@ MANAGE_PY = Path(__file__).parents[2] / "manage.py"
 
 
 class NodeAdminSite(AdminSite):
-    """Django's admin site with a limit on failed logins."""
+    """Django's admin site with a limit on failed logins and protection from other origins."""
 
     site_header = "gossipnode"
     site_title = "gossipnode"
@@ -41,8 +41,11 @@ class NodeAdminSite(AdminSite):
 
     def __init__(self, name: str = "admin") -> None:
         super().__init__(name)
-        self.failed_logins = FailedLogins()
-        self.failed_by_proxy = FailedLogins(attempts=PROXY_ATTEMPTS)
+        self.login_limit = LoginLimit()
+
+    def admin_view(self, view: View, cacheable: bool = False) -> View:
+        """Add the protection from other origins to the checks that Django wraps around a view."""
+        return same_origin_only(super().admin_view(view, cacheable))
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
         """Name this node in the header and the title, because each node's admin looks the same."""
@@ -53,26 +56,27 @@ class NodeAdminSite(AdminSite):
             context["site_title"] = f"{self.site_title} · {name}"
         return context
 
-    @method_decorator(login_not_required)
+    @method_decorator([login_not_required, same_origin_only])
     def login(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Show Django's login, unless too many logins from this address or proxy have failed."""
-        # The client and the peer that connected: they only differ behind a proxy on this machine.
-        address, proxy = (request.META.get(name, "") for name in ("REMOTE_ADDR", "REMOTE_HOST"))
         if request.method != "POST":
             _explain_first_user(request)
             return super().login(request, extra_context)
-        wait = ceil(max(self.failed_logins.wait(address), self.failed_by_proxy.wait(proxy)))
-        if wait:
-            text = f"Too many failed logins from {address}: try again in {wait} s"
-            return HttpResponse(text, status=429, headers={"Retry-After": str(wait)})
+        address = client_address(request)
+        try:
+            # Under ASGI, `REMOTE_HOST` is the address that connected, which may be a proxy's.
+            attempt = self.login_limit.count(address, request.META.get("REMOTE_HOST", ""))
+        except TooManyAttempts as error:
+            text = f"Too many failed logins from {address}: {error}"
+            return HttpResponse(text, status=429, headers={"Retry-After": str(error.retry_after)})
         response = super().login(request, extra_context)
-        # A success redirects. `request.user` is no proof: somebody may be logged in already. A
-        # success resets no count, or users could guess each other's passwords without a limit.
-        if response.status_code != HTTPStatus.FOUND:
-            self.failed_logins.failed(address)
-            self.failed_by_proxy.failed(proxy)
+        # Only a redirect shows that the login succeeded. `request.user` doesn't, because the client
+        # may have been logged in already.
+        if response.status_code == HTTPStatus.FOUND:
+            self.login_limit.take_back(attempt)
+        else:
             _log.warning("admin_login_failed", address=address)
             _explain_first_user(request)
         return response

@@ -8,15 +8,14 @@ from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler
 from django.http import HttpResponse
 
+from gossip.admin.guards import client_address, cross_origin_refusal, isolate
 from gossip.api import handler
 from gossip.api.middleware import GetResponse, HostCheck, add_cors_headers
-from gossip.api.permissions import AROUND_VIEW, ISOLATION, guard_of, is_loaded_by_other_page
+from gossip.api.permissions import AROUND_VIEW, guard_of
 from gossip.api.requests import CheckedRequest, bare_request, parse_request
-from gossip.api.responses import failure
 from gossip.api.uploads import Upload, UploadBudget
 from gossip.project.turns import Lane, Turn, close_connections
 from gossip.utils.asgi import Message, Receive, Scope, Send
-from gossip.utils.loopback import is_loopback_address
 
 
 def max_body() -> float:
@@ -155,11 +154,8 @@ class AdminRequest(CheckedRequest):
 
     def __init__(self, scope: Scope, body_file: Any) -> None:
         super().__init__(scope, body_file)
-        # A proxy on this machine has many clients, and appends the address of each. From any other
-        # machine, the header may be forged. `REMOTE_HOST` stays the address that connected.
-        seen = self.headers.get("X-Forwarded-For", "").rpartition(",")[2].strip()
-        if seen and is_loopback_address(self.META.get("REMOTE_ADDR", "")):
-            self.META["REMOTE_ADDR"] = seen
+        # `REMOTE_HOST` remains the address that connected.
+        self.META["REMOTE_ADDR"] = client_address(self)
 
     @property
     def scheme(self) -> str:
@@ -178,10 +174,4 @@ class AdminHandler(_QueuedHandler):
     request_class = AdminRequest
 
     async def get_response_async(self, request: Any) -> Any:
-        if is_loaded_by_other_page(request):
-            response: Any = failure(403, "Pages of other origins may not use the admin")
-        else:
-            response = await self._chain(request)
-        for name, value in ISOLATION.items():
-            response.setdefault(name, value)
-        return response
+        return isolate(cross_origin_refusal(request) or await self._chain(request))

@@ -50,7 +50,7 @@ The list repeats `settings.py` on purpose: whatever the owner adds there must no
 AT_ONCE: Final = 16
 """Requests that run at the same time, each in a thread: for the node, its probes, and the admin."""
 LOGINS_AT_ONCE: Final = 4
-"""Each hashes a password, and counts towards the limit of failed logins only afterwards."""
+"""The limit for the admin's login is lower, because each request may hash a password."""
 BODIES: Final = 8 * 1_048_576
 """Bytes of all bodies under way that no token vouches for, such as those before a login."""
 

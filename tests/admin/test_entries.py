@@ -18,9 +18,9 @@ from pytest_django import Settings
 
 from gossip import services
 from gossip.admin import changelist
-from gossip.admin.auth import ATTEMPTS, FailedLogins
 from gossip.admin.changelist import MAX_ROWS
 from gossip.admin.entry_list import EntryList
+from gossip.admin.login_limit import ATTEMPTS, LoginLimit
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
@@ -389,7 +389,7 @@ def test_a_wrong_password_within_a_session_counts_as_a_failed_login(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # `admin.site` is a lazy proxy. Undoing a patch of the proxy would delete the real attribute.
-    monkeypatch.setattr(admin.site.login.__self__, "failed_logins", FailedLogins())
+    monkeypatch.setattr(admin.site.login.__self__, "login_limit", LoginLimit())
     guess = {"username": "root", "password": "wrong"}
     *guesses, refused = (client.post("/admin/login/", guess) for _ in range(ATTEMPTS + 1))
     assert {answer.status_code for answer in guesses} == {200}

@@ -1,0 +1,58 @@
+"""The checks of requests that the admin site and the router of a standalone node have in common.
+
+The site applies them in its views, so that they work however Django resolves the path, for example
+under `i18n_patterns()`. The router applies them to every path that it recognizes as part of an
+admin, which covers a project's own `AdminSite`. Applying a check twice changes nothing.
+
+The router imports this module at startup, so it must not import `django.contrib.admin`.
+"""
+
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, TypeVar, cast
+
+from django.conf import settings
+from django.http import HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase
+
+from gossip.api.permissions import ISOLATION, is_loaded_by_other_page
+from gossip.api.responses import failure
+from gossip.utils.loopback import is_loopback_address
+
+View = TypeVar("View", bound=Callable[..., HttpResponseBase])
+
+
+def client_address(request: HttpRequest) -> str:
+    """Return the address of the client, even if it connected through a proxy on this machine.
+
+    Such a proxy appends the address of its client to `X-Forwarded-For`. If the request comes from
+    any other machine, the header is ignored, because it may be forged.
+    """
+    address: str = request.META.get("REMOTE_ADDR", "")
+    forwarded = request.headers.get("X-Forwarded-For", "").rpartition(",")[2].strip()
+    return forwarded if forwarded and is_loopback_address(address) else address
+
+
+def cross_origin_refusal(request: HttpRequest) -> HttpResponse | None:
+    """Return a 403 response if a page of another origin made the request, except by a link."""
+    if is_loaded_by_other_page(request):
+        return failure(403, "Pages of other origins may not use the admin")
+    return None
+
+
+def isolate(response: HttpResponseBase) -> HttpResponseBase:
+    """Add the headers that stop browsers from loading the response into another origin's page."""
+    # `XFrameOptionsMiddleware` leaves an existing header alone, so apply its setting here.
+    for name, value in {**ISOLATION, "X-Frame-Options": settings.X_FRAME_OPTIONS.upper()}.items():
+        response.setdefault(name, value)
+    return response
+
+
+def same_origin_only(view: View) -> View:
+    """Decorate a view so that pages of other origins can link to it, but cannot load it."""
+
+    @wraps(view)
+    def guarded(request: HttpRequest, /, *args: Any, **kwargs: Any) -> HttpResponseBase:
+        return isolate(cross_origin_refusal(request) or view(request, *args, **kwargs))
+
+    return cast("View", guarded)

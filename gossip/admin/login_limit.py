@@ -1,0 +1,112 @@
+"""The limit on failed logins to the admin of a standalone node."""
+
+import threading
+import time
+from collections import OrderedDict, deque
+from collections.abc import Callable
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
+from math import ceil
+from typing import Final, NamedTuple
+
+ATTEMPTS: Final = 10
+"""Failed logins of one address in `WINDOW`. An estimate: people need fewer, attackers many more."""
+PROXY_ATTEMPTS: Final = 100
+"""The same for all clients of one proxy, which may let a client forge its address."""
+WINDOW: Final = 300.0
+"""The number of seconds for which a failed login counts."""
+ADDRESSES: Final = 10_000
+"""How many addresses are remembered. A new one replaces the one that has been idle the longest."""
+
+
+class TooManyAttempts(Exception):
+    """The client or its proxy has reached the limit. The refused attempt was not counted."""
+
+    def __init__(self, retry_after: int) -> None:
+        super().__init__(f"try again in {retry_after} s")
+        self.retry_after = retry_after
+
+
+class Attempt(NamedTuple):
+    """A login attempt that has been counted."""
+
+    client: str
+    proxy: str
+    time: float
+
+
+class LoginLimit:
+    """Counts the login attempts in this process. It is safe to use from several threads.
+
+    Checking a password is slow. If an attempt counted only once it had failed, any number of
+    simultaneous attempts would pass the limit. So every attempt counts as a failure from the start,
+    and the caller takes it back if the password was correct.
+    """
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._clients = _AttemptLog(ATTEMPTS)
+        self._proxies = _AttemptLog(PROXY_ATTEMPTS)
+
+    def count(self, client: str, proxy: str) -> Attempt:
+        """Count an attempt. Call this before checking the password.
+
+        Args:
+            client: The address of the client.
+            proxy: The address that connected to the server. Without a proxy, it is the client's.
+
+        Raises:
+            TooManyAttempts: The password must not be checked.
+        """
+        client, proxy = _network(client), _network(proxy)
+        with self._lock:
+            now = self._clock()
+            if wait := max(self._clients.wait(client, now), self._proxies.wait(proxy, now)):
+                raise TooManyAttempts(ceil(wait))
+            self._clients.add(client, now)
+            self._proxies.add(proxy, now)
+        return Attempt(client, proxy, now)
+
+    def take_back(self, attempt: Attempt) -> None:
+        """Stop counting an attempt that has succeeded.
+
+        All other attempts still count. Otherwise, a user could guess the passwords of other users
+        without a limit, by logging in to their own account between guesses.
+        """
+        with self._lock:
+            self._clients.remove(attempt.client, attempt.time)
+            self._proxies.remove(attempt.proxy, attempt.time)
+
+
+class _AttemptLog:
+    """The times of the latest attempts from each network."""
+
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
+        self._times: OrderedDict[str, deque[float]] = OrderedDict()
+
+    def wait(self, network: str, now: float) -> float:
+        """Return the seconds until this network may try again, or 0 if it may try now."""
+        times = self._times.get(network, deque())
+        return max(0.0, times[0] + WINDOW - now) if len(times) == self._limit else 0.0
+
+    def add(self, network: str, now: float) -> None:
+        self._times.setdefault(network, deque(maxlen=self._limit)).append(now)
+        self._times.move_to_end(network)
+        if len(self._times) > ADDRESSES:
+            self._times.popitem(last=False)
+
+    def remove(self, network: str, added: float) -> None:
+        # Newer attempts may have displaced this one while its password was being checked.
+        with suppress(KeyError, ValueError):
+            self._times[network].remove(added)
+
+
+def _network(address: str) -> str:
+    """Return an IPv4 address as it is, and for IPv6 the /64 network, which one subscriber has."""
+    try:
+        parsed = ip_address(address)
+    except ValueError:
+        return address
+    return address if parsed.version == 4 else str(ip_network((address, 64), strict=False))

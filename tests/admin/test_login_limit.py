@@ -1,0 +1,83 @@
+"""The counting of login attempts. `test_guards.py` tests the limit through the login view."""
+
+import pytest
+
+from gossip.admin.login_limit import (
+    ADDRESSES,
+    ATTEMPTS,
+    PROXY_ATTEMPTS,
+    WINDOW,
+    LoginLimit,
+    TooManyAttempts,
+)
+
+
+class Clock:
+    now = 1_000.0
+
+    def __call__(self):
+        return self.now
+
+
+def try_login(limit, client, proxy=None):
+    """Count an attempt. Return the seconds to wait if it is refused, and 0 otherwise."""
+    try:
+        limit.count(client, proxy or client)
+    except TooManyAttempts as error:
+        return error.retry_after
+    return 0
+
+
+def test_limit_blocks_only_failing_address_until_oldest_attempt_expires():
+    limit = LoginLimit(clock := Clock())
+    for _ in range(ATTEMPTS):
+        assert try_login(limit, "a") == 0
+        clock.now += 1
+    assert try_login(limit, "a") == WINDOW - ATTEMPTS
+    assert try_login(limit, "b") == 0
+    clock.now += WINDOW - ATTEMPTS
+    assert try_login(limit, "a") == 0
+    assert try_login(limit, "a") == 1
+
+
+def test_successful_login_takes_back_only_own_attempt():
+    limit = LoginLimit(clock := Clock())
+    successful = limit.count("a", "a")
+    clock.now += 100
+    for _ in range(ATTEMPTS - 1):
+        limit.count("a", "a")
+    limit.take_back(successful)
+    assert [try_login(limit, "a"), try_login(limit, "a")] == [0, WINDOW]
+
+
+def test_proxy_limit_counts_neither_successful_nor_refused_attempts():
+    limit = LoginLimit(Clock())
+    for _ in range(PROXY_ATTEMPTS):
+        limit.take_back(limit.count("user", "proxy"))
+        try_login(limit, "guesser", "proxy")
+    for number in range(PROXY_ATTEMPTS - ATTEMPTS):
+        assert try_login(limit, f"client {number}", "proxy") == 0
+    assert try_login(limit, "user", "proxy") == WINDOW
+
+
+def test_ipv6_network_counts_as_one_address():
+    limit = LoginLimit()
+    for number in range(ATTEMPTS):
+        try_login(limit, f"2001:db8::{number:x}")
+        try_login(limit, f"192.0.2.{number}")
+    assert try_login(limit, "2001:db8::ffff") > 0
+    assert try_login(limit, "2001:db8:0:1::") == 0
+    assert try_login(limit, "192.0.2.0") == 0
+
+
+def test_oldest_address_is_forgotten_when_table_is_full():
+    limit = LoginLimit()
+    attempts = [limit.count("first", "first") for _ in range(ATTEMPTS)]
+    for number in range(ADDRESSES - 1):
+        try_login(limit, f"{number}")
+    with pytest.raises(TooManyAttempts):
+        limit.count("first", "first")
+    try_login(limit, "one more")
+    # A login can succeed after its address has been forgotten.
+    limit.take_back(attempts[0])
+    assert try_login(limit, "first") == 0

@@ -26,6 +26,7 @@ from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.timers import instant
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT
 from gossip.utils.log import Outage, get_logger
+from gossip.utils.unix_sockets import connected_socket
 
 NO_WORKER: Final = (
     "no worker of this node answers at present"
@@ -384,7 +385,8 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
     try:
         async with lag_tolerant_timeout(CONNECT_WITHIN):
             if address.path:
-                return await unix_connect(address.path, f"ws://node{path}", **options)
+                sock = connected_socket(address.path)
+                return await unix_connect(uri=f"ws://node{path}", sock=sock, **options)
             host = f"[{address.host}]" if ":" in address.host else address.host
             url = f"ws://{host}:{address.port}{path}"
             return await connect(url, proxy=None, **options)

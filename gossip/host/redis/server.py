@@ -20,8 +20,9 @@ from redis.exceptions import RedisError
 
 from gossip.core.errors import ConfigurationError
 from gossip.host.redis.client import open_redis
-from gossip.stores.files import LONGEST_SOCKET, prepare_directory
+from gossip.stores.files import prepare_directory
 from gossip.utils.log import get_logger
+from gossip.utils.unix_sockets import LONGEST_PATH
 
 SOCKET: Final = "redis.sock"
 """In the data directory."""
@@ -47,7 +48,7 @@ async def local_redis(data_dir: Path) -> AsyncIterator[None]:
     `data_dir` is absolute. Raises `ConfigurationError`.
     """
     path = data_dir / SOCKET
-    if len(str(path).encode()) > LONGEST_SOCKET:
+    if len(str(path).encode()) > LONGEST_PATH:
         raise ConfigurationError(f"{path} is too long for a socket: set a shorter GOSSIP_DATA_DIR")
     prepare_directory(data_dir)
     async with _one_at_a_time(data_dir):

@@ -17,7 +17,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.host.redis import server as redis_server
 from gossip.host.redis.client import open_redis
 from gossip.host.redis.server import SOCKET, local_redis, socket_url
-from gossip.stores.files import LONGEST_SOCKET
+from gossip.utils.unix_sockets import LONGEST_PATH
 from tests.support.process import suspend
 from tests.support.waiting import eventually
 
@@ -133,7 +133,7 @@ def _has_ended(process: int) -> bool:
 
 
 async def test_a_data_directory_too_long_for_a_socket_path_is_refused(tmp_path: Path) -> None:
-    directory = tmp_path / ("d" * LONGEST_SOCKET)
+    directory = tmp_path / ("d" * LONGEST_PATH)
     with pytest.raises(ConfigurationError, match="set a shorter GOSSIP_DATA_DIR"):
         async with local_redis(directory):
             pass

@@ -75,6 +75,12 @@ def test_a_changed_server_stops_the_start_with_one_line(
     assert f" lacks {named}" in line
 
 
+def test_missing_keyword_argument_is_reported():
+    check({"twisted.web.http:Request": Needs(accepts="parsePOSTFormSubmission")})
+    with pytest.raises(ConfigurationError, match=r"lacks absent in twisted\.web\.http:Request"):
+        check({"twisted.web.http:Request": Needs(accepts="absent")})
+
+
 # Not in `make test-newest`, whose weekly run raises the constraints.
 @pytest.mark.full
 @pytest.mark.parametrize("package", TESTED)

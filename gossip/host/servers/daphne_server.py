@@ -1,14 +1,17 @@
 """Daphne's server with limits that bound the memory of a standalone node.
 
 Daphne stores a whole body, all output that a client has not read, and all frames that the
-application has not taken. These wrappers count them and parse nothing. `daphne_command` installs
-the server.
+application has not taken. These wrappers count them and parse nothing. They also prevent clients
+from choosing the application's `root_path`. `daphne_command` installs the server.
 """
 
 import asyncio
 import errno
+import json
 import sys
+from http import HTTPStatus
 from typing import Any, Final
+from urllib.parse import unquote
 
 from daphne.cli import CommandLineInterface
 from daphne.http_protocol import WebRequest
@@ -36,6 +39,11 @@ RECHECK: Final = 0.02
 CLOSE_TIMEOUT: Final = 2
 """Seconds for a closing handshake. Autobahn's timers fire up to a second early, so its default of 1
 sometimes cuts off our close frame."""
+ROOT_PATH_HEADER: Final = b"Daphne-Root-Path"
+WRONG_ROOT_PATH: Final = (
+    "The Daphne-Root-Path header must equal the path of PUBLIC_URL. Remove the header, or set"
+    " PUBLIC_URL to the URL at which clients reach this node."
+)
 
 
 class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
@@ -109,6 +117,31 @@ def _link_options() -> dict[str, int]:
 
 class _Request(WebRequest):  # type: ignore[misc] # Daphne has no types
     _stored = 0
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        # By default, Twisted parses every form on the event loop, using about 13 times its size in
+        # memory. Daphne ignores the result and passes the raw body to the application.
+        super().__init__(*arguments, parsePOSTFormSubmission=False, **options)
+
+    def process(self) -> Any:
+        """Handle a request or a WebSocket handshake, unless it tries to change `root_path`.
+
+        Daphne takes `root_path` from a header that any client can send, and Django removes that
+        prefix before resolving the path. A client could therefore request `/x/metrics` to bypass a
+        proxy that blocks `/metrics`. The application can't check this itself, because Daphne
+        doesn't pass the header on.
+        """
+        values = self.requestHeaders.getRawHeaders(ROOT_PATH_HEADER, [])
+        if all(unquote(value) == settings.GOSSIP.path_prefix for value in values):
+            # The application derives `root_path` from `PUBLIC_URL`, so it doesn't need the header.
+            self.requestHeaders.removeHeader(ROOT_PATH_HEADER)
+            return super().process()
+        body = json.dumps({"success": False, "message": WRONG_ROOT_PATH}).encode()
+        self.setResponseCode(HTTPStatus.BAD_REQUEST)
+        self.setHeader(b"Content-Type", b"application/json")
+        self.setHeader(b"Content-Length", b"%d" % len(body))
+        self.write(body)
+        return self.finish()
 
     def handleContentChunk(self, data: bytes) -> None:  # noqa: N802
         """Store only so much of a body that the application will refuse it with 413."""

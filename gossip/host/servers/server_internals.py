@@ -7,7 +7,7 @@ run without that bound. So we look for each name first, before our subclasses ar
 
 from collections.abc import Iterator, Mapping
 from importlib.metadata import version
-from inspect import unwrap
+from inspect import signature, unwrap
 from pkgutil import resolve_name
 from typing import Final, NamedTuple
 
@@ -21,6 +21,8 @@ class Needs(NamedTuple):
     """What we override, call or import."""
     uses: str = ""
     """What the class's own methods must refer to: our hooks, and attributes of its instances."""
+    accepts: str = ""
+    """The keyword arguments that we pass to the class, and that older versions don't accept."""
 
 
 TESTED: Final = {"daphne": "4.2.3", "twisted": "26.10.0", "uvicorn": "0.58.0"}
@@ -47,9 +49,10 @@ DAPHNE: Final = {
         " websocket_max_message_size websocket_max_frame_size websocket_timeout",
     ),
     "daphne.http_protocol:WebRequest": Needs(
-        has="handleContentChunk handle_exception", uses="transport wrappedProtocol"
+        has="process handleContentChunk handle_exception", uses="transport wrappedProtocol"
     ),
     "daphne.ws_protocol:WebSocketProtocol": Needs(uses="transport application_queue"),
+    "twisted.web.http:Request": Needs(accepts="parsePOSTFormSubmission"),
     "twisted.web.http:HTTPChannel": Needs(uses="requestFactory handleContentChunk"),
     "twisted.internet.tcp:Connection": Needs(uses="bufferSize"),
     "twisted.protocols.policies:WrappingFactory": Needs(uses="protocols"),
@@ -66,6 +69,7 @@ def check(internals: Mapping[str, Needs]) -> None:
         missing = [name for name in needs.has.split() if not hasattr(found, name)]
         if needs.uses and not missing:
             missing = sorted(set(needs.uses.split()).difference(_names_in_methods(found)))
+        missing += [arg for arg in needs.accepts.split() if arg not in signature(found).parameters]
         if missing:
             raise _unsupported(place, f"{', '.join(missing)} in {place}")
 

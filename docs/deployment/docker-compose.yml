@@ -110,7 +110,7 @@ services:
   web-2: *web
 
   nginx:
-    image: nginx:1.26-bookworm
+    image: nginx:1.30-trixie
     restart: unless-stopped
     ports:
       - "80:80"

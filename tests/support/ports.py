@@ -70,7 +70,11 @@ def free_row(count: int) -> range:
 
 def ephemeral_from() -> int:
     """The lowest port of the kernel's ephemeral range."""
-    return int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
+    try:
+        return int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
+    except FileNotFoundError:
+        # This is the default on Linux. The range on macOS starts higher, so it is safe there too.
+        return 32_768
 
 
 @cache

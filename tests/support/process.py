@@ -73,7 +73,8 @@ def cpu_seconds(pid: int) -> float:
 def suspend(pid: int) -> None:
     """Pause a process (SIGSTOP); wait until all its threads are stopped or have ended.
 
-    One thread handles the signal, and until then the others go on.
+    One thread handles the signal, and the others keep running until it has done so. On a system
+    without `/proc`, the threads can't be inspected, so this returns as soon as the signal is sent.
     """
     os.kill(pid, signal.SIGSTOP)
     eventually(lambda: set(_thread_states(pid)) <= {"T", "Z"})

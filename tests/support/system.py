@@ -8,6 +8,11 @@ import pytest
 FETCHED = Path(__file__).parent.parent.parent / ".programs"
 """Where `make test-full` puts the programs that Debian lacks."""
 
+needs_proc = pytest.mark.skipif(
+    not Path("/proc/self").exists(), reason="NOT TESTED: measuring memory needs Linux's /proc"
+)
+"""A marker that skips a test on systems without `/proc`, such as macOS."""
+
 allowed = True
 """False while a test without the mark `full` runs; see tests/conftest.py."""
 

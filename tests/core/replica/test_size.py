@@ -12,6 +12,7 @@ from gossip.core.replica.canonical_json import normalise
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import size_of
 from tests.support.process import ROOT
+from tests.support.system import needs_proc
 
 # A new process has no free memory that would hide the growth.
 FILL = """
@@ -34,6 +35,7 @@ print((resident() - before) / state.size)
 """
 
 
+@needs_proc
 @pytest.mark.parametrize(
     ("count", "length"), [(22_000, 10), (10_000, 1_000), (3_000, 10_000), (400, 130_000)]
 )

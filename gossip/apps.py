@@ -5,7 +5,8 @@ from typing import Any
 from django.apps import AppConfig, apps
 from django.conf import settings
 
-import gossip.utils.integrity  # noqa: F401  (fails if another package has replaced this one)
+import gossip.utils.integrity  # Fails if another package has replaced this one.
+import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
 from gossip import checks
 from gossip.host import django_project
 from gossip.lookup import Lookup

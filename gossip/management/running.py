@@ -18,6 +18,7 @@ from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
+import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
 from gossip.core.errors import GossipError
 from gossip.host.checkout import has_added_app
 from gossip.host.launch import launch

@@ -15,6 +15,7 @@ import django
 from django.conf import settings
 from django.urls import URLPattern
 
+import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
 from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command
 from gossip.host.launch import launch

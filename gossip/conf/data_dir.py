@@ -12,7 +12,7 @@ that was created in development has a mark.
 # ruff: noqa: PTH110  # `Path.exists` would raise for the directory of another user
 
 import os
-from collections.abc import MutableMapping
+from collections.abc import Mapping, MutableMapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache
@@ -21,8 +21,10 @@ from typing import Final
 
 from django.conf import settings
 
-from gossip.conf.loading import BORROWED_DIR, load
+from gossip.conf.fields import text_of
+from gossip.conf.loading import BORROWED_DIR, dotenv_assignments, load
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
+from gossip.conf.variables import FIELDS
 from gossip.core.errors import ConfigurationError
 from gossip.core.wire.addresses import names_loopback, place
 from gossip.stores.files import create_once, prepare_directory
@@ -75,6 +77,47 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     if chosen != theirs and _has_store(theirs):
         detail = f"`manage.py` has another node, in {theirs}: PORT={node.port} gives it this one"
         _warn_once("other_data_dir", chosen, detail)
+
+
+def warn_of_port_in_dotenv(environ: Mapping[str, str]) -> None:
+    """Warn if `PORT` in a `.env` file would give the other commands another data directory.
+
+    Call this after a standalone server has set `PORT` from its command line. That happens before
+    the settings can call `load_dotenv()`, which doesn't replace a variable that is already set. The
+    server therefore ignores the port in the file, while commands such as `shell` use it.
+    """
+    in_file = dotenv_assignments(Path())
+    if not text_of(in_file, "PORT") or "GOSSIP_DATA_DIR" in in_file:
+        return
+    # The value may be invalid, or refer to another variable. Then we can't tell what it will be.
+    with suppress(ConfigurationError):
+        their_port, our_port = FIELDS["port"].read(in_file), FIELDS["port"].read(environ)
+        default = FIELDS["data_dir"].read({}, our_port)
+        ours = Path(environ.get(BORROWED_DIR.format(port=our_port), default))
+        if ours.name != str(their_port) and not text_of(environ, "GOSSIP_DATA_DIR"):
+            detail = (
+                f".env sets PORT={their_port}, but this server chooses its port and its data"
+                " directory before the settings can load that file. If they do load it, other"
+                f" commands use {ours.with_name(str(their_port))} instead. Set PORT in the shell,"
+                " or set GOSSIP_DATA_DIR"
+            )
+            _warn_once("other_data_dir", ours, detail)
+
+
+def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
+    """Warn if a site's `runserver` has another data directory because it doesn't read `PORT`.
+
+    Args:
+        node: The settings of `runserver`, which listens on its default port.
+        of_commands: The settings that the site's other commands get.
+    """
+    if node.data_dir != of_commands.data_dir:
+        detail = (
+            f"runserver ignores PORT={of_commands.port}, so other commands use"
+            f" {of_commands.data_dir} instead. Run `manage.py runserver {of_commands.port}`, or set"
+            " GOSSIP_DATA_DIR"
+        )
+        _warn_once("other_data_dir", node.data_dir, detail)
 
 
 def prepare(node: NodeSettings) -> None:

@@ -35,7 +35,7 @@ _SERVICE_LINK: Final = re.compile(
 )
 """Matches the variables that Kubernetes sets for each Service, such as one named `gossip`."""
 _ASSIGNMENT: Final = re.compile(
-    r"^[ \t]*(?:export[ \t]+)?(GOSSIP_\w{1,60})[ \t]*=[ \t]*[^\s#]", re.MULTILINE
+    r"^[ \t]*(?:export[ \t]+)?(GOSSIP_\w{1,60}|PORT)[ \t]*=[ \t]*([^\s#]+)", re.MULTILINE
 )
 """Matches a line of `.env` that gives one of our variables a value."""
 _DOTENV_BYTES: Final = 1_048_576
@@ -239,8 +239,11 @@ def fixed_limits(node: NodeSettings) -> Iterator[str]:
         )
 
 
-def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
-    """Return a warning if a file `.env` sets variables of ours that `environ` lacks."""
+def dotenv_assignments(cwd: Path) -> dict[str, str]:
+    """Return the variables of ours that a `.env` file sets, with the first word of each value.
+
+    This is only accurate enough for warnings. The node never takes its settings from that file.
+    """
     text = ""
     # Some people give this name to a virtual environment, or to a pipe that would block us.
     with suppress(OSError):
@@ -250,7 +253,13 @@ def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
             is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
             # UTF-16 may lack its mark. Without their zero bytes, its names read as in UTF-8.
             text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace").replace("\0", "")
-    names = sorted(set(_ASSIGNMENT.findall(text)) - environ.keys() - _CLIENT_VARIABLES)
+    return dict(_ASSIGNMENT.findall(text))
+
+
+def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
+    """Return a warning if a `.env` file sets variables of ours that are missing from `environ`."""
+    # `PORT` has no prefix, so it may be meant for another program.
+    names = sorted(dotenv_assignments(cwd).keys() - environ.keys() - _CLIENT_VARIABLES - {"PORT"})
     if not names:
         return None
     return (

@@ -28,7 +28,9 @@ def install() -> None:
     from gossip.host.servers.daphne_server import GuardedServer
 
     try:
-        # After `load_dotenv(override=True)`, an exposed node might believe that it is on loopback.
+        # Compare the variables with the command line again, because the settings may have changed
+        # them with `load_dotenv(override=True)`. A node that other machines can reach might then
+        # assume that it listens only on the loopback interface.
         if (command := launch()).address:
             command.settle(os.environ)
     except ConfigurationError as error:

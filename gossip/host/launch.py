@@ -1,27 +1,30 @@
-"""Which command runs in this process, and where it will listen. Only this module reads `argv`.
+"""Describes how this process was launched: its role, its command and its address.
 
-The settings need the address before the command has parsed it. In a site, `runserver` is a full
-node only if Daphne serves in it (`"daphne"` in `INSTALLED_APPS`).
+The node's settings include its address, but Django loads the settings before `runserver` parses its
+arguments, and Daphne never passes its address to the application. This module therefore reads the
+address from the command line.
 """
 
 import sys
-from collections.abc import Mapping, MutableMapping, Sequence
+from collections.abc import MutableMapping, Sequence
 from enum import Enum, auto
 from itertools import pairwise
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from gossip.conf import data_dir
 from gossip.conf.fields import text_of
 from gossip.core.errors import ConfigurationError
 
-_WITH_VALUE: Final = frozenset(
+_OPTIONS_WITH_VALUE: Final = frozenset(
     {
         *("-v", "--verbosity", "--settings", "--pythonpath"),
         *("--http_timeout", "--websocket_handshake_timeout"),
     }
 )
-"""Options of `runserver` that take the next word. Its own parser needs apps, which are not loaded
-yet."""
+"""The options of `runserver` that are followed by a value, which must not be read as the address.
+
+We can't use the command's own parser, because it needs the apps, and they aren't loaded yet.
+"""
 
 
 class Role(Enum):
@@ -61,74 +64,116 @@ class Role(Enum):
 
 
 class Launch(NamedTuple):
-    """A command. Its mappings have `PORT` and `HOST`, as far as it knows them."""
+    """The command that started a process.
 
-    command: str
-    typed: Mapping[str, str] = {}
-    defaults: Mapping[str, str] = {}
+    Addresses are dictionaries with the keys `PORT` and `HOST`, like the variables that they set.
+    The arguments are parsed only when an address is needed, because Daphne's parser exits if a
+    program that merely imports Daphne has arguments of its own.
+    """
+
+    command: Literal["daphne", "runserver", "rungossip", "other"]
+    arguments: Sequence[str] = ()
+    """The words that follow the name of the command."""
+
+    @property
+    def typed(self) -> dict[str, str]:
+        """The parts of the address that were given on the command line."""
+        return self._parse()[0]
 
     @property
     def address(self) -> dict[str, str]:
-        """Where it will listen; empty if that is not one TCP address, or it does not say."""
-        return {**self.defaults, **self.typed}
+        """The address that was given on the command line, completed by the command's defaults.
+
+        It is empty if the command takes no address, or if Daphne was told to listen on a Unix
+        socket, a file descriptor or a Twisted endpoint.
+        """
+        typed, defaults = self._parse()
+        return defaults | typed
 
     def settle(self, environ: MutableMapping[str, str]) -> None:
-        """Set the address of a standalone node, and without a port the directory of `manage.py`.
+        """Make `PORT` and `HOST` agree with the address of a standalone `daphne` or `runserver`.
 
-        Raises `ConfigurationError` if the variables contradict the command, or nothing says it.
+        Call this before the settings are loaded. If `PORT` isn't set, the server normally also gets
+        the data directory that the other `manage.py` commands use. The exception is `daphne -p`,
+        which is a node of its own.
+
+        Raises:
+            ConfigurationError: A variable contradicts the command line, or neither the variables
+                nor the command line give the address.
         """
+        address, is_daphne = self.address, self.command == "daphne"
         unset = [name for name in ("PORT", "HOST") if not text_of(environ, name)]
-        if unset and not self.address:
+        if unset and not address:
             raise ConfigurationError(
-                f"{' and '.join(unset)} must be set to what daphne listens on, because -u, --fd"
-                " and -e do not say it"
+                f"{' and '.join(unset)} must be set to what daphne listens on, because the node"
+                " can't work that out from -u, --fd or -e"
             )
-        # Our `runserver` listens where the variables say, but Daphne does not read them.
-        for name, value in (self.address if self.command == "daphne" else self.typed).items():
-            if name not in unset and _plain(given := text_of(environ, name)) != _plain(value):
-                option = {"PORT": "-p", "HOST": "-b"}[name] if self.command == "daphne" else "it"
+        # Our `runserver` prefers the variables to its defaults, so they only have to match what was
+        # typed. Daphne doesn't read the variables, so they have to match its defaults too.
+        for name, value in (address if is_daphne else self.typed).items():
+            if (given := text_of(environ, name)) and _normalized(given) != _normalized(value):
+                option = {"PORT": "-p", "HOST": "-b"}[name] if is_daphne else "its address"
                 raise ConfigurationError(
-                    f"{name}={given} differs from what {self.command} will bind, {value}: have"
-                    f" {option} say the same, or unset {name}"
+                    f"{name}={given} differs from what {self.command} will bind, {value}: give the"
+                    f" same value in {option}, or unset {name}"
                 )
-        environ.update({name: self.address[name] for name in unset})
-        if "PORT" in unset and not (self.command == "daphne" and "PORT" in self.typed):
-            data_dir.share_in(environ)
+        environ.update({name: address[name] for name in unset})
+        if "PORT" in unset:
+            if not (is_daphne and "PORT" in self.typed):
+                data_dir.share_in(environ)
+            data_dir.warn_of_port_in_dotenv(environ)
+
+    def _parse(self) -> tuple[dict[str, str], dict[str, str]]:
+        """Return the address on the command line, and the command's default address."""
+        if self.command == "daphne":
+            return _parse_daphne(self.arguments)
+        return _parse_runserver(self.arguments) if self.command == "runserver" else ({}, {})
 
 
-def launch(arguments: Sequence[str] | None = None) -> Launch:
-    """Return the command of these arguments, the program first; by default that of this process."""
-    words = list(sys.argv if arguments is None else arguments)[1:]
-    if "daphne.cli" in sys.modules and arguments is None:
-        return of_daphne(words)
-    return _of_runserver(words) if words[:1] == ["runserver"] else Launch("".join(words[:1]))
+def launch(argv: Sequence[str] | None = None) -> Launch:
+    """Return the command that started this process.
+
+    Args:
+        argv: A command line to use instead of `sys.argv`. Its first word is the program.
+    """
+    words = list(sys.argv if argv is None else argv)[1:]
+    match words:
+        case ["runserver" | "rungossip" as command, *arguments]:
+            return Launch(command, arguments)
+    # The name of the program isn't reliable, because Daphne can also be started by a script.
+    return Launch("daphne", words) if "daphne.cli" in sys.modules else Launch("other")
 
 
-def of_daphne(words: Sequence[str]) -> Launch:
-    """Return the `daphne` command with these arguments."""
+def _parse_daphne(arguments: Sequence[str]) -> tuple[dict[str, str], dict[str, str]]:
     from daphne.cli import DEFAULT_HOST, DEFAULT_PORT, CommandLineInterface
 
-    options = CommandLineInterface().parser.parse_args(list(words))
+    options = CommandLineInterface().parser.parse_args(list(arguments))
     if options.unix_socket or options.file_descriptor is not None or options.socket_strings:
-        return Launch("daphne")
+        return {}, {}
     typed = {} if options.port is None else {"PORT": str(options.port)}
-    host = _plain(options.host or DEFAULT_HOST)
-    return Launch("daphne", typed, {"PORT": str(DEFAULT_PORT), "HOST": host})
+    if options.host:
+        typed["HOST"] = _normalized(options.host)
+    return typed, {"PORT": str(DEFAULT_PORT), "HOST": DEFAULT_HOST}
 
 
-def _of_runserver(words: Sequence[str]) -> Launch:
+def _parse_runserver(arguments: Sequence[str]) -> tuple[dict[str, str], dict[str, str]]:
     from django.core.management.commands.runserver import Command, naiveip_re
 
-    given = [it for last, it in pairwise(words) if it[:1] != "-" and last not in _WITH_VALUE]
+    positional = [
+        word
+        for previous, word in pairwise(["", *arguments])
+        if not word.startswith("-") and previous not in _OPTIONS_WITH_VALUE
+    ]
     typed = {}
-    if given and (found := naiveip_re.match(given[0])):
+    if positional and (found := naiveip_re.match(positional[0])):
         typed["PORT"] = found["port"]
         if host := (found["addr"] or "").strip("[]"):
-            # Django documents 0 as short for all addresses.
+            # Django documents 0 as a shortcut for 0.0.0.0.
             typed["HOST"] = "0.0.0.0" if host == "0" else host  # noqa: S104
-    return Launch("runserver", typed, {"PORT": Command.default_port, "HOST": Command.default_addr})
+    return typed, {"PORT": Command.default_port, "HOST": Command.default_addr}
 
 
-def _plain(address: str) -> str:
-    bare = address.strip().strip("[]").lower()
+def _normalized(host: str) -> str:
+    """Return one spelling for hosts that mean the same. A port is returned unchanged."""
+    bare = host.strip().strip("[]").lower()
     return "127.0.0.1" if bare == "localhost" else bare

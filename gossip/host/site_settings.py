@@ -26,13 +26,15 @@ PORT: Final = "8000"
 
 def node_settings(settings: Any) -> NodeSettings:
     """Return the node's settings for these Django settings. Raises `ImproperlyConfigured`."""
-    address = launch().address
-    node = _load(settings, address)
-    has_daphne = any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS)
-    if launch().command == "runserver" and not has_daphne:
-        # Django's own server serves no peers, so its port names no node.
-        of_commands = _load(settings, _without(address, {"PORT"}))
-        return data_dir.borrow(node, of_commands.data_dir)
+    server = launch()
+    node = _load(settings, server.address)
+    if server.command != "runserver":
+        return node
+    if not any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS):
+        # Django's own server has no WebSockets, so it can't be a node of its own on its port.
+        return data_dir.borrow(node, _load(settings, _without(server.address, {"PORT"})).data_dir)
+    if not server.typed:
+        data_dir.warn_of_ignored_port(node, _load(settings, {}))
     return node
 
 

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
+from structlog.testing import capture_logs
 
 from gossip.host import django_project
 from gossip.host.django_project import ALIAS, OwnDatabase, configure
@@ -127,6 +128,21 @@ def test_the_port_of_the_command_applies_unless_the_system_chooses_it(
     settings = project(GOSSIP={"PORT": 9000})
     configure(settings)
     assert settings.GOSSIP.port == port
+
+
+@pytest.mark.parametrize(
+    ("arguments", "given", "warns"),
+    [([], {}, True), (["3005"], {}, False), ([], {"GOSSIP_DATA_DIR": "mine"}, False)],
+)
+def test_runserver_warns_if_port_variable_gives_commands_another_data_directory(
+    environment, tmp_path, arguments, given, warns
+):
+    environment.setattr("sys.argv", ["manage.py", "runserver", *arguments])
+    environment.setenv("PORT", "3005")
+    with capture_logs() as logs:
+        configure(project(GOSSIP=given, INSTALLED_APPS=["daphne", "gossip"], BASE_DIR=tmp_path))
+    named = [log["event"] for log in logs if f"{tmp_path}/data/3005" in log["detail"]]
+    assert named == (["other_data_dir"] if warns else [])
 
 
 def test_a_wrong_variable_with_our_prefix_is_refused(environment: pytest.MonkeyPatch) -> None:

@@ -262,6 +262,12 @@ def test_a_node_names_the_variables_of_dotenv_that_it_lacks(clone, server):
     assert "a-secret" not in line
 
 
+def test_runserver_logs_warning_about_port_in_dotenv(clone):
+    (clone.directory / ".env").write_text("PORT=3005\n")
+    [line] = clone.start(f"{RUNSERVER} --noreload {free_port()}").lines("other_data_dir")
+    assert re.search("data/3001.*PORT=3005.*data/3005", line)
+
+
 def test_a_web_process_with_redis_names_the_worker_that_it_lacks(clone, server):
     port = free_port()
     web = clone.start(f"GOSSIP_REDIS_URL={server.url} {DAPHNE} -p {port}")

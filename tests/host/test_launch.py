@@ -1,0 +1,234 @@
+"""Tests for reading a server's address from its command line and its variables."""
+
+import sys
+
+import pytest
+from structlog.testing import capture_logs
+
+from gossip.conf import data_dir, load
+from gossip.core.errors import ConfigurationError
+from gossip.host.launch import Launch, launch
+
+APPLICATION = "gossipnode.asgi:application"
+
+
+@pytest.fixture(autouse=True)
+def empty_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    data_dir._warn_once.cache_clear()
+
+
+@pytest.mark.parametrize(
+    ("options", "port", "host"),
+    [
+        ([], "8000", "127.0.0.1"),
+        (["-p", "3001"], "3001", "127.0.0.1"),
+        (["-b", "0.0.0.0"], "8000", "0.0.0.0"),
+        (["-b", "[::1]", "-p", "3001"], "3001", "::1"),
+        (["-b", "localhost"], "8000", "127.0.0.1"),
+    ],
+)
+def test_port_and_host_follow_the_options_of_daphne(
+    options: list[str], port: str, host: str
+) -> None:
+    environ: dict[str, str] = {}
+    Launch("daphne", [*options, APPLICATION]).settle(environ)
+    assert (environ["PORT"], environ["HOST"]) == (port, host)
+
+
+@pytest.mark.parametrize(
+    ("options", "variables", "directory"),
+    [
+        ([], {}, "data/3001"),
+        (["-b", "0.0.0.0"], {}, "data/3001"),
+        ([], {"GOSSIP_BOOTSTRAP_PEERS": "ws://localhost:30011/ws"}, "data/3001"),
+        ([], {"GOSSIP_BOOTSTRAP_PEERS": "ws://b.example:3001/ws"}, "data/3001"),
+        (["-p", "8000"], {}, "data/8000"),
+        ([], {"PORT": "8000"}, "data/8000"),
+        ([], {"GOSSIP_DATA_DIR": "mine"}, "mine"),
+        ([], {"GOSSIP_BOOTSTRAP_PEERS": "ws://localhost:3001/ws"}, "data/8000"),
+        ([], {"P2P_BOOTSTRAP_PEERS": "ws://[::1]:3001/ws"}, "data/8000"),
+        (
+            [],
+            {
+                "GOSSIP_BOOTSTRAP_PEERS": "ws://a.example:3001/ws",
+                "GOSSIP_PUBLIC_URL": "ws://a.example:8000/ws",
+            },
+            "data/8000",
+        ),
+    ],
+)
+def test_only_a_plain_daphne_has_the_directory_of_the_commands(
+    options, variables, directory, tmp_path
+):
+    Launch("daphne", [*options, APPLICATION]).settle(environ := dict(variables))
+    assert load(environ, tmp_path).data_dir == tmp_path / directory
+
+
+def test_a_plain_daphne_keeps_the_directory_that_it_has(tmp_path):
+    for name in ("3001", "8000"):
+        (tmp_path / "data" / name).mkdir(parents=True)
+    Launch("daphne", [APPLICATION]).settle(environ := {})
+    assert load(environ, tmp_path).data_dir == tmp_path / "data/8000"
+
+
+def test_a_plain_daphne_with_redis_warns_of_the_port_that_workers_announce(tmp_path):
+    Launch("daphne", [APPLICATION]).settle(environ := {"GOSSIP_REDIS_URL": "redis://localhost"})
+    [warning] = load(environ, tmp_path).warnings
+    assert "GOSSIP_PUBLIC_URL" in warning
+    assert not load(environ | {"GOSSIP_PUBLIC_URL": "ws://localhost:8000/ws"}, tmp_path).warnings
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
+def test_settings_that_agree_with_the_options_do_not_change(host: str) -> None:
+    environ = {"PORT": "3001", "HOST": host}
+    Launch("daphne", ["-p", "3001", APPLICATION]).settle(environ)
+    assert environ == {"PORT": "3001", "HOST": host}
+
+
+@pytest.mark.parametrize(
+    ("environ", "options", "names"),
+    [
+        ({"PORT": "3001"}, [], ["PORT=3001", "8000"]),
+        ({"PORT": "3001"}, ["-p", "3002"], ["PORT=3001", "3002"]),
+        ({"HOST": "127.0.0.1"}, ["-b", "0.0.0.0"], ["HOST=127.0.0.1", "0.0.0.0"]),
+    ],
+)
+def test_settings_that_contradict_the_options_prevent_the_start(
+    environ: dict[str, str], options: list[str], names: list[str]
+) -> None:
+    with pytest.raises(ConfigurationError) as refused:
+        Launch("daphne", [*options, APPLICATION]).settle(environ)
+    assert all(name in str(refused.value) for name in names)
+    assert "\n" not in str(refused.value)
+
+
+@pytest.mark.parametrize("options", [["-u", "x"], ["--fd", "3"], ["-e", "tcp:port=3001"]])
+def test_an_endpoint_without_a_readable_host_requires_the_variable_host(options: list[str]) -> None:
+    with pytest.raises(ConfigurationError, match=r"^HOST must be set"):
+        Launch("daphne", [*options, APPLICATION]).settle({"PORT": "3001"})
+    environ = {"PORT": "3001", "HOST": "127.0.0.1"}
+    Launch("daphne", [*options, APPLICATION]).settle(environ)
+    assert environ == {"PORT": "3001", "HOST": "127.0.0.1"}
+
+
+@pytest.mark.parametrize(
+    ("loaded", "directory"), [({"GOSSIP_DATA_DIR": "mine"}, "mine"), ({}, "data/3001")]
+)
+def test_the_settings_may_load_more_variables(loaded, directory, tmp_path):
+    Launch("daphne", [APPLICATION]).settle(environ := {"GOSSIP_READ_ACCESS": "token"})
+    environ = {"GOSSIP_API_TOKENS": "a-token-of-this-test"} | loaded | environ
+    assert load(environ, tmp_path).data_dir == tmp_path / directory
+
+
+@pytest.mark.parametrize(
+    ("arguments", "port", "host"),
+    [
+        ([], "8000", "127.0.0.1"),
+        (["8001"], "8001", "127.0.0.1"),
+        (["--noreload", "0.0.0.0:8001"], "8001", "0.0.0.0"),
+        (["[::1]:8001", "--settings", "shop.settings"], "8001", "::1"),
+        (["-v", "2", "8001"], "8001", "127.0.0.1"),
+        (["-v2", "8001"], "8001", "127.0.0.1"),
+        (["--http_timeout=5", "0:8001"], "8001", "0.0.0.0"),
+    ],
+)
+def test_runserver_address_is_read_from_arguments(arguments, port, host):
+    assert launch(["manage.py", "runserver", *arguments]).address == {"PORT": port, "HOST": host}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "command"),
+    [
+        (["runserver"], "runserver"),
+        (["rungossip", "--no-web"], "rungossip"),
+        (["migrate", "runserver"], "other"),
+        (["daphne"], "other"),
+        ([], "other"),
+    ],
+)
+def test_command_is_recognized_by_first_argument(arguments, command, monkeypatch):
+    monkeypatch.delitem(sys.modules, "daphne.cli", raising=False)
+    assert launch(["manage.py", *arguments]).command == command
+
+
+def test_importing_daphne_does_not_turn_runserver_into_daphne(monkeypatch):
+    import daphne.cli  # noqa: F401
+
+    monkeypatch.setattr("sys.argv", ["manage.py", "runserver", "8001"])
+    assert launch().address["PORT"] == "8001"
+
+
+def test_daphne_is_recognized_in_script_with_its_own_arguments(monkeypatch):
+    import daphne.cli  # noqa: F401
+
+    monkeypatch.setattr("sys.argv", ["serve.py", "--production"])
+    assert launch().command == "daphne"
+
+
+@pytest.mark.parametrize(
+    ("typed", "variables"),
+    [
+        ("127.0.0.1", {"PORT": "'3001'"}),
+        ("127.0.0.1", {"PORT": '"3001"', "HOST": '"127.0.0.1"'}),
+        ("127.0.0.1", {"HOST": "localhost"}),
+        ("localhost", {"HOST": "127.0.0.1"}),
+        ("node.example", {"HOST": "Node.Example"}),
+        ("[::1]", {"HOST": "::1"}),
+        ("127.0.0.1", {"PORT": "''"}),
+    ],
+)
+@pytest.mark.parametrize("command", ["daphne", "runserver"])
+def test_both_servers_accept_equivalent_address_spellings(command, typed, variables, tmp_path):
+    arguments = {"daphne": ["-b", typed, "-p", "3001", APPLICATION], "runserver": [f"{typed}:3001"]}
+    Launch(command, arguments[command]).settle(environ := dict(variables))
+    assert load(environ, tmp_path).port == 3001
+
+
+def test_runserver_prefers_variables_to_its_default_address():
+    Launch("runserver").settle(environ := {"PORT": "3002", "HOST": "0.0.0.0"})
+    assert environ == {"PORT": "3002", "HOST": "0.0.0.0"}
+
+
+def test_runserver_refuses_host_that_contradicts_its_address():
+    with pytest.raises(ConfigurationError, match=r"^HOST=localhost differs .* 0\.0\.0\.0"):
+        Launch("runserver", ["0:8000"]).settle({"HOST": "localhost"})
+
+
+@pytest.mark.parametrize("line", ["PORT=3005", "export PORT = '3005'  # The second node."])
+@pytest.mark.parametrize(
+    ("server", "directory"),
+    [
+        (Launch("runserver"), "data/3001"),
+        (Launch("runserver", ["3005"]), "data/3001"),
+        (Launch("daphne", [APPLICATION]), "data/3001"),
+        (Launch("daphne", ["-p", "3002", APPLICATION]), "data/3002"),
+    ],
+)
+def test_port_in_dotenv_warns_about_different_data_directories(server, directory, line, tmp_path):
+    (tmp_path / ".env").write_text(f"{line}\n")
+    with capture_logs() as logs:
+        server.settle({})
+    [warning] = logs
+    assert (warning["event"], warning["data_dir"]) == ("other_data_dir", directory)
+    assert "PORT=3005" in warning["detail"]
+    assert "data/3005" in warning["detail"]
+
+
+@pytest.mark.parametrize(
+    ("server", "variables", "text"),
+    [
+        (Launch("runserver"), {}, "PORT=3001"),
+        (Launch("runserver"), {}, "#PORT=3005\nDATABASE_PORT=5432"),
+        (Launch("runserver"), {}, "PORT=${OTHER}"),
+        (Launch("runserver"), {}, "PORT=3005\nGOSSIP_DATA_DIR=mine"),
+        (Launch("runserver"), {"GOSSIP_DATA_DIR": "mine"}, "PORT=3005"),
+        (Launch("runserver"), {"PORT": "3002"}, "PORT=3005"),
+        (Launch("daphne", ["-p", "3005", APPLICATION]), {}, "PORT=3005"),
+    ],
+)
+def test_dotenv_does_not_warn_if_commands_share_data_directory(server, variables, text, tmp_path):
+    (tmp_path / ".env").write_text(f"{text}\n")
+    with capture_logs() as logs:
+        server.settle(dict(variables))
+    assert logs == []

@@ -19,6 +19,8 @@ from rest_framework.response import Response
 from rest_framework.settings import api_settings
 from rest_framework.views import APIView
 
+from gossip.api.responses import FirstRenderer, JSONRenderer
+
 _POLICIES: Final = (
     "DEFAULT_AUTHENTICATION_CLASSES",
     "DEFAULT_PERMISSION_CLASSES",
@@ -53,6 +55,11 @@ def refusal(
         authentication_classes=api_settings.DEFAULT_AUTHENTICATION_CLASSES,
         permission_classes=api_settings.DEFAULT_PERMISSION_CLASSES,
         throttle_classes=api_settings.DEFAULT_THROTTLE_CLASSES,
+        # The node's views always respond in JSON and have no version. The project's own classes
+        # could refuse a valid request because of its `Accept` header or its URL.
+        renderer_classes=(JSONRenderer,),
+        content_negotiation_class=FirstRenderer,
+        versioning_class=None,
         args=(),
         kwargs=arguments,
         node_token=token,
@@ -60,13 +67,15 @@ def refusal(
     before: Any = getattr(request, "user", None)
     view.request = view.initialize_request(request)
     if token:
+        # `SessionAuthentication` would require a CSRF token if the client is also logged in. The
+        # route's guard has already ruled out a forged write: it checks `Origin`, and requires a
+        # bearer token, which browsers never add by themselves.
+        vars(request)["_dont_enforce_csrf_checks"] = True
         # The instances stay, because a permission may ask which class has authenticated.
         for each in view.request.authenticators or ():
             vars(each)["authenticate"] = partial(_despite_token, each.authenticate, request)
     try:
-        view.perform_authentication(view.request)
-        view.check_permissions(view.request)
-        view.check_throttles(view.request)
+        view.initial(view.request, **arguments)
     except (APIException, Http404, PermissionDenied) as error:
         return view.handle_exception(error)
     finally:

@@ -3,6 +3,8 @@
 import json
 
 from rest_framework.permissions import BasePermission
+from rest_framework.versioning import AcceptHeaderVersioning
+from rest_framework.views import APIView
 
 
 class OnlyDrafts(BasePermission):
@@ -23,3 +25,26 @@ async def test_a_permission_may_decide_by_the_body_and_refuses_in_json(client, s
     refused = await client.post("/gossip/data", json={"key": "a", "value": 1})
     assert (refused.status_code, refused.json()["message"]) == (403, OnlyDrafts.message)
     assert refused.headers["Content-Type"] == allowed.headers["Content-Type"]
+
+
+class ReadsNegotiatedAttributes(BasePermission):
+    def has_permission(self, request, view):
+        self.message = f"{request.version} {request.versioning_scheme}"
+        self.message += f" {request.accepted_renderer.format} {request.accepted_media_type}"
+        return "X-Refuse" not in request.headers
+
+
+async def test_permission_can_read_version_and_renderer(client, settings, monkeypatch):
+    settings.REST_FRAMEWORK = {
+        "DEFAULT_AUTHENTICATION_CLASSES": [],
+        "DEFAULT_PERMISSION_CLASSES": [f"{__name__}.ReadsNegotiatedAttributes"],
+    }
+    # `APIView` reads `DEFAULT_VERSIONING_CLASS` when it is imported.
+    monkeypatch.setattr(APIView, "versioning_class", AcceptHeaderVersioning)
+    # The project's own views would respond to this header with 406.
+    client.headers["Accept"] = "text/event-stream; version=2"
+    allowed = await client.get("/gossip/data")
+    assert allowed.status_code == 200
+    refused = await client.get("/gossip/data", headers={"X-Refuse": "1"})
+    assert refused.status_code == 403
+    assert refused.json()["message"] == f"None None json {allowed.headers['Content-Type']}"

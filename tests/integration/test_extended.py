@@ -257,14 +257,8 @@ def test_a_login_of_the_admin_passes_the_permission_but_is_no_token(tmp_path):
         web.cookies.update(browser._http.cookies)
         assert NAME in web.get("/page/").text
         assert statuses(web, ["/", "/gossip/data"]) == {200}
-        assert "CSRF" in web.post("/gossip/data", json=WRITE, headers=BEARER).json()["message"]
-        web.headers["X-CSRFToken"] = web.cookies[f"gossip_csrf_{web.node.port}"]
         assert web.post("/gossip/data", json=WRITE).status_code == 401
         assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 201
-        # The check of CSRF looks for its token in a form, and must leave the body to the view.
-        form = BEARER | {"Content-Type": "application/x-www-form-urlencoded"}
-        assert web.put("/v1/kv/k", content=b"a=b", headers=form).is_success
-        assert web.get("/v1/kv/k?raw").text == "a=b"
 
 
 def test_two_closed_nodes_share_a_key(tmp_path):

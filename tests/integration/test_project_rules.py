@@ -2,16 +2,18 @@
 
 import hashlib
 import socket
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
 
-from tests.integration.test_extended import BEARER, CLOSED, DATA, TOKEN, serving, statuses
+from tests.integration.test_extended import BEARER, CLOSED, DATA, TOKEN, USER, serving, statuses
+from tests.support.admin_browser import Browser
 from tests.support.waiting import eventually
 
 JWT = "rest_framework_simplejwt.authentication.JWTAuthentication"
 BASIC = "rest_framework.authentication.BasicAuthentication"
+SESSION = "rest_framework.authentication.SessionAuthentication"
 NODE_TOKEN = "gossip.api.authentication.NodeToken"
 KEY = "/gossip/data/colour"
 LAST_SEEN = """
@@ -28,6 +30,13 @@ MIDDLEWARE += ["gossipnode.settings.last_seen"]
 
 def authenticated_by(*classes):
     return f"\nREST_FRAMEWORK['DEFAULT_AUTHENTICATION_CLASSES'] = {classes}\n"
+
+
+def log_in(web):
+    """Give the client the cookies of a logged-in administrator."""
+    with closing(Browser(web.node)) as browser:
+        browser.log_in()
+        web.cookies.update(browser._http.cookies)
 
 
 def threads(node):
@@ -137,3 +146,30 @@ def test_an_upload_goes_to_the_disk(tmp_path):
         before = peak()
         assert web.request("GET", "/later", content=iter([b"x" * 1_000_000] * 80)).is_success
         assert peak() - before < 40_000_000
+
+
+def test_logged_in_admin_writes_with_token_and_without_csrf_token(tmp_path):
+    settings = """
+REST_FRAMEWORK["DEFAULT_PERMISSION_CLASSES"] = ["rest_framework.permissions.IsAdminUser"]
+""" + authenticated_by(SESSION, NODE_TOKEN)
+    with serving(tmp_path, settings, GOSSIP_API_TOKENS=TOKEN, **USER) as web:
+        log_in(web)
+        own_page = {"Origin": f"http://localhost:{web.node.port}", "Sec-Fetch-Site": "same-origin"}
+        other_page = {"Origin": "https://other.example", "Sec-Fetch-Site": "cross-site"}
+        assert web.put(KEY, json=1, headers=own_page | BEARER).status_code == 201
+        assert web.put(KEY, json=2, headers=other_page | BEARER).status_code == 403
+        # Browsers add cookies and passwords by themselves, so neither is enough to write.
+        assert web.put(KEY, json=3, headers=own_page).status_code == 401
+        assert web.put(KEY, json=4, headers=own_page, auth=("", TOKEN)).status_code == 401
+        assert web.get(KEY).json()["data"] == 1
+
+
+def test_session_write_to_node_without_tokens_requires_csrf_token(tmp_path):
+    with serving(tmp_path, CLOSED, **USER) as web:
+        log_in(web)
+        assert "CSRF" in web.put(KEY, json=1, headers=BEARER).json()["message"]
+        csrf = {"X-CSRFToken": web.cookies[f"gossip_csrf_{web.node.port}"]}
+        # The CSRF check looks for its token in a form, and must leave the body for the view.
+        form = csrf | {"Content-Type": "application/x-www-form-urlencoded"}
+        assert web.put("/v1/kv/k", content=b"a=b", headers=form).is_success
+        assert web.get("/v1/kv/k?raw").text == "a=b"

@@ -336,12 +336,30 @@ def _check_tokenless_write(request: HttpRequest, node: NodeSettings) -> None:
 
 def _valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | None:
     """Return the node's token in `Authorization` of a request that the guard has let through."""
-    if not (token := _bearer(request) or _password(request)):
-        return None
-    is_unscoped = _is_one_of(token, node.api_tokens | node.read_tokens)
-    if (rights := UNLIMITED if is_unscoped else _scoped_rights(token, node)) is None:
+    if (rights := _token_rights(_bearer(request) or _password(request), node)) is None:
         return None
     return policies.Token(rights.name, is_enforced=rights.scope == rights_of(request).scope)
+
+
+def may_identify_user(request: HttpRequest) -> bool:
+    """Return True if the project may look up a user in its database for this request.
+
+    This is the case if the request has a session cookie. Any other cookie or `Authorization` header
+    may also be meant for one of the project's authentication classes, unless the client has
+    identified itself with a bearer token of the node.
+    """
+    if settings.SESSION_COOKIE_NAME in request.COOKIES:
+        return True
+    has_credentials = "Cookie" in request.headers or "Authorization" in request.headers
+    return has_credentials and _token_rights(_bearer(request), settings.GOSSIP) is None
+
+
+def _token_rights(token: bytes, node: NodeSettings) -> Rights | None:
+    """Return the scope of a token, or None if it is not one of the node's tokens."""
+    if not token:
+        return None
+    is_unscoped = _is_one_of(token, node.api_tokens | node.read_tokens)
+    return UNLIMITED if is_unscoped else _scoped_rights(token, node)
 
 
 def _scoped_rights(token: bytes, node: NodeSettings) -> Rights | None:

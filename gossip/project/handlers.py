@@ -90,9 +90,9 @@ class ProjectHandler(ASGIHandler):
 class _QueuedHandler(ProjectHandler):
     """Lets only so many requests run at once: see `gossip.project.turns`."""
 
-    def __init__(self, respond: GetResponse, budget: UploadBudget, at_once: int) -> None:
+    def __init__(self, respond: GetResponse, budget: UploadBudget, lane: Lane) -> None:
         super().__init__(respond, budget)
-        self._lane = Lane(at_once)
+        self._lane = lane
 
     async def _serve(self, scope: Scope, upload: Upload, send: Send) -> None:
         turn = Turn(self._lane)
@@ -103,6 +103,7 @@ class _QueuedHandler(ProjectHandler):
                 try:
                     await turn.begin()
                 except TimeoutError:
+                    self._lane.warn("request_queue_timeout", "A request failed with 503 after")
                     why = "Too many requests are under way: nothing was written or sent"
                     return upload.refuse(handler.unavailable(scope, why))
             return message
@@ -123,9 +124,9 @@ class NodeHandler(_QueuedHandler):
     """The long path: serves the node's views through the project's middleware."""
 
     def __init__(
-        self, respond: GetResponse, budget: UploadBudget, at_once: int, short: handler.ApiHandler
+        self, respond: GetResponse, budget: UploadBudget, lane: Lane, short: handler.ApiHandler
     ) -> None:
-        super().__init__(respond, budget, at_once)
+        super().__init__(respond, budget, lane)
         self._short = short
 
     def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)

@@ -16,12 +16,13 @@ from django.urls import URLPattern, get_resolver, re_path
 from gossip.api import handler
 from gossip.api.batches import MAX_BATCH
 from gossip.api.middleware import PROBES, asked_host, is_allowed_host
-from gossip.api.permissions import guard_of
+from gossip.api.permissions import guard_of, may_identify_user
 from gossip.api.policies import has_policies
 from gossip.api.requests import bare_request
 from gossip.api.uploads import UploadBudget
 from gossip.host.asgi_wrappers import Lazy, is_refused_as_remote
 from gossip.project.handlers import AdminHandler, NodeHandler, ProjectHandler, max_body, path_info
+from gossip.project.turns import Lane
 from gossip.routing import refuse
 from gossip.runtime.websocket import NOT_A_LINK
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
@@ -48,7 +49,7 @@ NEUTRAL_MIDDLEWARE: Final = frozenset(
 The list repeats `settings.py` on purpose: whatever the owner adds there must not count as neutral.
 """
 AT_ONCE: Final = 16
-"""Requests that run at the same time, each in a thread: for the node, its probes, and the admin."""
+"""How many requests of one queue run at the same time, each in its own thread."""
 LOGINS_AT_ONCE: Final = 4
 """The limit for the admin's login is lower, because each request may hash a password."""
 BODIES: Final = 8 * 1_048_576
@@ -99,23 +100,32 @@ def long_path(short: handler.ApiHandler) -> Application:
     """Return the application that chooses a handler by the view of a request."""
     respond, budget = ASGIHandler().get_response_async, UploadBudget(max(BODIES, 3 * max_body()))
     project = ProjectHandler(respond, budget)
-    # Each has its own queue, so that a crowd of readers fails no probe, and guesses stop no admin.
-    node, probes = (NodeHandler(respond, budget, AT_ONCE, short) for _ in range(2))
-    admin, login = (AdminHandler(respond, budget, most) for most in (AT_ONCE, LOGINS_AT_ONCE))
-    # A middleware may find a view for any path, as for another language.
-    unknown = node if NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE) else project
+    # Each kind of request has its own queue, so that it can't block the others. In particular,
+    # token clients keep working while logged-in users wait for a stalled database.
+    clients, users, probes = (
+        NodeHandler(respond, budget, Lane(name, AT_ONCE), short)
+        for name in ("clients", "users", "probes")
+    )
+    admin = AdminHandler(respond, budget, Lane("admin", AT_ONCE))
+    login = AdminHandler(respond, budget, Lane("login", LOGINS_AT_ONCE))
+    # Added middleware may find a view for a path that we can't resolve, as `LocaleMiddleware` does.
+    may_reroute = not NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE)
 
-    def handler_of(path: str) -> Application:
-        if (match := short.find(path)) is None:
-            return node if path.startswith("/gossip/") else unknown
-        if guard_of(match.func):
-            return probes if path.removesuffix("/") in PROBES else node
-        if "admin" in {*match.app_names, match.url_name}:
-            return login if match.url_name == "login" else admin
-        return project
+    def handler_of(scope: Scope) -> Application:
+        match = short.find(path := path_info(scope))
+        if match is None:
+            if may_reroute and not path.startswith("/gossip/"):
+                return project
+        elif not guard_of(match.func):
+            if "admin" in {*match.app_names, match.url_name}:
+                return login if match.url_name == "login" else admin
+            return project
+        elif path.removesuffix("/") in PROBES:
+            return probes
+        return users if may_identify_user(bare_request(scope)) else clients
 
     async def choose(scope: Scope, receive: Receive, send: Send) -> None:
-        await handler_of(path_info(scope))(scope, receive, send)
+        await handler_of(scope)(scope, receive, send)
 
     return choose
 

@@ -12,17 +12,28 @@ from asgiref.sync import sync_to_async
 from django.db import connections
 from django.http.response import HttpResponseBase
 
+from gossip.utils.log import ThrottledWarnings
+
 MAX_WAIT: Final = 10.0
-"""Seconds that a request waits for its turn. The number of sockets bounds how many wait."""
+"""Seconds that a request waits for its turn. The number of sockets bounds how many wait.
+
+A request that keeps its turn for longer than this is logged as stalled.
+"""
 
 
 class Lane:
     """Requests that queue together."""
 
-    def __init__(self, at_once: int) -> None:
+    def __init__(self, name: str, at_once: int) -> None:
+        self._name, self._warnings = name, ThrottledWarnings()
         self.inward = asyncio.Semaphore(at_once)
         self.outward = asyncio.Semaphore(at_once)
         """For a request whose view has waited. It has a thread, so it must overtake new ones."""
+
+    def warn(self, event: str, problem: str) -> None:
+        """Log that a request has been delayed for `MAX_WAIT`, at most once a minute per event."""
+        detail = f"{problem} {MAX_WAIT:g} s: check the project's database and middleware"
+        self._warnings.warn(event, queue=self._name, detail=detail)
 
 
 class Turn:
@@ -30,7 +41,8 @@ class Turn:
 
     def __init__(self, lane: Lane) -> None:
         self._lane = lane
-        self._held: asyncio.Semaphore | None = None
+        self._held: tuple[asyncio.Semaphore, asyncio.TimerHandle] | None = None
+        """The semaphore that this request holds, and the timer that will report it as stalled."""
         self._ended = False
 
     async def begin(self) -> None:
@@ -60,14 +72,20 @@ class Turn:
 
     async def _take(self, places: asyncio.Semaphore) -> None:
         await places.acquire()
-        self._held = places
+        stall = "request_stalled", "A request has been running for"
+        self._held = (
+            places,
+            asyncio.get_running_loop().call_later(MAX_WAIT, self._lane.warn, *stall),
+        )
         # A view outlives its request if a middleware has shielded it.
         if self._ended:
             self._release()
 
     def _release(self) -> None:
         if self._held is not None:
-            self._held.release()
+            places, stall_timer = self._held
+            places.release()
+            stall_timer.cancel()
             self._held = None
 
 

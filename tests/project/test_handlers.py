@@ -11,6 +11,7 @@ from asgiref.sync import sync_to_async
 from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler
 from django.http import HttpRequest, HttpResponse
+from structlog.testing import capture_logs
 
 from gossip.api.handler import ApiHandler
 from gossip.project import turns
@@ -169,8 +170,61 @@ async def test_a_request_that_waits_too_long_gets_503_and_others_have_their_own_
     assert {each.status for each in await asyncio.gather(*running, ask(handler, read))} == {200}
 
 
+@pytest.mark.parametrize(
+    "credentials",
+    [
+        {"cookie": f"{settings.SESSION_COOKIE_NAME}=abc"},
+        {"cookie": f"{settings.SESSION_COOKIE_NAME}=abc", "authorization": "Bearer node-token"},
+        {"cookie": "jwt=abc"},
+        {"authorization": "Bearer token-of-the-project"},
+        {"authorization": "Basic dXNlcjpwYXNzd29yZA=="},
+    ],
+)
+async def test_stalled_user_requests_are_logged_and_do_not_block_token_clients(
+    monkeypatch, settings, credentials
+):
+    database_responds = asyncio.Event()
+
+    async def respond(_, request):
+        if request.path == "/gossip/peers":
+            await database_responds.wait()
+        return HttpResponse()
+
+    monkeypatch.setattr(ASGIHandler, "get_response_async", respond)
+    monkeypatch.setattr(turns, "MAX_WAIT", 0.05)
+    settings.GOSSIP = replace(settings.GOSSIP, api_tokens=frozenset({"node-token"}))
+    handler, by_user = long_path(ApiHandler()), scope("GET", b"/gossip/peers", headers=credentials)
+    token = {"authorization": "Bearer node-token"}
+    with capture_logs() as logs:
+        stalled = [asyncio.create_task(ask(handler, by_user)) for _ in range(AT_ONCE)]
+        try:
+            # The stall is logged even though no request has been refused yet.
+            async with asyncio.timeout(10):
+                while not logs:
+                    await asyncio.sleep(0.01)
+            for headers in (token, token | {"cookie": "load-balancer=1"}, {}):
+                read = scope("GET", b"/gossip/data", headers=headers)
+                assert (await ask(handler, read)).status == 200
+            assert (await ask(handler, by_user)).status == 503
+        finally:
+            database_responds.set()
+        assert {response.status for response in await asyncio.gather(*stalled)} == {200}
+    events = [entry["event"] for entry in logs if entry["queue"] == "users"]
+    assert events == ["request_stalled", "request_queue_timeout"]
+
+
+async def test_view_that_waits_for_change_is_not_logged_as_stalled(monkeypatch):
+    monkeypatch.setattr(turns, "MAX_WAIT", 1)
+    turn = turns.Turn(turns.Lane("clients", 1))
+    with capture_logs() as logs:
+        await turn.begin()
+        await turn.around_view(lambda: asyncio.sleep(turns.MAX_WAIT))
+        turn.end()
+    assert logs == []
+
+
 async def test_a_view_that_outlives_its_request_takes_no_place():
-    turn = turns.Turn(lane := turns.Lane(1))
+    turn = turns.Turn(lane := turns.Lane("clients", 1))
     await turn.begin()
 
     async def view():

@@ -4,9 +4,10 @@ import asyncio
 import errno
 import logging
 import os
+import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import aclosing, asynccontextmanager, suppress
-from functools import cache, partial
+from functools import partial
 from hmac import compare_digest
 from http import HTTPStatus
 from math import inf
@@ -31,9 +32,9 @@ from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.watch import Change, ChangeFilter
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
-from gossip.stores.files import LONGEST_SOCKET
 from gossip.transport.client import SocketWire, read_loop
 from gossip.utils.log import get_logger
+from gossip.utils.unix_sockets import short_path
 
 STOP_WITHIN: Final = 0.5
 """Seconds that a stop waits until the responses are sent."""
@@ -78,7 +79,8 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
     port: int = 0
     secret: str = ""
     path: str = ""
-    """The path of a Unix socket, instead of host, port and secret."""
+    """The path of a Unix socket, instead of host, port and secret. It may be too long for
+    `connect()`, so use `gossip.utils.unix_sockets.connected_socket`."""
     store: Store | None = None
     """None for a Unix socket, and from a worker of an earlier release."""
 
@@ -166,8 +168,13 @@ class RpcServer:
         return taken
 
     async def open_socket(self, path: str) -> None:
-        """Listen on a Unix socket."""
-        self._server = await unix_serve(self._serve, path, process_request=self._admit, **_OPTIONS)
+        """Listen on a Unix socket. The caller is responsible for removing its file."""
+        options = {"process_request": self._admit, **_OPTIONS}
+        if sys.version_info >= (3, 13):
+            # asyncio would try to remove the file by its short path, which is no longer valid then.
+            options["cleanup_socket"] = False
+        with short_path(Path(path)) as short:
+            self._server = await unix_serve(self._serve, short, **options)
 
     async def close(self) -> None:
         """Wait a moment until the last responses are sent, and admit nobody any more.
@@ -350,18 +357,8 @@ def local_address(data_dir: Path) -> Address | None:
     # The directory may not exist yet, or be another user's.
     with suppress(OSError):
         if (data_dir / SOCKET).is_socket():
-            return _address(data_dir)
+            return Address(path=str(data_dir / SOCKET))
     return None
-
-
-@cache
-def _address(data_dir: Path) -> Address:
-    path = data_dir / SOCKET
-    if len(os.fsencode(path)) <= LONGEST_SOCKET:
-        return Address(path=str(path))
-    # Short enough, and works while this process lives.
-    directory = os.open(data_dir, os.O_RDONLY | os.O_DIRECTORY)
-    return Address(path=f"/proc/self/fd/{directory}/{SOCKET}")
 
 
 @asynccontextmanager
@@ -371,7 +368,7 @@ async def serve_locally(server: RpcServer, data_dir: Path) -> AsyncIterator[None
     try:
         # We have won the election, so the process that left a socket here no longer counts.
         path.unlink(missing_ok=True)
-        await server.open_socket(_address(data_dir).path)
+        await server.open_socket(str(path))
         path.chmod(0o600)
         ours = path.stat()
     except OSError as error:

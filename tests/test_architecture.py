@@ -68,6 +68,8 @@ OF_THE_NODE: dict[str, set[str]] = {
     "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.secrecy", "httpx"},
     "cli": {
         *("gossip.__version__", "gossip.utils.escaping", "gossip.management.running"),
+        # Only the commands that don't work on Windows load this.
+        "gossip.utils.posix",
         # Only `import` and `export` load these.
         *("gossip.core", "gossip.formats", "gossip.management.terminating"),
         "gossip.management.transfer",

@@ -121,6 +121,8 @@ def _parser(name: str) -> "ArgumentParser":
     """Return the parser of the Django command, with our name for it."""
     from django.core.management import load_command_class
 
+    import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
+
     if name in BY_URL:
         return _transfer_parser(name)
     command, *verb = DJANGO_COMMANDS[name].words

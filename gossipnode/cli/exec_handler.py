@@ -64,6 +64,8 @@ class Program:
 
     def __init__(self, text: str, prefix: str) -> None:
         """`prefix` begins the names of its variables. Raises `Failure` if there is no program."""
+        import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
+
         self._prefix = prefix
         try:
             self._words = shlex.split(text)

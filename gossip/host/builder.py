@@ -7,15 +7,9 @@ from random import SystemRandom
 from time import monotonic
 from typing import Final
 
-from django.core.exceptions import ImproperlyConfigured
-from django.db import Error as DatabaseFailure
-from django.db import connections
-
-from gossip.admin.auth import make_first_user
 from gossip.conf import NodeSettings
 from gossip.conf.admission_files import AdmissionFiles, startup_warnings
 from gossip.conf.loading import fixed_limits
-from gossip.conf.secret import FILE_NAME as SECRET_FILE
 from gossip.core.config import Config
 from gossip.core.errors import ConfigurationError
 from gossip.core.events import Restored, Started
@@ -23,31 +17,17 @@ from gossip.core.node import Node
 from gossip.runtime.engine import Engine, EngineComponents, Loaded
 from gossip.runtime.ports import Committed, Failed
 from gossip.runtime.timers import instant
-from gossip.stores.files import keep_private
 from gossip.stores.identity import resolve
 from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import (
     Epoch,
     begin_epoch,
-    lacks_file,
     load_damaged,
-    load_entries,
     load_history,
     load_peers,
     restore_entries,
     restore_hashes,
 )
-from gossip.stores.location import (
-    ELSEWHERE_FILE,
-    KEY_FILE,
-    SQLITE_FILE,
-    database_name,
-    keep_location,
-    unused_state,
-)
-from gossip.stores.migrating import Pending, prepare_database, warn_of_unapplied
-from gossip.stores.project_tables import left_behind, refuse_writes
-from gossip.stores.sqlite import files_of
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.resolver import Resolver
@@ -57,8 +37,6 @@ from gossip.utils.log import get_logger
 TAKEOVER_TIMEOUT: Final = 60.0
 """Seconds that a worker waits at a takeover for a database that another worker has locked."""
 _RETRY_INTERVAL: Final = 0.25
-PROJECT_TIMEOUT: Final = 3.0
-"""Seconds that a start waits for the project's own database. The node needs nothing from it."""
 
 _log = get_logger()
 
@@ -73,9 +51,11 @@ class EngineBuilder:
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
 
     def build(self, last_epoch: int) -> tuple[Engine, "DatabaseState"]:
-        """Migrate the tables and assemble the engine. Only the election's winner may call this."""
+        """Assemble the engine.
+
+        Only the process that has won the election may call this, after `prepare_tables`.
+        """
         settings, files = self._settings, self._files
-        prepare_tables(settings)
         identity = resolve(settings.node_id, settings.node_state_file, settings.data_dir)
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
         if fixed := "; ".join(fixed_limits(settings)):
@@ -108,104 +88,35 @@ class EngineBuilder:
         return Engine(components), database
 
 
-def prepare_tables(settings: NodeSettings) -> None:
-    """Migrate the tables, and create the first user if the settings name one.
-
-    Raises `ConfigurationError`.
-    """
-    alias = settings.database_alias
-    _log.info("database", name=database_name(alias), data_dir=str(settings.data_dir))
-    _keep_files_private(settings)
-    is_separated = alias != "default" and not settings.embedded
-    if is_separated:
-        # First, because commands would read new tables as an empty state.
-        _wait_for_project_database(settings)
-    prepare_database(alias=alias)
-    if unused := unused_state(settings.data_dir, alias=alias):
-        if is_separated and not any(load_entries(1, alias=alias)):
-            raise ConfigurationError(f"the node has no keys, and {unused}")
-        _log.warning("state_unused", detail=unused)
-    keep_location(settings.data_dir, alias=alias)
-    if alias == "default":
-        _make_first_user(settings)
-    if settings.offline:
-        refuse_writes(alias)
-
-
-def _wait_for_project_database(settings: NodeSettings) -> None:
-    """Look at `default`, but start without it if it fails or hangs. Raises `ConfigurationError`."""
-    refusals: list[ConfigurationError] = []
-
-    def look() -> None:
-        try:
-            _look_at_project_database(settings)
-        except ConfigurationError as error:
-            # The start may have gone on by now.
-            _log.error("tables_left_behind", detail=str(error))
-            refusals.append(error)
-        except (DatabaseFailure, ImproperlyConfigured) as error:
-            _log.warning("project_database_unchecked", detail=str(error))
-        finally:
-            connections.close_all()
-
-    # Python would wait for the thread of an executor when the process exits.
-    thread = threading.Thread(target=look, name="project database", daemon=True)
-    thread.start()
-    thread.join(PROJECT_TIMEOUT)
-    if refusals:
-        raise refusals[0]
-    if thread.is_alive():
-        _log.warning("project_database_unchecked", detail="it is slow, so the node starts first")
-
-
-def _look_at_project_database(settings: NodeSettings) -> None:
-    for left in left_behind(settings.database_alias):
-        _log.warning("tables_left_behind", detail=left)
-    if lacks_file("default"):
-        detail = f"`python manage.py migrate` creates {database_name()}"
-        _log.warning("migrations_unapplied", detail=detail)
-        return
-    _make_first_user(settings)
-    pending = Pending(connections["default"])
-    warn_of_unapplied(pending.ours + pending.others)
-
-
-def _make_first_user(settings: NodeSettings) -> None:
-    if settings.superuser is not None:
-        try:
-            make_first_user(*settings.superuser)
-        except DatabaseFailure as error:
-            # The owner may have yet to migrate the users' table.
-            _log.warning("administrator_not_made", detail=str(error))
-
-
-def _keep_files_private(settings: NodeSettings) -> None:
-    """Restrict the permissions that an earlier release or a restored backup left on our files."""
-    names = (KEY_FILE, SECRET_FILE, ELSEWHERE_FILE)
-    keep_private(*(settings.data_dir / name for name in names))
-    if connections[settings.database_alias].vendor != "sqlite":
-        # Opening a SQLite file makes it private, but nobody opens it after a move to PostgreSQL.
-        keep_private(*files_of(settings.data_dir / SQLITE_FILE))
-
-
 class DatabaseState:
-    """The node's database during one start: it takes an epoch, loads, and creates the journal."""
+    """The node's database during one start of the engine.
+
+    It takes the database over by beginning a new epoch, loads the stored data, and then creates
+    the journal that writes in that epoch.
+
+    Args:
+        config: The configuration of the node.
+        alias: The alias of the node's database.
+        after_epoch: The latest epoch that other processes have seen. They ignore a worker with a
+            lower epoch, so the new epoch will be greater than this one.
+        lock_timeout: How many seconds to wait if another process has locked the database.
+    """
 
     def __init__(
         self, config: Config, *, alias: str, after_epoch: int, lock_timeout: float
     ) -> None:
-        """`after_epoch`: the latest epoch that others have seen; they ignore lower ones.
-
-        `lock_timeout`: seconds to wait for a database that another process has locked.
-        """
         self._config, self._alias = config, alias
         self._lock_timeout = lock_timeout
         self._given_up = threading.Event()
         self.epoch = after_epoch
-        """The epoch of this start, once `load` has taken it."""
+        """The latest known epoch. After the first step of `load`, it is that of this start."""
 
     def load(self) -> Iterator[Restored | Loaded]:
-        """See `EngineComponents.load`."""
+        """Begin a new epoch, and then yield the stored data as `EngineComponents.load` describes.
+
+        The order matters. Until the epoch has begun, the previous worker can still write. Reading
+        the entries quarantines damaged rows, so the damaged keys must be read afterwards.
+        """
         alias, begun = self._alias, self._begin_epoch()
         self.epoch = begun.epoch
         yield from map(Restored, restore_entries(alias=alias))

@@ -62,6 +62,7 @@ from gossip.host import connect, process
 from gossip.host.builder import EngineBuilder
 from gossip.host.election import Election, by_lock
 from gossip.host.launch import Role
+from gossip.host.preparation import prepare_tables
 from gossip.host.same_node import PortServed
 from gossip.layer import publisher
 from gossip.rpc import settings_check
@@ -233,9 +234,12 @@ class Runner:
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             # With Redis, only processes without a port stand for election.
             is_client = settings.redis_url is not None and self._role is not Role.WORKER
+            # With Redis, a site's web process never runs the node, and must be able to read a
+            # restored database without a restart. All other processes keep to their first file.
             if not (is_client and settings.embedded):
-                final = self._role is Role.IN_SITE
-                file = held.enter_context(pinned(settings.database_alias, final=final))
+                # A site tries again after a failure, and its next attempt must not open a new file.
+                retries = self._role is Role.IN_SITE
+                held.enter_context(pinned(settings.database_alias, remember_loss=retries))
             if is_client:
                 await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(asyncio.Event().wait())
@@ -254,11 +258,6 @@ class Runner:
                     _log.info("forwarding", **about)
                     remote = await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(election.wait_won())
-            if file.is_lost():
-                raise ConfigurationError(
-                    f"{file.path} was deleted or replaced while this process stood by:"
-                    " restart it to use what is there now"
-                )
             tags = tag_follower.table
             await until_won.aclose()
             try:
@@ -302,6 +301,7 @@ class Runner:
         tags: TagTable,
     ) -> None:
         """Run the engine. Requests go to the database through `remote` until it is loaded."""
+        await self._wait(in_thread(lambda: prepare_tables(self._settings)))
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))
         async with AsyncExitStack() as held:
             held.push_async_callback(engine.finish)

@@ -38,10 +38,12 @@ LEAVE_WITHIN = 1.0
 
 
 class Loaded(NamedTuple):
-    """What earlier runs left in the store, apart from entries and hashes."""
+    """The last item of `EngineComponents.load`: all stored data except entries and hashes."""
 
     started: Started
+    """The event that starts the node, with its new incarnation and the stored members."""
     history: tuple[Record, ...] = ()
+    """The history records of the last days, oldest first."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,8 +53,13 @@ class EngineComponents:
     config: Config
     node: Core
     load: Callable[[], Iterator[Restored | Loaded]]
-    """Begins an epoch, so that no earlier run can store anything more. Then it yields the state in
-    slices that the node handles in a few milliseconds, and `Loaded` last. Each step blocks."""
+    """A generator function that loads the stored data.
+
+    It first begins a new epoch, which prevents earlier runs from storing anything more. It then
+    yields the entries and the hashes of dropped tombstones, in chunks that the node can handle in a
+    few milliseconds. Its last item is `Loaded`. Each step may block, so the engine runs the steps
+    in threads, one at a time.
+    """
     journal: JournalFactory
     dialer: Dialer
     fetcher: Fetcher

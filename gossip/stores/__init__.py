@@ -9,5 +9,7 @@
 | `integrity`, `damage` | detection and quarantine of damaged rows |
 | `archive` | export and import |
 | `sqlite`, `location`, `errors` | SQLite's connections; which database is used; its errors |
+| `pinned_file` | detects that the SQLite file was deleted or replaced |
+| `project_tables` | finds rows that are in the wrong one of two databases |
 | `files`, `lock`, `identity` | the data directory, its lock, and the node's id and key |
 """

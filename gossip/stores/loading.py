@@ -59,9 +59,12 @@ class Contents(NamedTuple):
 
 
 def contents(*, alias: str = "default") -> Contents:
-    """Return what a database holds; nothing if it has no tables. The connection stays open."""
+    """Return a summary of a database, which is empty if its file or its tables don't exist.
+
+    The connection stays open.
+    """
     if lacks_file(alias):
-        # A query would create the file.
+        # Don't run a query, because connecting would create the file.
         return Contents()
     connection = connections[alias]
     try:

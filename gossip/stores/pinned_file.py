@@ -1,7 +1,11 @@
-"""Notices that the node's SQLite file was deleted or replaced.
+"""Detects that the node's SQLite file was deleted or replaced.
 
-SQLite does not: an open connection goes on committing to a file that no start will find, and a new
-one opens whatever has the name. A copy *onto* the file keeps its inode, so we cannot see that.
+SQLite doesn't detect this itself. An open connection keeps committing to a file that the next start
+won't find, and a new connection opens whichever file has the name now. So the runner *pins* the
+file, which records its inode. The journal and new connections then call `is_lost` before they use
+the file.
+
+Copying another database onto the file keeps the inode, so that cannot be detected.
 """
 
 import os
@@ -12,48 +16,60 @@ from typing import Final
 
 from django.db import connections
 
-_pinned: Final[dict[Path, "PinnedFile"]] = {}
+_pinned: Final[dict[Path, "_Pin"]] = {}
 
 
-class PinnedFile:
-    """The first file that is found under the name of this database. A server has none to lose."""
+class _Pin:
+    """Remembers the first file that is found at a path."""
 
-    def __init__(self, alias: str) -> None:
-        self.path = Path(connections[alias].settings_dict["NAME"] or "")
-        self._is_sqlite = connections[alias].vendor == "sqlite"
+    def __init__(self, path: Path) -> None:
+        self._path = path
         self._first: os.stat_result | None = None
         self._lost = False
-        self.is_lost()
 
     def is_lost(self) -> bool:
-        """Look at the file. A loss is final, because a later file may get the same inode."""
-        if self._is_sqlite and not self._lost:
-            try:
-                found = self.path.stat()
-            except (FileNotFoundError, NotADirectoryError):
-                self._lost = self._first is not None
-            except OSError:
-                # This proves no loss, and SQLite reports a disk that fails.
-                pass
-            else:
-                self._first = self._first or found
-                if not os.path.samestat(self._first, found):
-                    self._lost = True
+        try:
+            found = self._path.stat()
+        except (FileNotFoundError, NotADirectoryError):
+            self._lost = self._first is not None
+        except OSError:
+            # Other errors don't show that the file is gone, and SQLite reports a failing disk.
+            pass
+        else:
+            self._first = self._first or found
+            # A loss is permanent, because a new file may reuse the inode.
+            self._lost = self._lost or not os.path.samestat(self._first, found)
         return self._lost
 
 
+def path_of(alias: str) -> Path:
+    """Return the path of a SQLite database. For other databases, the result is never pinned."""
+    return Path(connections[alias].settings_dict["NAME"] or "")
+
+
 @contextmanager
-def pinned(alias: str, *, final: bool) -> Iterator[PinnedFile]:
-    """Keep this process to one file during the block. `final`: after a loss, until it ends."""
-    file = PinnedFile(alias)
-    file = _pinned.setdefault(file.path, file)
+def pinned(alias: str, *, remember_loss: bool) -> Iterator[None]:
+    """Prevent this process from using another file for this database during the block.
+
+    If the file doesn't exist yet, the first one that appears is pinned. This does nothing for a
+    database on a server.
+
+    Args:
+        alias: The alias of the node's database.
+        remember_loss: If the file is lost when the block ends, keep it pinned, so that a later
+            block doesn't accept the file that has replaced it.
+    """
+    path = path_of(alias)
+    if connections[alias].vendor == "sqlite":
+        # The first check records the inode.
+        _pinned.setdefault(path, _Pin(path)).is_lost()
     try:
-        yield file
+        yield
     finally:
-        if not (final and file.is_lost()):
-            _pinned.pop(file.path, None)
+        if not (remember_loss and is_lost(path)):
+            _pinned.pop(path, None)
 
 
-def is_lost(file: Path) -> bool:
-    """Whether the node of this process has lost the file of this name."""
-    return (known := _pinned.get(file)) is not None and known.is_lost()
+def is_lost(path: Path) -> bool:
+    """Return True if this process has pinned a file at this path, and that file is gone."""
+    return (pin := _pinned.get(path)) is not None and pin.is_lost()

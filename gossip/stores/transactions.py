@@ -20,7 +20,7 @@ from gossip.runtime.ports import DatabaseLost, EpochOver
 from gossip.stores import sqlite
 from gossip.stores.backlog import BacklogBatch
 from gossip.stores.damage import note_dropped, replace_damaged
-from gossip.stores.pinned_file import is_lost
+from gossip.stores.pinned_file import is_lost, path_of
 from gossip.stores.rows import (
     delete_peers,
     delete_tombstones,
@@ -42,7 +42,7 @@ class Transactions:
         """`node_id`: our id, to tell a takeover by another node from one by our own standby."""
         self.in_doubt = False
         """Whether a commit that failed may have succeeded. The next that succeeds ends this."""
-        self.file = Path(connections[alias].settings_dict["NAME"] or "")
+        self.file = path_of(alias)
         self._rescue = f"{self.file}.lost-{time.time_ns() // 1_000_000}"
         """Where a lost file is saved. Each start has its own name, so it overwrites no other."""
         self._alias = alias

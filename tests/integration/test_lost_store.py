@@ -1,7 +1,10 @@
 """The database of a running node is deleted or replaced."""
 
+import os
 import shutil
+import signal
 import sqlite3
+import sys
 from contextlib import closing
 
 import pytest
@@ -10,8 +13,34 @@ from gossip.stores.location import SQLITE_FILE
 from tests.support.command import Script
 from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess, migrated
+from tests.support.project import Project
 from tests.support.scaled import ScaledNode, Worker
 from tests.support.waiting import eventually
+
+SITE = {
+    "asgi.py": """
+import gossip
+from django.core.asgi import get_asgi_application
+application = gossip.embed(get_asgi_application())
+""",
+    # When the process receives SIGUSR1, it queries the node's database on a new connection.
+    "models.py": """
+import signal, threading
+from django.db import DatabaseError, connections
+from gossip.models import EntryRow
+
+def query():
+    try:
+        result = f"query found {EntryRow.objects.count()} rows"
+    except DatabaseError as error:
+        result = f"query failed: {error}"
+    connections.close_all()
+    print(result, flush=True)
+
+signal.signal(signal.SIGUSR1, lambda *_: threading.Thread(target=query).start())
+""",
+    "settings.py": "import logging; logging.basicConfig(level='INFO')",
+}
 
 
 def replace_file(data_dir):
@@ -94,3 +123,32 @@ def test_without_redis_daphne_stays_and_exports_the_keys_of_its_worker(tmp_path,
     finally:
         worker.kill()
     assert_untouched(web.data_dir)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "event"),
+    [
+        ("django rungossip --no-web", "standing_by"),
+        ("daphne -p {port} shop.asgi:application", "forwarding"),
+    ],
+    ids=["standby", "site"],
+)
+def test_process_that_lost_election_does_not_open_replaced_file(tmp_path, arguments, event):
+    worker, other = Project(tmp_path, SITE), Project(tmp_path / "other", SITE)
+    other.settings |= worker.environment()
+    worker.command = lambda: [sys.executable, "-m", "django", "rungossip", "--no-web"]
+    other.command = lambda: [sys.executable, "-m", *arguments.format(port=worker.port).split()]
+    try:
+        worker.start()
+        eventually(lambda: "event=node " in worker.tail(), within=60)
+        other.start()
+        eventually(lambda: f"event={event}" in other.tail(), within=60)
+        os.kill(other.pid, signal.SIGUSR1)
+        eventually(lambda: "query found 0 rows" in other.tail())
+
+        replace_file(worker.data_dir)
+        os.kill(other.pid, signal.SIGUSR1)
+        eventually(lambda: "query failed: the file was deleted or replaced" in other.tail())
+    finally:
+        other.kill()
+        worker.kill()

@@ -24,12 +24,11 @@ from gossip.core.events import (
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
-from gossip.runtime.engine import Engine, EngineComponents
+from gossip.runtime.engine import Engine, EngineComponents, Loaded
 from gossip.runtime.history import Record
 from gossip.runtime.ports import EpochOver, Hub
 from gossip.runtime.registry import running
 from tests.support.runtime import (
-    EmptyPast,
     MemoryJournal,
     MemoryWire,
     Script,
@@ -43,39 +42,23 @@ PEER = PeerRecord(node_id="p")
 SLICES = ((Entry("a", 1, b"1"), Entry("b", 1, b"2")), (Entry("c", 1, b"3"),))
 
 
-class MemoryPast(EmptyPast):
-    """A store with two slices of entries and a peer; records the calls and their threads."""
+class MemoryPast:
+    """A store with two chunks of entries and a peer. It records the threads that read it."""
 
     def __init__(self) -> None:
         self.threads: set[int] = set()
-        self.asked: list[str] = []
+        self.sync_status = SyncStatus()
 
-    def entries(self) -> Iterator[tuple[Entry, ...]]:
-        for entries in SLICES:
-            self._note("entries")
-            yield entries
-
-    def peers(self) -> tuple[PeerRecord, ...]:
-        self._note("peers")
-        return (PEER,)
-
-    def history(self) -> tuple[Record, ...]:
-        return (Record(5, 1, "stopped"),)
-
-    def begin_epoch(self, wall: int) -> int:
-        self._note("life")
-        return 7
-
-    def _note(self, asked: str) -> None:
-        self.threads.add(threading.get_ident())
-        self.asked.append(asked)
+    def load(self) -> Iterator[Restored | Loaded]:
+        loaded = Loaded(Started(7, (PEER,), self.sync_status, ()), (Record(5, 1, "stopped"),))
+        for step in (*map(Restored, SLICES), loaded):
+            self.threads.add(threading.get_ident())
+            yield step
 
 
-class UnreadablePast(MemoryPast):
-    """A damaged database."""
-
-    def peers(self) -> tuple[PeerRecord, ...]:
-        raise ConfigurationError("the database is damaged")
+def load_damaged_database() -> Iterator[Restored]:
+    yield Restored(SLICES[0])
+    raise ConfigurationError("the database is damaged")
 
 
 async def nobody(dial: Dial, hub: Hub) -> None:
@@ -130,11 +113,6 @@ async def test_the_store_is_read_outside_the_event_loop(world: World) -> None:
     assert threading.get_ident() not in world.stored_state.threads
 
 
-async def test_a_new_epoch_begins_before_the_state_is_read(world: World) -> None:
-    await world.engine.prepare()
-    assert world.stored_state.asked == ["life", "entries", "entries", "peers"]
-
-
 @pytest.mark.parametrize(("error", "reasons"), [("disk full", ("journal: disk full",)), (None, ())])
 async def test_a_failing_journal_makes_the_node_unready_and_is_a_health_reason(
     world: World, error: str | None, reasons: tuple[str, ...]
@@ -157,9 +135,9 @@ async def test_the_overview_lists_an_added_health_reason_once(world: World) -> N
     [(SyncStatus(), False), (SyncStatus(complete=False), True), (SyncStatus(shortfall=True), True)],
 )
 async def test_an_offline_node_says_if_its_copy_lacks_keys(
-    world: World, monkeypatch: pytest.MonkeyPatch, stored: SyncStatus, behind: bool
+    world: World, stored: SyncStatus, behind: bool
 ) -> None:
-    monkeypatch.setattr(world.stored_state, "sync_status", lambda: stored)
+    world.stored_state.sync_status = stored
     world.engine = Engine(replace(world.parts, offline_dir="backup"))
     await world.start()
     assert any(reason.startswith("behind") for reason in world.engine.reasons) == behind
@@ -240,7 +218,7 @@ async def test_a_cancelled_finish_completes_in_the_background(world: World) -> N
 
 async def test_an_unreadable_store_prevents_the_start() -> None:
     world = World()
-    engine = Engine(replace(world.parts, load=UnreadablePast().load))
+    engine = Engine(replace(world.parts, load=load_damaged_database))
     with pytest.raises(ConfigurationError, match="damaged"):
         await engine.prepare()
     await engine.finish()
@@ -395,14 +373,13 @@ async def test_an_engine_can_only_be_shared_after_prepare(world: World) -> None:
 async def test_a_cancelled_start_does_not_wait_for_a_slow_store() -> None:
     answers, asked = threading.Event(), threading.Event()
 
-    class SlowPast(MemoryPast):
-        def begin_epoch(self, wall: int) -> int:
-            asked.set()
-            answers.wait(20)
-            return super().begin_epoch(wall)
+    def load_slowly() -> Iterator[Restored | Loaded]:
+        asked.set()
+        answers.wait(20)
+        yield from MemoryPast().load()
 
     world = World()
-    engine = Engine(replace(world.parts, load=SlowPast().load))
+    engine = Engine(replace(world.parts, load=load_slowly))
     preparing = asyncio.create_task(engine.prepare())
     try:
         await asyncio.to_thread(asked.wait, 5)

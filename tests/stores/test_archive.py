@@ -12,7 +12,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import MAX_VERSION, Entry
 from gossip.formats.json_scanner import ArchiveFault
-from gossip.stores.archive import BATCH, ImportProgress, export_chunks
+from gossip.stores.archive import BATCH, ImportProgress, export_chunks, has_table
 from gossip.stores.loading import begin_epoch, load_entries
 from gossip.stores.rows import stored_epoch, upsert_entries
 from gossip.utils.texts import lines
@@ -169,3 +169,15 @@ def test_only_a_complete_import_takes_the_epoch_from_a_running_node(alias: str) 
     assert stored_epoch(alias) == epoch
     imported(alias, lines)
     assert stored_epoch(alias) == epoch + 1
+
+
+def test_has_table_reports_database_that_cannot_be_opened(
+    tmp_path: Path, django_db_blocker: DjangoDbBlocker
+) -> None:
+    (tmp_path / "file").touch()
+    with (
+        django_db_blocker.unblock(),
+        database_at(tmp_path / "file" / "gossip.sqlite3", tables=False) as alias,
+        pytest.raises(ConfigurationError, match="cannot be used"),
+    ):
+        has_table(alias=alias)

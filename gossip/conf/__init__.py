@@ -13,6 +13,7 @@
 | `memory_limit` | the memory limit of the process, for the default quota |
 """
 
+import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
 from gossip.conf.loading import load, load_given
 from gossip.conf.settings import ALIAS, NodeSettings, default_quota
 

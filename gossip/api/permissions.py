@@ -23,7 +23,7 @@ import base64
 import binascii
 import hmac
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from enum import StrEnum, auto
 from functools import partial, wraps
 from typing import Any, Final, TypeAlias, TypeVar
@@ -350,8 +350,11 @@ def may_identify_user(request: HttpRequest) -> bool:
     """
     if settings.SESSION_COOKIE_NAME in request.COOKIES:
         return True
-    has_credentials = "Cookie" in request.headers or "Authorization" in request.headers
-    return has_credentials and _token_rights(_bearer(request), settings.GOSSIP) is None
+    # If the tokens file can't be read, the route's guard reports that to the client.
+    with suppress(ConfigurationError):
+        if _token_rights(_bearer(request), settings.GOSSIP) is not None:
+            return False
+    return "Cookie" in request.headers or "Authorization" in request.headers
 
 
 def _token_rights(token: bytes, node: NodeSettings) -> Rights | None:

@@ -213,6 +213,14 @@ async def test_stalled_user_requests_are_logged_and_do_not_block_token_clients(
     assert events == ["request_stalled", "request_queue_timeout"]
 
 
+async def test_unreadable_tokens_file_results_in_503(settings, tmp_path):
+    settings.GOSSIP = replace(settings.GOSSIP, tokens_file=tmp_path / "missing.toml")
+    write = scope("DELETE", b"/gossip/data/key", headers={"authorization": "Bearer scoped"})
+    response = await ask(long_path(ApiHandler()), write)
+    assert response.status == 503
+    assert "GOSSIP_TOKENS_FILE" in response.json()["message"]
+
+
 async def test_view_that_waits_for_change_is_not_logged_as_stalled(monkeypatch):
     monkeypatch.setattr(turns, "MAX_WAIT", 1)
     turn = turns.Turn(turns.Lane("clients", 1))

@@ -5,14 +5,23 @@ won't find, and a new connection opens whichever file has the name now. So the r
 file, which records its inode. The journal and new connections then call `is_lost` before they use
 the file.
 
+The path may also be missing only for a moment, as when a deployment recreates a symlink above the
+data directory. Finding the same inode afterwards doesn't prove that it is the same file, because a
+new file can reuse the inode of a deleted one. An inode cannot be reused while a process has the
+file open, however. So the file is accepted again only if one of this process's SQLite connections
+has stayed open. Don't open the file here to keep its inode in use: closing any descriptor of a file
+releases all the locks that SQLite holds on it in this process.
+
 Copying another database onto the file keeps the inode, so that cannot be detected.
 """
 
 import os
+import sqlite3
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
+from weakref import WeakSet
 
 from django.db import connections
 
@@ -26,6 +35,8 @@ class _Pin:
         self._path = path
         self._first: os.stat_result | None = None
         self._lost = False
+        self.connections = WeakSet[sqlite3.Connection]()
+        """The open connections to the file. No new one can be opened while the file is lost."""
 
     def is_lost(self) -> bool:
         try:
@@ -37,8 +48,8 @@ class _Pin:
             pass
         else:
             self._first = self._first or found
-            # A loss is permanent, because a new file may reuse the inode.
-            self._lost = self._lost or not os.path.samestat(self._first, found)
+            may_be_reused = self._lost and not self.connections
+            self._lost = may_be_reused or not os.path.samestat(self._first, found)
         return self._lost
 
 
@@ -73,3 +84,8 @@ def pinned(alias: str, *, remember_loss: bool) -> Iterator[None]:
 def is_lost(path: Path) -> bool:
     """Return True if this process has pinned a file at this path, and that file is gone."""
     return (pin := _pinned.get(path)) is not None and pin.is_lost()
+
+
+def connections_to(path: Path) -> WeakSet[sqlite3.Connection]:
+    """Return the set that a connection to this file must be in for as long as it is open."""
+    return pin.connections if (pin := _pinned.get(path)) else WeakSet()

@@ -25,7 +25,7 @@ from weakref import WeakSet
 from django.db import connections
 
 from gossip.stores.files import keep_private
-from gossip.stores.pinned_file import is_lost
+from gossip.stores.pinned_file import connections_to, is_lost
 
 CHECKPOINT: Final = 1_000
 """Pages in the log at which a commit of the journal ends with a checkpoint: SQLite's own default.
@@ -60,12 +60,14 @@ class Connection(sqlite3.Connection):
 
     def __init__(self, database: str | Path, *arguments: Any, **options: Any) -> None:
         self.open_cursors = WeakSet[sqlite3.Cursor]()
+        self._same_file = WeakSet[sqlite3.Connection]()
         if not str(database).startswith(("file:", ":memory:")):
             self.file = file = Path(database)
             if is_inherited(file):
                 raise sqlite3.OperationalError(_FORKED)
             if is_lost(file):
                 raise sqlite3.OperationalError(_LOST)
+            self._same_file = connections_to(file)
             # First, because another thread may fork while SQLite opens the file.
             _open.add(self)
             _make_private(file)
@@ -76,6 +78,7 @@ class Connection(sqlite3.Connection):
         except sqlite3.Error:
             _open.discard(self)
             raise
+        self._same_file.add(self)
         self.checkpoint_at(0)
         self._moved = 0
         """Rows that had changed by the last early checkpoint."""
@@ -92,6 +95,7 @@ class Connection(sqlite3.Connection):
     def close(self) -> None:
         if self not in _inherited:
             super().close()
+            self._same_file.discard(self)
             _open.discard(self)
 
     def checkpoint_at(self, pages: int) -> None:

@@ -5,6 +5,7 @@ whether the commit succeeded: it is *in doubt* until the caller has repeated it.
 that finds its connection broken, perhaps since long ago, is retried at once, on a new connection.
 """
 
+import os
 import sqlite3
 import time
 from collections.abc import Sequence
@@ -57,7 +58,10 @@ class Transactions:
         Raises `django.db.Error`, or `TakenOver` if another process has taken over.
         """
         if is_lost(self.file):
-            self._empty_lost_log()
+            # If the whole directory is missing, it may come back, and writes can then resume only
+            # if the connection has stayed open. Check the file again in case it has just returned.
+            if os.access(self.file.parent, os.F_OK) and is_lost(self.file):
+                self._empty_lost_log()
             raise DatabaseFailure(
                 "the database file was deleted or replaced: save the keys with"
                 " `gossipnode export FILE --url URL` before you restart the node"
@@ -91,9 +95,12 @@ class Transactions:
         connections[self._alias].close()
 
     def _empty_lost_log(self) -> None:
-        """SQLite would leave the log of a lost file behind, and apply it to the next file there."""
+        """Save the lost database, empty its write-ahead log, and close the connection.
+
+        SQLite would otherwise leave the log behind, and apply it to the next file at this path.
+        """
+        # The journal calls this on every retry, but the connection is open only until it succeeds.
         if (driver := connections[self._alias].connection) is not None:
-            # Each retry of the journal comes here again.
             with suppress(OSError, sqlite3.Error):
                 # The log may have the only copy of acknowledged writes.
                 if Path(f"{self.file}-wal").exists():

@@ -152,3 +152,19 @@ def test_process_that_lost_election_does_not_open_replaced_file(tmp_path, argume
     finally:
         other.kill()
         worker.kill()
+
+
+def test_writes_resume_when_symlink_above_data_directory_returns(tmp_path):
+    (tmp_path / "release").mkdir()
+    (link := tmp_path / "current").symlink_to("release")
+    with NodeProcess(free_port(), link / "node") as node:
+        node.client.set("before", 1)
+        link.unlink()
+        assert node.client.post("during", 2).status == 503
+        link.symlink_to("release")
+        eventually(lambda: node.client.post("after", 3).status == 201)
+        assert b"deleted or replaced" not in node.client.get("/gossip/health").body
+        node.kill()
+    with node:
+        assert node.client.data() == {"before": 1, "after": 3}
+    assert not list(node.data_dir.glob("*.lost*"))

@@ -26,7 +26,7 @@ from gossip.stores.location import (
     keep_location,
     unused_state,
 )
-from gossip.stores.migrating import Pending, prepare_database, warn_of_unapplied
+from gossip.stores.migrating import prepare_database, unapplied_migrations, warn_of_unapplied
 from gossip.stores.pinned_file import is_lost, path_of
 from gossip.stores.project_tables import left_behind, refuse_writes
 from gossip.stores.sqlite import files_of
@@ -109,8 +109,7 @@ def _check_project_database(settings: NodeSettings) -> None:
         _log.warning("migrations_unapplied", detail=detail)
         return
     _make_first_user(settings)
-    pending = Pending(connections["default"])
-    warn_of_unapplied(pending.ours + pending.others)
+    warn_of_unapplied(unapplied_migrations(connections["default"]))
 
 
 def _make_first_user(settings: NodeSettings) -> None:

@@ -5,12 +5,19 @@ process migrates at the same time, then `prepare_database`.
 
 The node applies only the migrations of `SHIPPED_APPS` to a database that is in use. Any other
 migration on the disk may be a draft that drops the owner's data.
+
+If those migrations are already applied, the node imports no migration at all. A process may take
+over long after it has started, when a deployment has put new migrations on the disk. Importing them
+can fail, because they may refer to functions that the modules in this process don't have yet.
 """
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
+from importlib.util import find_spec
+from pkgutil import iter_modules
 
+from django.apps import apps
 from django.core.management import call_command
 from django.db import DEFAULT_DB_ALIAS, connections, router, transaction
 from django.db import Error as DatabaseFailure
@@ -18,6 +25,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.migrations import Migration
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.loader import MigrationLoader
+from django.db.migrations.recorder import MigrationRecorder
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.errors import database_error
@@ -91,8 +99,12 @@ def _check_server(connection: BaseDatabaseWrapper) -> None:
 
 
 def _migrate(connection: BaseDatabaseWrapper) -> None:
-    alias, pending = connection.alias, Pending(connection)
-    tables = connection.introspection.table_names()
+    alias, tables = connection.alias, connection.introspection.table_names()
+    unapplied = unapplied_migrations(connection)
+    if "gossip_node" in tables and SHIPPED_APPS.isdisjoint(app for app, _ in unapplied):
+        warn_of_unapplied(unapplied)
+        return
+    pending = Pending(connection)
     if not pending.ours and "gossip_node" not in tables:
         # Django records a migration even where a router has kept its tables out.
         raise database_error(
@@ -113,7 +125,7 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
     if pending.others and not tables:
         migrate()
     else:
-        warn_of_unapplied(pending.others)
+        warn_of_unapplied([(step.app_label, step.name) for step in pending.others])
 
 
 class Pending:
@@ -146,8 +158,34 @@ def has_added_migrations() -> bool:
     return not MigrationLoader(None).migrated_apps <= SHIPPED_APPS
 
 
-def warn_of_unapplied(migrations: list[Migration]) -> None:
+def unapplied_migrations(connection: BaseDatabaseWrapper) -> list[tuple[str, str]]:
+    """Return the app label and name of each migration that this database has not recorded.
+
+    Unlike `Pending`, this only compares file names, so it imports no migration.
+    """
+    applied = MigrationRecorder(connection).applied_migrations()
+    return [
+        (app.label, name)
+        for app in apps.get_app_configs()
+        if router.allow_migrate(connection.alias, app.label)
+        for name in _migration_names(app.label)
+        if (app.label, name) not in applied
+    ]
+
+
+def _migration_names(app_label: str) -> list[str]:
+    """List the migrations of an app by the same rules as Django's `MigrationLoader`."""
+    package, _ = MigrationLoader.migrations_module(app_label)
+    spec = find_spec(package) if package else None
+    # A directory without `__init__.py` has no origin, and Django ignores it.
+    if spec is None or spec.origin is None:
+        return []
+    modules = iter_modules(spec.submodule_search_locations or [])
+    return [name for _, name, is_package in modules if not is_package and name[0] not in "_~"]
+
+
+def warn_of_unapplied(migrations: list[tuple[str, str]]) -> None:
     """Name the migrations that the node leaves to the owner, if there are any."""
     if migrations:
-        names = ", ".join(map(str, migrations))
+        names = ", ".join(f"{app}.{name}" for app, name in migrations)
         log.warning("migrations_unapplied", detail=f"`python manage.py migrate` applies {names}")

@@ -56,7 +56,8 @@ def _state_left_behind(alias: str) -> str | None:
     if contents().entries and not contents(alias=alias).entries:
         raise ConfigurationError(
             f"{database_name(alias)} has no keys, and {found}: move them, or drop those tables if"
-            f" you have moved them before, as {MOVE_GUIDE} says"
+            " you have moved them before or have restored your database from a backup, as"
+            f" {MOVE_GUIDE} says"
         )
     return f"{found}: end the move as {MOVE_GUIDE} says"
 

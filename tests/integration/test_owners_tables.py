@@ -1,6 +1,9 @@
 """The owner's tables and the node's are apart after one line, and a check warns without it."""
 
+import re
 import shutil
+import subprocess
+import sys
 from contextlib import ExitStack, closing
 
 import httpx
@@ -9,9 +12,10 @@ import pytest
 from tests.support.admin_browser import Browser
 from tests.support.guide import python_files
 from tests.support.hanging import hanging
-from tests.support.manual import commands
+from tests.support.manual import commands, text_of
+from tests.support.ports import free_port
 from tests.support.postgres import postgres
-from tests.support.process import ROOT, Launch
+from tests.support.process import ROOT, Launch, NodeProcess
 from tests.support.project import Checkout
 from tests.support.released import RELEASE_0_7, checkout
 from tests.support.shop import (
@@ -103,6 +107,45 @@ def test_an_empty_directory_loses_no_order_and_no_user(tmp_path, database):
     with shop, closing(Browser(shop)) as browser:
         assert (shop.orders(), shop.client.data()) == (["tea"], {})
         assert "Entries" in browser.log_in().text
+
+
+def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path):
+    section = text_of("docs/operating/backup.md").partition("### Your users and tables")[2]
+    procedure = re.search(r"```shell\n(.*?)```", section, re.DOTALL)[1]
+    with NodeProcess(free_port(), tmp_path / "peer") as peer:
+        shop = filled(Shop(tmp_path / "shop", GOSSIP_BOOTSTRAP_PEERS=peer.url))
+        with shop:
+            shop.client.set("gone", 1)
+            shop.manage("gossip", "backup", str(shop.cwd / "backups/monday"))
+            eventually(lambda: peer.client.data() == {"flag": 1, "gone": 1})
+        assert httpx.delete(
+            f"http://localhost:{peer.port}/gossip/data/gone", trust_env=False
+        ).is_success
+        shop.add({SETTINGS: SEPARATE, "drop.py": DROP})
+        shutil.copy(shop.cwd / "backups/monday/gossip.sqlite3", shop.cwd / "db.sqlite3")
+        # The node still has its data directory, so this could be an unfinished move.
+        assert "still uses" in shop.shell(DROP, status=1)
+
+        shutil.rmtree(shop.data_dir)
+        assert "has no keys, and your database still" in shop.manage("rungossip", status=1)
+        peers = shop.settings.pop("GOSSIP_BOOTSTRAP_PEERS")
+        assert "GOSSIP_BOOTSTRAP_PEERS" in shop.shell(DROP, status=1)
+        shop.settings["GOSSIP_BOOTSTRAP_PEERS"] = peers
+
+        shutil.rmtree(shop.data_dir)
+        (shop.cwd / "db.sqlite3").unlink()
+        subprocess.run(
+            ["bash", "-ec", f'python() {{ "$0" "$@"; }}\n{procedure}', sys.executable],
+            cwd=shop.cwd,
+            env=shop.environment() | {"HOME": str(shop.cwd)},
+            check=True,
+            timeout=120,
+        )
+        shop.output.unlink()
+        with shop, closing(Browser(shop)) as browser:
+            assert (shop.orders(), shop.client.data()) == (["tea"], {"flag": 1})
+            assert "Entries" in browser.log_in().text
+            assert "left_behind" not in shop.log()
 
 
 def test_dumps_and_flush_leave_the_node_alone(tmp_path, database):

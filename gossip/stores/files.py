@@ -6,12 +6,8 @@ import stat
 import tempfile
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
 
 from gossip.core.errors import ConfigurationError
-
-LONGEST_SOCKET: Final = 103
-"""Maximum bytes in the path of a socket that work on every system."""
 
 
 def prepare_directory(data_dir: Path) -> None:

@@ -8,14 +8,28 @@ import this module too.
 
 import asyncio
 import os
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, MutableMapping, Sequence
 from typing import Any, Final
 
 from gossip.core.errors import ConfigurationError
-from gossip.host.launch import launch
+from gossip.host.launch import Launch, launch
+from gossip.host.servers import server_internals
 
 SHUTDOWN_GRACE: Final = 0.2
 """Seconds between the end of the node and that of the server."""
+
+
+def prepare() -> None:
+    """Set `PORT` and `HOST` to Daphne's address. Call this before the settings are loaded.
+
+    Raises:
+        SystemExit: The variables contradict the address, or this version of Daphne is unsupported.
+    """
+    try:
+        server_internals.check(server_internals.DAPHNE)
+        launch().settle(os.environ)
+    except ConfigurationError as error:
+        raise SystemExit(f"gossipnode: {error}") from None
 
 
 def install() -> None:
@@ -27,14 +41,11 @@ def install() -> None:
 
     from gossip.host.servers.daphne_server import GuardedServer
 
-    try:
-        # Compare the variables with the command line again, because the settings may have changed
-        # them with `load_dotenv(override=True)`. A node that other machines can reach might then
-        # assume that it listens only on the loopback interface.
-        if (command := launch()).address:
-            command.settle(os.environ)
-    except ConfigurationError as error:
-        raise SystemExit(f"gossipnode: {error}") from None
+    # Compare the variables with the command line again, because the settings may have changed them
+    # with `load_dotenv(override=True)`. A node that other machines can reach might then assume that
+    # it listens only on the loopback interface.
+    if launch().address:
+        prepare()
     CommandLineInterface.server_class = GuardedServer
 
 
@@ -73,3 +84,17 @@ def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]
 
     # Not `callWhenRunning`, which calls before the event loop runs.
     reactor.callLater(0, start)
+
+
+def is_running() -> bool:
+    """Return True if this process is the `daphne` command.
+
+    The `asgi.py` of releases before 0.8 calls this function and `settle_address`, and an owner who
+    has edited that file keeps it when upgrading.
+    """
+    return launch().command == "daphne"
+
+
+def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) -> None:
+    """Make `PORT` and `HOST` agree with Daphne's arguments, for the `asgi.py` of older releases."""
+    Launch("daphne", arguments).settle(environ)

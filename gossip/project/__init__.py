@@ -8,7 +8,6 @@
 | `prefix` | serves all of it below the path of `PUBLIC_URL` |
 """
 
-import os
 from collections.abc import Sequence
 
 import django
@@ -16,10 +15,8 @@ from django.conf import settings
 from django.urls import URLPattern
 
 import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
-from gossip.core.errors import ConfigurationError
 from gossip.host import daphne_command
 from gossip.host.launch import launch
-from gossip.host.servers import server_internals
 from gossip.runtime import logs
 from gossip.utils.asgi import Application
 
@@ -27,12 +24,7 @@ from gossip.utils.asgi import Application
 def setup() -> None:
     """Set Django up for a server."""
     if launch().command == "daphne":
-        try:
-            server_internals.check(server_internals.DAPHNE)
-            # Before the settings are read, because this sets `PORT` and `HOST` for them.
-            launch().settle(os.environ)
-        except ConfigurationError as error:
-            raise SystemExit(f"gossipnode: {error}") from None
+        daphne_command.prepare()
     django.setup(set_prefix=False)
     logs.configure(settings.GOSSIP.log_level)
 

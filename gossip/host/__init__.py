@@ -4,6 +4,7 @@
 |---|---|
 | `runner` | start-up and shutdown, under every server |
 | `builder` | builds the engine from the core, the store and the transport |
+| `preparation` | migrates the tables and checks the databases before the engine is built |
 | `election` | elects the process that runs the engine |
 | `same_node` | decides whether the winner of the election belongs to our node |
 | `connect` | connects all other processes to that one, through `gossip.rpc` |

@@ -15,6 +15,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.runtime.instruments import Distribution
 
 MOVED: Final = {
+    "gossip.host.server_internals": ("gossip.host.servers.server_internals", ["DAPHNE", "check"]),
     "gossip.runtime.server_flow": ("gossip.host.servers.uvicorn_server", ["STALLED"]),
     "gossip.runtime.server_websocket": ("gossip.host.servers.daphne_server", ["READ_SIZE"]),
     "gossipnode.handler": ("gossip.project.routers", ["http_router", "websocket_router"]),

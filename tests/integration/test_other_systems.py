@@ -62,11 +62,12 @@ def run_like_windows(tmp_path):
         ("manage.py", "migrate"),
         ("-c", "import gossipnode.asgi"),
         ("-m", "django", "check", "--settings=site_settings"),
+        ("-m", "django", "check", "--settings=gossipnode.settings"),
         ("-m", "gossipnode", "run"),
         ("-m", "gossipnode", "export", "--url", "http://localhost:1", "-"),
         ("-m", "gossipnode", "watch", "--url", "http://localhost:1", "--exec", "true", "key"),
     ],
-    ids=["manage.py", "asgi", "site", "run", "export", "exec"],
+    ids=["manage.py", "asgi", "site", "django-admin", "run", "export", "exec"],
 )
 def test_unsupported_command_on_windows_exits_with_advice_to_use_wsl(run_like_windows, arguments):
     result = run_like_windows(*arguments)

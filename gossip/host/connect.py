@@ -16,24 +16,21 @@ import msgspec
 from django.conf import settings as django_settings
 
 from gossip.conf import NodeSettings
-from gossip.host.redis import snapshot_cache, store_check
+from gossip.host.redis import snapshot_cache
 from gossip.host.redis.backends import open_layer
-from gossip.host.redis.store_check import Match
+from gossip.host.redis.store_check import WorkerCheck
 from gossip.rpc.remote import RemoteNode
-from gossip.rpc.server import Address, Store, local_address
+from gossip.rpc.server import Address, local_address
 from gossip.runtime import registry
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import cancel
-from gossip.stores.location import database_name
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
-from gossip.utils.log import get_logger
 
 T = TypeVar("T")
 
 FIND_WITHIN: Final = 5.0
 """Seconds to find the node, which another process may be taking over."""
 
-_log = get_logger()
 _connections: Final[dict[int, "_Connection"]] = {}
 _connecting: Final[dict[int, threading.Lock]] = {}
 """Both by process id: no thread survives a fork, and uWSGI forks without Python's hooks."""
@@ -83,10 +80,9 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
     from gossip.host.redis.lease import is_vacant, worker_address
 
     last: Address | None = None
-    checked: Store | None = None
 
-    async def find() -> Address | None:
-        nonlocal last, checked
+    async def locate() -> Address | None:
+        nonlocal last
         try:
             found = await worker_address(redis, settings.redis_prefix)
             # The lease of a live worker expires in a Redis that takes no writes. But a worker that
@@ -100,42 +96,29 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
                 return address
             raise
         try:
-            address = None if found is None else msgspec.msgpack.decode(found, type=Address)
+            last = None if found is None else msgspec.msgpack.decode(found, type=Address)
         except msgspec.DecodeError as error:
             raise Unavailable("the worker of this node runs another version") from error
-        if alias and address and address.store != checked:
-            node.refusal = await _refusal(settings, address.store, node) if address.store else ""
-            checked = address.store
-        if address and node.refusal:
-            last = None
-            raise Unavailable(node.refusal)
-        last = address
         return last
 
+    async def find() -> Address | None:
+        address = await locate()
+        # A Unix socket is in our own data directory, so its worker needs no check.
+        if alias and address and not address.path:
+            await check.verify(address.store)
+        return address
+
     node = RemoteNode(find, alias, name)
+    check = WorkerCheck(settings, node)
     redis = await node.held.enter_async_context(open_redis(url))
     layer = await node.held.enter_async_context(open_layer(settings))
     for work in (
         announcements.listen(layer, node.client.reconnect_now),
         snapshot_cache.poll_snapshots(settings, node),
+        check.retry_unchecked(),
     ):
         node.held.push_async_callback(cancel, asyncio.create_task(work))
     return node
-
-
-async def _refusal(settings: NodeSettings, theirs: Store, node: RemoteNode) -> str:
-    """Return why this process must not use the worker with this store; empty if it may."""
-    found = await store_check.compare(theirs, settings.database_alias, node.stored)
-    if found is Match.UNKNOWN and registry.has_own_node():
-        _log.warning("store_unchecked", detail="our database does not answer: trusting the worker")
-    # A shell or a job needs no store.
-    lacks_store = found is Match.UNUSED and registry.has_own_node()
-    if found is not Match.OTHER and not lacks_store:
-        return ""
-    advice, ours = store_check.advice(settings), database_name(settings.database_alias)
-    _log.warning("store_differs", ours=ours, theirs=theirs.database, detail=advice)
-    # A server in another container may have no way to the worker's file, and serves without it.
-    return "" if lacks_store and not store_check.is_nearby(theirs) else advice
 
 
 @contextmanager

@@ -54,12 +54,17 @@ cannot replace them: Redis may be down as well, and a node need not have one."""
 _log = get_logger()
 
 
+class WrongWorker(Unavailable):
+    """The worker that was found doesn't use the database of this process."""
+
+
 class RpcClient:
     """Calls the node in whichever process runs it. Use it in one event loop.
 
-    `find` returns where that process listens, or None. It may raise `Unavailable`. `on_silence` is
-    called when that process does not respond, although its connections are open. The log calls
-    that process `name`; without one, its outages are not logged.
+    `find` returns where that process listens, or None. It may raise `Unavailable`, which leaves the
+    open connections alone, or `WrongWorker`, which closes them. `on_silence` is called when that
+    process does not respond, although its connections are open. The log calls that process `name`;
+    without one, its outages are not logged.
     """
 
     def __init__(
@@ -222,8 +227,17 @@ class RpcClient:
             await self._connect_to_latest()
         except Unavailable as error:
             self.last_error = str(error)
+            if isinstance(error, WrongWorker):
+                self._forget_worker()
         if self._session is not None:
             await self._check(self._session)
+
+    def _forget_worker(self) -> None:
+        """Close all connections, and discard the cached results, which may be another node's."""
+        self._address = self._session = self._listed_after = None
+        self._responsive.clear()
+        self._cached.clear()
+        self._abort_all()
 
     async def _connect_to_latest(self) -> None:
         """Connect to the node, unless we are connected to its latest process.

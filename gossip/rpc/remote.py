@@ -72,7 +72,11 @@ class RemoteNode:
         self._snapshot_at = -inf
         """When the worker took `_snapshot`, by the monotonic clock of this process."""
         self.refusal = ""
-        """Why the worker in Redis is not ours, if so. Then neither is its snapshot."""
+        """Why this process must not use the worker that Redis names, or an empty string.
+
+        While it is set, neither the worker's snapshot nor this process's database serves reads,
+        because there is no way to tell which of them has the node's data.
+        """
 
     def keep_snapshot(self, snapshot: ClusterSnapshot) -> None:
         """Keep a snapshot from the cache, even after the cache loses it."""
@@ -150,7 +154,7 @@ class RemoteNode:
         except Unsure:
             raise
         except Unavailable:
-            entries = await self.stored.get_many(keys)
+            entries = await self._fallback().get_many(keys)
             self._mark_stale()
             return entries
 
@@ -170,7 +174,13 @@ class RemoteNode:
                 raise
             except (TimeoutError, Unavailable):
                 self._mark_stale()
-        return self.stored.get_now(keys)
+        return self._fallback().get_now(keys)
+
+    def _fallback(self) -> StoredEntries:
+        """Return the reader of the database. Raises `Unavailable` if it isn't the worker's."""
+        if self.refusal:
+            raise Unavailable(self.refusal)
+        return self.stored
 
     def _responds_at_once(self) -> bool:
         silent = self._asking is not None and not self._asking.done()
@@ -244,7 +254,7 @@ class RemoteNode:
         except Unsure:
             raise
         except Unavailable:
-            async for stored in self.stored.entries(prefix, after):
+            async for stored in self._fallback().entries(prefix, after):
                 self._mark_stale()
                 yield stored
             self._mark_stale()

@@ -5,17 +5,28 @@ But a worker writes its id and incarnation into its store before it publishes th
 with the same store finds them there.
 """
 
+import asyncio
 import socket
 from contextlib import suppress
 from enum import Enum, auto
 from pathlib import Path
+from typing import Final
 
 from gossip.conf import NodeSettings
+from gossip.rpc.client import WrongWorker
 from gossip.rpc.database_reads import StoredEntries
+from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Store, local_address
+from gossip.runtime import registry
 from gossip.runtime.ports import Unavailable
 from gossip.runtime.tasks import in_thread
 from gossip.stores.location import database_name
+from gossip.utils.log import get_logger
+
+RETRY_INTERVAL: Final = 2.0
+"""Seconds between attempts to compare the databases while this process can't read its own."""
+
+_log = get_logger()
 
 
 class Match(Enum):
@@ -65,4 +76,99 @@ def advice(settings: NodeSettings) -> str:
         f"the worker with GOSSIP_REDIS_PREFIX={settings.redis_prefix!r} has another database than"
         " this process: give each node its own prefix, or give the processes of one node the same"
         " GOSSIP_DATA_DIR or PostgreSQL database"
+    )
+
+
+class WorkerCheck:
+    """Keeps a web process or a shell from using a worker that has another database.
+
+    The result is stored in `node.refusal`. If this process can't read its own database, it trusts
+    the worker for the time being, and `retry_unchecked` repeats the comparison until it succeeds.
+    """
+
+    def __init__(self, settings: NodeSettings, node: RemoteNode) -> None:
+        self._settings = settings
+        self._node = node
+        self._theirs: Store | None = None
+        """The store of the worker that was found last."""
+        self._match = Match.SAME
+
+    async def verify(self, theirs: Store | None) -> None:
+        """Raise `WrongWorker` if this process must not use the worker that published `theirs`.
+
+        The database is only read when the worker has changed. Workers of earlier releases publish
+        no store, and are always accepted.
+        """
+        if theirs is None:
+            self._theirs, self._node.refusal = None, ""
+        elif theirs != self._theirs:
+            self._record(theirs, await self._compare(theirs))
+        if self._node.refusal:
+            raise WrongWorker(self._node.refusal)
+
+    async def retry_unchecked(self) -> None:
+        """Repeat a comparison that failed because the database was down. Runs until cancelled.
+
+        This is a separate task because `verify` is called before each health check of the worker,
+        and a database that hangs must not delay those checks.
+        """
+        while True:
+            await asyncio.sleep(RETRY_INTERVAL)
+            if (theirs := self._theirs) is None or self._match is not Match.UNKNOWN:
+                continue
+            match = await self._compare(theirs)
+            # Another worker may have taken over during the comparison.
+            if match is not Match.UNKNOWN and theirs == self._theirs:
+                self._record(theirs, match)
+                if match is Match.SAME and registry.has_own_node():
+                    _log.info("store_checked")
+
+    async def _compare(self, theirs: Store) -> Match:
+        return await compare(theirs, self._settings.database_alias, self._node.stored)
+
+    def _record(self, theirs: Store, match: Match) -> None:
+        """Store the result of a comparison, and log what the operator has to do about it."""
+        self._theirs, self._match, self._node.refusal = theirs, match, ""
+        # A shell or a job needs no database of its own, so only a server reports a missing one.
+        if match is Match.SAME or (match is not Match.OTHER and not registry.has_own_node()):
+            return
+        if match is Match.UNKNOWN:
+            detail = (
+                "this process can't read its database, so it uses the worker without knowing"
+                " whether they belong to the same node; it will check when the database responds"
+            )
+            _log.warning("store_unchecked", detail=detail)
+            return
+        ours, nearby = database_name(self._settings.database_alias), is_nearby(theirs)
+        detail = advice(self._settings)
+        # A server in another container may have no access to the worker's file. It can serve
+        # without that file, provided that no node has used its own.
+        if nearby or match is Match.OTHER:
+            self._node.refusal = f"{detail} (see store_differs in the log of this process)"
+        if not nearby and match is Match.OTHER and _is_file(ours) and _is_file(theirs.database):
+            detail = _leftover_advice(self._settings, ours)
+        _log.warning(
+            "store_differs",
+            ours=ours,
+            theirs=theirs.database,
+            worker_host=theirs.host,
+            detail=detail,
+        )
+
+
+def _is_file(database: str) -> bool:
+    """Return whether a result of `database_name` is an SQLite file rather than a URL."""
+    return not database.startswith("postgres://")
+
+
+def _leftover_advice(settings: NodeSettings, file: str) -> str:
+    """Return the log message for an SQLite file that the worker on another host doesn't use."""
+    return (
+        "the worker runs on another machine or in another container, and has its own SQLite file"
+        " even if the paths are equal, so this process refuses reads and writes. If the two belong"
+        " to different nodes, keep both files and give each node its own GOSSIP_REDIS_PREFIX (both"
+        f" use {settings.redis_prefix!r}). If they belong to the same node, the file here is left"
+        f" over from an earlier run: stop this process, remove {file} and its -wal and -shm files"
+        " here (not at the worker), and start the process again. Any keys, users, sessions and"
+        " other tables that exist only in that file are lost, so keep a copy if you may need them"
     )

@@ -6,18 +6,24 @@ from dataclasses import replace
 
 import msgspec
 import pytest
+from django.db import connections
 from structlog.testing import capture_logs
 
 from gossip.conf import load
+from gossip.core.replica.entries import Entry
 from gossip.host.connect import connect
+from gossip.host.redis import store_check
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.lease import Lease
 from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.server import Address, RpcServer, Store
 from gossip.runtime import registry
+from gossip.runtime.ports import Unavailable
 from gossip.stores.loading import begin_epoch
+from gossip.stores.rows import upsert_entries
 from tests.support.fake_port import FakePort
 from tests.support.hub import Listening
+from tests.support.runtime import until
 
 
 @pytest.fixture
@@ -31,17 +37,26 @@ def store(tmp_path):
 
 
 @asynccontextmanager
-async def connected(redis, settings, store):
-    """Connect to a worker that has published this store."""
+async def published(redis, store):
+    """Run a worker that has published this store."""
     worker = RpcServer(Listening(), FakePort())
     address = Address(1, "127.0.0.1", await worker.open("127.0.0.1"), store=store)
     await redis.set("{gossip}:place", msgspec.msgpack.encode(address))
-    node = await connect(settings)
     try:
-        yield node
+        yield
     finally:
-        await node.close()
         await worker.close()
+
+
+@asynccontextmanager
+async def connected(redis, settings, store):
+    """Connect to a worker that has published this store."""
+    async with published(redis, store):
+        node = await connect(settings)
+        try:
+            yield node
+        finally:
+            await node.close()
 
 
 @pytest.mark.parametrize(
@@ -79,3 +94,123 @@ async def test_a_standby_with_another_store_replaces_a_dead_worker(redis, ours, 
         standby = LeaseElection(ours, redis, layer, "a")
         await asyncio.wait_for(standby.wait_won(), 10)
         await standby.resign()
+
+
+@pytest.fixture
+def web_server(monkeypatch):
+    """Make this process count as a web server rather than a shell."""
+    monkeypatch.setattr(registry, "has_own_node", lambda: True)
+
+
+@pytest.fixture
+def leftover(alias):
+    """Fill the database as the node "b" would have left it, and return its only entry."""
+    entry = Entry("key", 1, b"1")
+    upsert_entries(alias, [entry])
+    begin_epoch("b", 5, alias=alias)
+    connections[alias].close()
+    return entry
+
+
+def events(logs, name):
+    return [line for line in logs if line["event"] == name]
+
+
+async def test_leftover_sqlite_file_is_named_in_log_but_not_in_response(
+    redis, ours, store, leftover, web_server
+):
+    with capture_logs() as logs:
+        async with connected(redis, ours, store) as node:
+            [reason] = node.reasons
+    [warning] = events(logs, "store_differs")
+    assert f"remove {store.database}" in warning["detail"]
+    assert "are lost" in warning["detail"]
+    assert "GOSSIP_REDIS_PREFIX" in warning["detail"]
+    assert warning["worker_host"] == "elsewhere"
+    assert "store_differs" in reason
+    assert store.database not in reason
+
+
+async def test_removing_sqlite_file_is_not_advised_if_worker_uses_postgres(
+    redis, ours, store, leftover, web_server
+):
+    store = msgspec.structs.replace(store, database="postgres://db/node")
+    with capture_logs() as logs:
+        async with connected(redis, ours, store) as node:
+            assert not node.client.connected
+    [warning] = events(logs, "store_differs")
+    assert "remove" not in warning["detail"]
+
+
+async def test_reads_do_not_fall_back_to_leftover_sqlite_file(
+    redis, ours, store, leftover, web_server
+):
+    async with connected(redis, ours, store) as node:
+        with pytest.raises(Unavailable, match="another database"):
+            await node.get("key")
+        with pytest.raises(Unavailable, match="another database"):
+            node.get_now(["key"])
+        with pytest.raises(Unavailable, match="another database"):
+            await anext(node.entries(), None)
+
+        # The file is still the wrong one after the worker has stopped.
+        await redis.delete("{gossip}:place")
+        await until(lambda: "no worker" in node.client.last_error)
+        with pytest.raises(Unavailable, match="another database"):
+            await node.get("key")
+
+
+async def test_refusal_ends_when_worker_with_same_database_takes_over(
+    redis, ours, store, leftover, web_server
+):
+    async with connected(redis, ours, store) as node:
+        assert not node.client.connected
+        async with published(redis, msgspec.structs.replace(store, node_id="b")):
+            await node.client.wait_connected(10)
+        await until(lambda: not node.client.connected)
+        assert await node.get("key") == leftover
+
+
+@pytest.fixture
+def repair_database(alias, tmp_path, monkeypatch):
+    """Make the database unreadable, and return a function that restores it.
+
+    The restored database was last used by the node "a".
+    """
+    monkeypatch.setattr(store_check, "RETRY_INTERVAL", 0.01)
+    begin_epoch("a", 5, alias=alias)
+    connections[alias].close()
+    file = tmp_path / "gossip.sqlite3"
+    intact = file.rename(tmp_path / "intact")
+    file.write_bytes(b"no database" * 100)
+    return lambda: intact.replace(file)
+
+
+async def test_worker_of_other_node_is_disconnected_once_database_is_back(
+    redis, ours, store, web_server, repair_database
+):
+    with capture_logs() as logs:
+        async with connected(redis, ours, msgspec.structs.replace(store, node_id="b")) as node:
+            await node.write("key", b"1")
+            repair_database()
+            await until(lambda: not node.client.connected)
+            assert "another database" in node.reasons[0]
+            with pytest.raises(Unavailable, match="another database"):
+                await node.write("key", b"2")
+            # The cached responses describe the other node.
+            with pytest.raises(Unavailable, match="another database"):
+                await node.overview()
+    assert len(events(logs, "store_unchecked")) == len(events(logs, "store_differs")) == 1
+
+
+async def test_worker_of_same_node_stays_connected_once_database_is_back(
+    redis, ours, store, web_server, repair_database
+):
+    with capture_logs() as logs:
+        async with connected(redis, ours, store) as node:
+            session = node.client.session
+            repair_database()
+            await until(lambda: events(logs, "store_checked"))
+            await node.write("key", b"1")
+            assert node.client.session is session
+    assert events(logs, "store_differs") == []

@@ -13,6 +13,7 @@ from gossip.core.events import (
     HandOverRequested,
     Instant,
     RequestId,
+    Started,
     WriteRequested,
 )
 from gossip.core.members.record import PeerRecord
@@ -20,8 +21,10 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView, Overview, Stats
 from gossip.runtime import ports
+from gossip.runtime.engine import Loaded
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Histogram, Vitals
+from gossip.runtime.timers import instant
 
 Script = Callable[[Event], list[Effect]]
 
@@ -126,36 +129,11 @@ def writing(event: Event) -> list[Effect]:
 class EmptyPast:
     """The empty store of a node's first start."""
 
-    def load(self):
-        from gossip.core.events import Restored, Started
-        from gossip.runtime.engine import Loaded
-        from gossip.runtime.timers import instant
-
-        incarnation = self.begin_epoch(instant().wall)
-        yield from map(Restored, self.entries())
-        started = Started(incarnation, self.peers(), self.sync_status(), self.damaged())
-        yield Loaded(started, self.history())
-
-    def entries(self) -> Iterator[tuple[Entry, ...]]:
-        return iter(())
-
-    def sync_status(self) -> SyncStatus:
-        return SyncStatus()
-
-    def hashes(self):
-        return iter(())
-
-    def damaged(self) -> tuple[str, ...]:
-        return ()
+    def load(self) -> Iterator[Loaded]:
+        yield Loaded(Started(instant().wall, self.peers(), SyncStatus(), ()))
 
     def peers(self) -> tuple[PeerRecord, ...]:
         return ()
-
-    def history(self) -> tuple[Record, ...]:
-        return ()
-
-    def begin_epoch(self, wall: int) -> int:
-        return wall
 
 
 class MemoryWire:

@@ -164,11 +164,10 @@ def _is_file(database: str) -> bool:
 def _leftover_advice(settings: NodeSettings, file: str) -> str:
     """Return the log message for an SQLite file that the worker on another host doesn't use."""
     return (
-        "the worker runs on another machine or in another container, and has its own SQLite file"
-        " even if the paths are equal, so this process refuses reads and writes. If the two belong"
-        " to different nodes, keep both files and give each node its own GOSSIP_REDIS_PREFIX (both"
-        f" use {settings.redis_prefix!r}). If they belong to the same node, the file here is left"
-        f" over from an earlier run: stop this process, remove {file} and its -wal and -shm files"
-        " here (not at the worker), and start the process again. Any keys, users, sessions and"
-        " other tables that exist only in that file are lost, so keep a copy if you may need them"
+        "the worker has another SQLite file on its own host. If both processes belong to one node,"
+        f" stop this process, remove {file} and its -wal and -shm files here (not at the worker),"
+        " and start it again. Any keys, users, sessions and other tables that exist only in that"
+        " file are lost, so keep a copy if you may need them. If the processes belong to different"
+        " nodes, keep the file and give each node its own GOSSIP_REDIS_PREFIX (both use"
+        f" {settings.redis_prefix!r}). Until then, this process refuses reads and writes"
     )

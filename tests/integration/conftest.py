@@ -1,6 +1,7 @@
 """Fixtures that start real nodes."""
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from tests.support.cluster import Cluster
 from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess
 from tests.support.scaled import Mixed
+from tests.support.stage import Stage
 
 # Frequent rounds repair a missed push while a test waits for it. Time-outs keep their defaults:
 # a test that sees a failure within seconds sees it by broken connections.
@@ -68,3 +70,9 @@ def database(request):
         return {}
     server = request.getfixturevalue("postgres_server")
     return {"DATABASE_URL": server.url(server.new_database())}
+
+
+@pytest.fixture
+def stage(tmp_path: Path) -> Iterator[Stage]:
+    with ExitStack() as stack:
+        yield Stage(tmp_path, stack)

@@ -1,0 +1,13 @@
+"""Runs the curl commands of docs/clients/keys.md."""
+
+import pytest
+
+from tests.support.stage import Stage
+from tests.support.system import program
+
+pytestmark = pytest.mark.full
+
+
+def test_curl_commands_print_documented_output(stage: Stage) -> None:
+    program("curl")
+    stage.perform_pages("docs/clients/keys.md")

@@ -1,5 +1,6 @@
-"""The examples of docs/django/testing.md, run as a reader would run them."""
+"""The examples of docs/django/testing.md and state.md, run as a reader would run them."""
 
+import doctest
 import os
 import re
 import subprocess
@@ -8,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from gossip.testing import memory_node
 from tests.support.manual import ROOT
 
 FILES = re.compile(r"^```python\n# (\S+\.py)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -31,3 +33,15 @@ def test_the_examples_of_the_testing_page_pass(tmp_path: Path, options: str, cou
         command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
     )
     assert f"{count} passed" in run.stdout, run.stdout + run.stderr
+
+
+def test_pycon_examples_of_state_page_match_output() -> None:
+    page = (ROOT / "docs/django/state.md").read_text()
+    session = "".join(re.findall(r"^```pycon\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
+    # Versions are timestamps, so they differ in each run.
+    session = re.sub(r"^\d{13}$", "1...", session, flags=re.MULTILINE)
+    examples = doctest.DocTestParser().get_doctest(session, {}, "page", None, 0)
+    with memory_node():
+        result = doctest.DocTestRunner(optionflags=doctest.ELLIPSIS).run(examples)
+    assert result.attempted
+    assert not result.failed

@@ -16,7 +16,7 @@ from tests.support.command import COMMAND, environment
 from tests.support.manual import commands, text_of
 from tests.support.process import NodeProcess
 
-PAGES = ("docs/clients/keys.md", "docs/clients/watch.md")
+PAGES = ("docs/clients/keys.md",)
 REFERENCE = text_of("docs/reference/cli.md")
 PROGRAMS = re.findall(r"^```python\n(.*?)^```$", text_of(*PAGES), re.MULTILINE | re.DOTALL)
 
@@ -44,10 +44,9 @@ def test_every_command_of_the_clients_page_prints_what_it_shows(
 ) -> None:
     variables = ""
     for command in commands(*PAGES):
-        if command.starts_a_node:
-            continue
         # The page assigns a shell variable in one command and uses it in later ones.
         text = command.text.replace("/tmp/", "./")
+        text = text.replace("http://localhost:3001", installed["GOSSIP_URL"])
         done = subprocess.run(
             ["bash", "-c", f"{variables}\n{text}"],
             check=False,

@@ -58,6 +58,22 @@ def test_every_command_of_the_page_prints_what_it_shows(cluster: Cluster, tmp_pa
         assert command.shows(output), f"{command}\n{output}"
 
 
+@pytest.mark.parametrize("page", PAGES)
+def test_python_example_prints_documented_output(cluster: Cluster, page: str) -> None:
+    [program] = re.findall(r"^```python\n(from .*?)^```$", text_of(page), re.MULTILINE | re.DOTALL)
+    [expected] = re.findall(r"print\(.*\)  # (.*)$", program, re.MULTILINE)
+    variables = environment(GOSSIP_URL=url(cluster.nodes[1]))
+    with subprocess.Popen(
+        [sys.executable, "-u", "-c", program], env=variables, stdout=subprocess.PIPE, text=True
+    ) as process:
+        assert process.stdout is not None
+        printed = process.stdout.readline().strip()
+        process.kill()
+    with Client(url(cluster.nodes[1])) as client:
+        client.untag("shop")
+    assert printed == expected
+
+
 def test_three_signatures_are_collected_while_one_signer_is_dead_and_one_answers_nonsense(
     cluster: Cluster,
 ) -> None:

@@ -59,6 +59,13 @@ def install(directory: Path, first: str) -> None:
     run(directory, "npm", "install", "--no-audit", "--ignore-scripts", *packages.split())
 
 
+def test_fetch_example_prints_documented_output(tmp_path: Path) -> None:
+    with NodeProcess(free_port(), tmp_path / "node") as node:
+        example = code("javascript", f"http://127.0.0.1:{node.port}")
+        (tmp_path / "keys.mjs").write_text(example)
+        assert example.endswith("// " + run(tmp_path, "node", "keys.mjs"))
+
+
 def test_the_service_follows_and_replies_across_a_restart_of_its_node(tmp_path: Path) -> None:
     install(tmp_path, "eventsource")
     (tmp_path / "service.mjs").write_text(code("js"))

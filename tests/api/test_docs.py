@@ -97,7 +97,7 @@ def test_the_manual_states_the_limits_of_the_code() -> None:
     for text in (
         f"| a value | {LIMITS.value // 1_024} KiB",
         f"| the body of a single write | {MAX_BODY // 1_024} KiB",
-        f"`?limit=` ({HISTORY_DEFAULT_LIMIT}, at most {HISTORY_MAX_LIMIT:,})",
+        f"`?limit=` ({HISTORY_DEFAULT_LIMIT} by default, at most {HISTORY_MAX_LIMIT:,})",
         f"| unread changes of a watcher | {QUEUED // 1_048_576} MiB",
         f"the latest {RING // 1_048_576} MiB of changes",
         f"After {HEARTBEAT:.0f} seconds without events",

@@ -1,4 +1,4 @@
-"""Follows docs/django/gunicorn.md on two machines, which are directories and ports here."""
+"""Follows docs/django/serve.md on two machines, which are directories and ports here."""
 
 import re
 import shlex
@@ -19,7 +19,7 @@ from tests.support.process import ROOT, clean_environment
 from tests.support.serving import Process, listens, running
 from tests.support.waiting import eventually
 
-PAGE = "docs/django/gunicorn.md"
+PAGE = "docs/django/serve.md"
 (UNIT,) = re.findall(r"^```ini\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
 SERVICE = dict(re.findall(r"^(\w+)=(.*)$", UNIT, re.MULTILINE))
 ENVIRONMENT = " ".join(re.findall(r"^Environment=(.*)$", UNIT, re.MULTILINE))

@@ -70,7 +70,8 @@ def typed(server: str) -> str:
     """Return the manual's command for this server, without its variables."""
     if server == "wsgi":
         return "gunicorn -b 127.0.0.1:8001 -w 2 shop.wsgi:application"
-    pattern = rf"^(?:PORT=8001 )?((?:python manage.py )?{server} .*)$"
+    # Requiring the port skips the WSGI command for gunicorn, which comes first in the manual.
+    pattern = rf"^(?:PORT=8001 )?((?:python manage.py )?{server} .*8001.*)$"
     pages = text_of("docs/django/serve.md", "docs/reference/servers.md")
     [line] = re.findall(pattern, pages, re.MULTILINE)[:1]
     return line

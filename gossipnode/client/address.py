@@ -16,9 +16,9 @@ from gossipnode.client.proxies import proxy_for
 URL: Final = "GOSSIP_URL"
 TOKEN: Final = "GOSSIP_TOKEN"  # noqa: S105  # the name of a variable
 DEFAULT: Final = "http://localhost:3001"
-"""Where `make run` starts a node."""
+"""The URL of the node that `make run` starts."""
 MAX_URLS: Final = 64
-"""URLs of one client. A call may try each, so a longer list would only delay its error."""
+"""The maximum number of URLs. A call may try each one, so more would only delay its error."""
 
 C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
@@ -26,14 +26,16 @@ C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 def clients(
     kind: type[C], nodes: Sequence[dict[str, Any]], on_request: Callable[[httpx.Request], object]
 ) -> list[C]:
-    """Return an httpx client for each of the `options`. Raises `BadRequest`.
+    """Create an httpx client for each node, from the result of `options()`.
 
-    Each client calls `on_request` before it sends a request.
+    Each client calls `on_request` before it sends a request. Raises `BadRequest` if the proxy
+    settings can't be used.
     """
     try:
         return [kind(**given, event_hooks={"request": [on_request]}) for given in nodes]
     except (ImportError, ValueError, httpx.InvalidURL) as error:
-        # Only the proxy settings are unchecked so far. A SOCKS proxy needs another package.
+        # Everything except the proxy settings has been validated already. For example, a SOCKS
+        # proxy fails here if its optional package isn't installed.
         raise BadRequest(f"the proxy in the environment cannot be used: {error}") from None
 
 
@@ -46,7 +48,8 @@ def options(
     if secret := _token(token or os.environ.get(TOKEN) or ""):
         headers["Authorization"] = f"Bearer {secret}"
     shared = {"headers": headers, "timeout": timeout, "verify": tls or _default_tls(bases)}
-    # Each open stream keeps a connection. With a cap, open queries would block their own replies.
+    # Don't limit the connections. Each open query occupies one, so at the limit there would be none
+    # left to send its replies.
     shared["limits"] = httpx.Limits(max_connections=None, max_keepalive_connections=20)
     # httpx must not read the proxy variables, because it can't parse address ranges in NO_PROXY.
     shared["trust_env"] = False
@@ -56,7 +59,7 @@ def options(
 def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
     text = given if isinstance(given, str) else ",".join(given)
     if re.search(r"://[^/]*@", text):
-        # A login in the URL would replace the token, and appear in messages.
+        # Credentials in the URL would override the token and appear in error messages.
         raise BadRequest("the URL of a node has no login: give the token apart")
     parts: list[str] = []
     for part in filter(str.strip, text.split(",")):
@@ -90,8 +93,8 @@ def _token(text: str) -> str:
 
 
 def _default_tls(urls: Sequence[httpx.URL]) -> ssl.SSLContext:
-    """Return a context that trusts the system and SSL_CERT_FILE, not the authorities of httpx."""
+    """Return an SSL context that uses the system's CAs and `SSL_CERT_FILE`, not httpx's bundle."""
     if any(url.scheme == "https" for url in urls):
         return ssl.create_default_context()
-    # Plain HTTP needs no authorities, and loading them is slow: this one trusts nobody.
+    # Loading CA certificates is slow, and plain HTTP doesn't need them, so return an empty context.
     return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

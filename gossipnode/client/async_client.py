@@ -1,4 +1,4 @@
-"""`AsyncClient`: a node's HTTP interface for coroutines."""
+"""The asyncio client."""
 
 import os
 import ssl
@@ -43,7 +43,85 @@ T = TypeVar("T")
 
 
 class AsyncClient:
-    """The same as `gossipnode.client.Client`, with coroutines for one event loop."""
+    """An asyncio client for the HTTP API of a node, or of several nodes with failover.
+
+    The client doesn't need Django settings. You can share it between the tasks of one event loop.
+    After a fork, the child process opens its own connections. Use the client in an `async with`
+    block, or await `close` when you have finished. It sends up to 32 requests at a time, and
+    further calls wait for their turn.
+
+    **Errors.** Every method raises subclasses of `ClientError`. In addition to the exceptions that
+    a method lists, it can raise `Refused` if the token doesn't permit the request, `BadRequest` if
+    the client is closed, and `UnexpectedAnswer` if the server isn't a node or is too old for the
+    request.
+
+    **Failover.** With several URLs, the client prefers the first one. It also prefers nodes whose
+    data is up to date to nodes that send a `Gossip-Stale` header. It returns to the first URL after
+    that node has been healthy for 5 seconds, or for up to a minute if the node has failed
+    repeatedly. A recent write postpones the return, so that you can read your own write. What
+    happens when a node fails depends on the call:
+
+    - A read switches to the next URL immediately if the node is down, is still downloading the
+      data, or responds with 429 or 503. It switches after 2 seconds if the node doesn't respond.
+      The last node gets the full `timeout`, and each retry tries all of the nodes again.
+    - A watch, `wait` or `listen` switches immediately if the node is down, and after about 6
+      seconds if the node doesn't respond.
+    - A write, `send` or `ask` switches only if it is certain that the node didn't accept the
+      request. Otherwise it raises `AnswerLost`, and the next write goes to another node.
+    - Conditional writes and the tag methods always use the first URL, because conditions and tags
+      apply to one node. So does the first read after `ConditionFailed`.
+
+    **Rate limits.** A request that fails with 429 has had no effect, so even a write switches to
+    the next URL. If no URL is left, the client waits for the time in the `Retry-After` header, or
+    for 1 second if the header is missing or invalid. A call raises `Unavailable` if that time is
+    over 10 seconds or no retries are left. Watches, `wait` and `listen` pause for up to 60 seconds
+    per attempt. Once they have connected, a 429 response never ends them.
+
+    **Proxies.** The client uses `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY`, except for `localhost`
+    and loopback addresses. If a variable is also set in lowercase, the lowercase one wins. A proxy
+    can read the token in requests to `http://` URLs. To bypass the proxy, list your nodes in
+    `NO_PROXY`, which accepts these entries and logs invalid ones:
+
+    - An address, such as `10.0.0.5`, `fd00::5` or `[fd00::5]`.
+    - A range, such as `10.0.0.0/8`. Host names aren't resolved, so a range matches only URLs that
+      contain an IP address.
+    - A domain. `example.com` also matches its subdomains, while `.example.com` and `*.example.com`
+      match only the subdomains.
+    - `host:port` for a single port, or `*` for every URL.
+
+    **Logging.** The `gossipnode.client` logger warns when a stream reconnects, and when the node
+    had to change a value, for example by rounding a large integer.
+
+    Args:
+        url: The node's URL, which may include a path. For failover, pass up to 64 URLs as a list or
+            a comma-separated string. Defaults to the `GOSSIP_URL` environment variable, or to
+            `http://localhost:3001`.
+        token: An API token. Defaults to the `GOSSIP_TOKEN` environment variable.
+        timeout: How many seconds a request can go without progress before it fails. A write that
+            passes `copies` to wait for other nodes gets 5 more seconds. If you rely on the node's
+            `GOSSIP_COPIES` setting instead, keep the timeout above 5 seconds.
+        retries: How many times to retry a failed request. Writes are retried only if the client
+            couldn't connect or the response was 429. Seven retries take 6 to 11 seconds, which is
+            longer than most restarts of a node.
+        tls: The SSL context for `https://` URLs. By default, the client trusts the system's
+            certificate authorities.
+        startup_timeout: How many seconds `watch`, `watch_members`, `wait` and `listen` wait for a
+            node that hasn't started yet.
+
+    Raises:
+        BadRequest: If a URL, the token or the proxy configuration is invalid. The client doesn't
+            connect until you call a method.
+
+    Examples:
+        >>> from gossipnode.client import AsyncClient
+        >>> async with AsyncClient("http://localhost:3001") as node:
+        ...     entry = await node.set("config/limit", 10)
+        >>> entry.data
+        10
+
+        The examples for the methods assume that `node` is an open `AsyncClient`. To try them, start
+        Python with `python -m asyncio`, which allows `await` at the prompt.
+    """
 
     def __init__(
         self,
@@ -55,7 +133,7 @@ class AsyncClient:
         tls: ssl.SSLContext | None = None,
         startup_timeout: float = 0.0,
     ) -> None:
-        # Not at the top: a script that only uses `Client` would wait for the import.
+        # Importing asyncio at the top would slow down scripts that only use `Client`.
         import asyncio
 
         nodes = options(url, token, timeout, tls)
@@ -68,7 +146,33 @@ class AsyncClient:
         self._semaphore = PerProcess(lambda: asyncio.Semaphore(MAX_CONCURRENT))
 
     async def get(self, key: str) -> Entry | None:
-        """Read a key; None if it has no value."""
+        """Return a key's value together with its version and expiry time.
+
+        The value comes from one node's copy of the data, so a very recent write to another node may
+        not be visible yet. To test a flag, check `entry.data`. An `Entry` is always truthy, even
+        when the stored value is `False`.
+
+        Args:
+            key: The key to read.
+
+        Returns:
+            An `Entry`, or `None` if the key was never set, was deleted, or has expired. If the
+            stored value is `None`, the result is an `Entry` whose `data` is `None`.
+
+        Raises:
+            Unavailable: If the node doesn't respond, or can't tell whether the key exists. For
+                example, a new node can't tell until it has downloaded the data.
+            Unreachable: If the client can't connect to any node.
+            BadRequest: If `key` is empty or too long.
+
+        Examples:
+            >>> written = await node.set("banner", {"text": "Back soon"})
+            >>> entry = await node.get("banner")
+            >>> entry.data
+            {'text': 'Back soon'}
+            >>> print(await node.get("no-such-key"))
+            None
+        """
         return await self._call(endpoints.get(key))
 
     async def set(
@@ -82,7 +186,61 @@ class AsyncClient:
         only_if: Condition | None = None,
         copies: Copies | None = None,
     ) -> Entry:
-        """Write a key; return once it is on the node's disk. See `Client.set`."""
+        """Store a value under a key and replicate it to the other nodes.
+
+        By default, this method returns as soon as the write is on one node's disk, and replication
+        continues in the background. If two nodes write the same key at about the same time, the
+        higher version wins and the other write is discarded without an error.
+
+        Conditions are checked only against the data of the node at the first URL, so they can't be
+        used as a cluster-wide lock. Pass only one of `if_absent`, `if_version` and `only_if`.
+
+        Args:
+            key: The key to write, between 1 and 512 bytes in UTF-8.
+            value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up
+                to 128 KiB as JSON. The node rounds integers above 2**53, and the client logs a
+                warning when that happens.
+            ttl: Expire the key after this many seconds. By default the key never expires, even if
+                its previous value had a `ttl`.
+            if_absent: Write only if the key doesn't exist.
+            if_version: Write only if the key currently has this version. `0` means that the key
+                must not exist.
+            only_if: The condition as an object, either `Absent()` or `AtVersion(version)`.
+            copies: Wait until this many nodes, including the one that handles the request, have
+                stored the write. Pass `"all"` to wait for every active node. Defaults to the node's
+                `GOSSIP_COPIES` setting.
+
+        Returns:
+            The new `Entry`, including its `version`.
+
+        Raises:
+            BadRequest: If an argument is invalid. Nothing was written.
+            ConditionFailed: If the condition wasn't met. Nothing was written.
+            StateFull: If the node's storage quota is full. Nothing was written.
+            Unavailable: If the node can't accept writes at the moment, for example because too few
+                nodes are connected to satisfy `copies`. Nothing was written.
+            Unreachable: If the client can't connect. Nothing was written.
+            Unconfirmed: If too few nodes confirmed the write within five seconds. The value was
+                written and will still replicate, so don't retry.
+            AnswerLost: If no response arrived. The value may have been written, so read the key
+                before you retry.
+
+        Examples:
+            Show a banner for ten minutes:
+
+            >>> entry = await node.set("banner", "Back soon", ttl=600)
+
+            Update it only if nobody else has changed it. The second attempt fails, because the
+            first one changed the version:
+
+            >>> from gossipnode.client import ConditionFailed
+            >>> updated = await node.set("banner", "Back at noon", if_version=entry.version)
+            >>> try:
+            ...     await node.set("banner", "Back at one", if_version=entry.version)
+            ... except ConditionFailed as error:
+            ...     print(error.reason)
+            condition
+        """
         version = endpoints.required_version(only_if, if_version, if_absent=if_absent)
         return await self._call(
             endpoints.set_value(key, value, ttl=ttl, if_version=version, copies=copies)
@@ -96,17 +254,79 @@ class AsyncClient:
         only_if: Condition | None = None,
         copies: Copies | None = None,
     ) -> int:
-        """Delete a key on all nodes, and return the version of the deletion.
+        """Delete a key and replicate the delete to the other nodes.
 
-        Raises `KeyMissing` if the key has no value on the node that handles the request. An
-        unconditional delete still takes effect in that case: it removes a value that was just set
-        on another node and hasn't arrived yet.
+        This method raises `KeyMissing` if the key doesn't exist on the node that handles the
+        request. A delete without a condition still takes effect in that case. It removes a value
+        that was just written to another node and hasn't replicated yet.
+
+        Args:
+            key: The key to delete.
+            if_version: Delete only if the key currently has this version on the node at the first
+                URL.
+            only_if: The condition as an object, such as `AtVersion(version)`. You can't combine it
+                with `if_version`.
+            copies: Wait until this many nodes, including the one that handles the request, have
+                stored the delete. Pass `"all"` to wait for every active node. Defaults to the
+                node's `GOSSIP_COPIES` setting.
+
+        Returns:
+            The version number of the delete.
+
+        Raises:
+            KeyMissing: If the key doesn't exist on the node.
+            BadRequest: If an argument is invalid. Nothing was deleted.
+            ConditionFailed: If the condition wasn't met. Nothing was deleted.
+            Unavailable: If the node can't accept writes at the moment, for example because too few
+                nodes are connected to satisfy `copies`. Nothing was written.
+            Unreachable: If the client can't connect. Nothing was written.
+            Unconfirmed: If too few nodes confirmed the delete within five seconds. The key was
+                deleted and the delete will still replicate, so don't retry.
+            AnswerLost: If no response arrived. The key may have been deleted.
+
+        Examples:
+            >>> entry = await node.set("flags/beta", True)
+            >>> version = await node.delete("flags/beta")
+            >>> version > entry.version
+            True
+
+            To ignore a key that is already gone:
+
+            >>> from contextlib import suppress
+            >>> from gossipnode.client import KeyMissing
+            >>> with suppress(KeyMissing):
+            ...     await node.delete("flags/beta")
         """
         version = endpoints.required_version(only_if, if_version)
         return await self._call(endpoints.delete(key, if_version=version, copies=copies))
 
     async def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
-        """Yield all entries whose keys begin with `prefix`, in order of keys, read page by page."""
+        """Iterate over the keys that start with a prefix, in sorted order.
+
+        The client fetches 500 keys at a time as you iterate. A longer listing therefore isn't a
+        snapshot, and can include writes that happened after you started.
+
+        Args:
+            prefix: List only keys that start with this string. By default, all keys are listed.
+
+        Yields:
+            An `Entry` for each key. Deleted and expired keys are left out.
+
+        Raises:
+            Unavailable: If the node doesn't respond, or is still downloading the data. A node that
+                is incomplete only because its storage quota is full still lists its keys. The
+                client tells the two apart by requesting `/readyz`, so a reverse proxy must forward
+                that path.
+            Unreachable: If the client can't connect to any node.
+
+        Examples:
+            >>> entry = await node.set("limits/upload", 20)
+            >>> entry = await node.set("limits/download", 50)
+            >>> async for entry in node.entries("limits/"):
+            ...     print(entry.key, entry.data)
+            limits/download 50
+            limits/upload 20
+        """
         call: endpoints.Call[endpoints.KeyPage] | None = endpoints.page(prefix)
         while call is not None:
             page = await self._call(call)
@@ -115,29 +335,190 @@ class AsyncClient:
             call = page.next
 
     async def batch(self, writes: Iterable[Write], *, copies: Copies | None = None) -> list[Change]:
-        """Write and delete keys: all or none at this node. See `Client.batch`."""
+        """Write and delete several keys in one transaction.
+
+        The node stores all of the writes or none of them, even if it crashes. Other nodes may
+        receive the writes one at a time and in any order, and a concurrent write to another node
+        can still win for any of the keys.
+
+        Args:
+            writes: Up to 1,000 `Write` objects for different keys, with a total size of up to 1
+                MiB. Use `in_batches` to split a longer list. If any write has a condition, the
+                batch is sent to the first URL.
+            copies: Wait until this many nodes, including the one that handles the request, have
+                stored the batch. Pass `"all"` to wait for every active node. Defaults to the node's
+                `GOSSIP_COPIES` setting.
+
+        Returns:
+            A `Change` for each write, in the same order. Deleting a key that doesn't exist isn't an
+            error here, and its `Change` has version `0`.
+
+        Raises:
+            BadRequest: If a write is invalid or the batch is too large. Nothing was written.
+            ConditionFailed: If the condition of a write wasn't met. Nothing was written. The
+                exception's `key` attribute is the key of that write.
+            StateFull: If the node's storage quota is full. Nothing was written.
+            Unavailable: If the node can't accept writes at the moment, for example because too few
+                nodes are connected to satisfy `copies`. Nothing was written.
+            Unreachable: If the client can't connect. Nothing was written.
+            Unconfirmed: If too few nodes confirmed the batch within five seconds. The batch was
+                written and will still replicate, so don't retry.
+            AnswerLost: If no response arrived. The batch may have been written, so read the keys
+                before you retry.
+
+        Examples:
+            >>> from gossipnode.client import Write
+            >>> writes = [Write("mail/port", 587), Write("mail/relay", delete=True)]
+            >>> for change in await node.batch(writes):
+            ...     print(change.key, change.deleted)
+            mail/port False
+            mail/relay True
+        """
         listed = list(writes)
         return await self._call(batches.batch(listed, copies)) if listed else []
 
     async def delete_prefix(
         self, prefix: str, dry_run: bool = False, *, copies: Copies | None = None
     ) -> int:
-        """Delete all keys that begin with `prefix`, batch by batch; return their number."""
+        """Delete all keys that start with a prefix.
+
+        The client lists the keys and deletes them in batches, so the operation isn't atomic. If it
+        raises an exception, some of the keys may already be deleted. Keys that haven't replicated
+        to the node yet aren't deleted.
+
+        Args:
+            prefix: Delete the keys that start with this string. It can't be empty.
+            dry_run: Only count the keys, without deleting them.
+            copies: Wait until this many nodes, including the one that handles the request, have
+                stored each batch. Pass `"all"` to wait for every active node. Defaults to the
+                node's `GOSSIP_COPIES` setting.
+
+        Returns:
+            The number of keys that were deleted, or that would be deleted if `dry_run` is true.
+
+        Raises:
+            BadRequest: If `prefix` is empty or `copies` is invalid.
+            Unavailable: If the node is still downloading the data, or can't accept writes at the
+                moment.
+            Unreachable: If the client can't connect to any node.
+            Unconfirmed: If too few nodes confirmed a batch within five seconds. That batch was
+                deleted, but the remaining keys weren't.
+            AnswerLost: If no response arrived for a batch. That batch may have been deleted.
+
+        Examples:
+            >>> entry = await node.set("drafts/1", "Hello")
+            >>> entry = await node.set("drafts/2", "Goodbye")
+            >>> await node.delete_prefix("drafts/", dry_run=True)
+            2
+            >>> await node.delete_prefix("drafts/")
+            2
+        """
         deletion = batches.PrefixDeletion(prefix, copies, dry_run=dry_run)
         while deletion.call is not None:
             deletion.take(await self._call(deletion.call))
         return deletion.count
 
     async def merge(self, lines: Sequence[bytes], *, copies: Copies | None = None) -> int:
-        """Merge one batch of the entries of an export; return how many were newer."""
+        """Import entries from an export, keeping their original versions.
+
+        For each key, the higher version wins, so a merge doesn't undo a later write or delete.
+        However, if the cluster no longer remembers that a key was deleted, merging an old export
+        brings the key back.
+
+        Args:
+            lines: Lines from `export`, without its first and last lines, which aren't entries. Pass
+                up to 1,000 lines with a total size of up to 1 MiB. Use `in_batches` to split a
+                longer list.
+            copies: Wait until this many nodes, including the one that handles the request, have
+                stored the entries. Pass `"all"` to wait for every active node. Defaults to the
+                node's `GOSSIP_COPIES` setting.
+
+        Returns:
+            The number of entries that were newer than the node's own.
+
+        Raises:
+            BadRequest: If a line is invalid or there are too many lines. Nothing was written.
+            Refused: If the token is limited to certain keys. A merge needs full write access.
+            StateFull: If the node's storage quota is full. Nothing was written.
+            Unavailable: If the node can't accept writes at the moment, for example because too few
+                nodes are connected to satisfy `copies`. Nothing was written.
+            Unreachable: If the client can't connect. Nothing was written.
+            Unconfirmed: If too few nodes confirmed the entries within five seconds. The entries
+                were written and will still replicate.
+            AnswerLost: If no response arrived. It is safe to merge the same lines again.
+
+        Examples:
+            This example merges an export into the node that it came from, so no entry is newer:
+
+            >>> entry = await node.set("prices/tea", 3)
+            >>> lines = [line async for line in node.export("prices/")]
+            >>> await node.merge(lines[1:-1])
+            0
+        """
         return await self._call(batches.merge(lines, copies)) if lines else 0
 
     async def check_writable(self, *, merge: bool = False, copies: Copies | None = None) -> None:
-        """See `Client.check_writable`."""
+        """Check that the node would accept a write now, without writing anything.
+
+        Use this method to fail early, for example before a long import. It sends an empty batch, so
+        it can't detect problems with particular keys or values.
+
+        Args:
+            merge: Check for a call to `merge`, which needs full write access, instead of a call to
+                `batch`.
+            copies: Also check that this many nodes are available to store a write.
+
+        Returns:
+            `None` if the check passes.
+
+        Raises:
+            Refused: If the client isn't allowed to write.
+            Unavailable: If the node can't accept writes at the moment, or too few nodes are
+                connected to satisfy `copies`.
+            Unreachable: If the client can't connect to any node.
+
+        Examples:
+            >>> await node.check_writable()
+
+            In a cluster with fewer than five nodes, a check for five copies fails:
+
+            >>> from gossipnode.client import Unavailable
+            >>> try:
+            ...     await node.check_writable(copies=5)
+            ... except Unavailable as error:
+            ...     print(error.reason)
+            copies
+        """
         await self._call(batches.empty(copies, merges=merge))
 
     async def export(self, prefix: str = "", *, partial: bool = False) -> AsyncIterator[bytes]:
-        """Yield the lines of an export of the keys that begin with `prefix`, with line breaks."""
+        """Export keys in the format that `merge` and the `gossipnode import` command read.
+
+        Writes continue during an export, so it isn't a snapshot. The client can fail over to
+        another node only until it has yielded the first line.
+
+        Args:
+            prefix: Export only keys that start with this string. By default, all keys are exported.
+            partial: Export whatever the node has, even if its data is incomplete or partly corrupt.
+
+        Yields:
+            Lines of JSON as `bytes`, each ending with a newline. The first line identifies the
+            format, and the last line contains the number of entries. Each line in between describes
+            a key, or a delete that the node remembers.
+
+        Raises:
+            Unavailable: If the node's data is incomplete and `partial` is false, or if the export
+                is interrupted. Discard any lines that you have already received.
+            Unreachable: If the client can't connect to any node.
+
+        Examples:
+            >>> entry = await node.set("stock/tea", 12)
+            >>> async for line in node.export("stock/"):
+            ...     print(line.decode(), end="")
+            {"format":"gossipnode-state","release":1}
+            {"key":"stock/tea","value":12,"version":...}
+            {"entries":1}
+        """
         export = batches.Export(prefix, partial=partial)
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=True)
         await self._probe(attempts.probes())
@@ -161,44 +542,246 @@ class AsyncClient:
                 return
 
     async def forget(self, node_id: str) -> None:
-        """Remove a member that is gone for good, on all nodes."""
+        """Remove a member that has gone permanently from the member list of every node.
+
+        Use this method after you retire a machine. Otherwise, a lost member keeps the cluster's
+        health `degraded` for three days. Forgetting a member doesn't prevent it from joining again.
+
+        Args:
+            node_id: The member's node ID.
+
+        Returns:
+            `None`.
+
+        Raises:
+            MemberMissing: If the node doesn't know a member with this ID.
+            ConditionFailed: If the member is still connected, or is the node that you asked.
+            BadRequest: If `node_id` is empty.
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to any node.
+            AnswerLost: If no response arrived. The member may have been removed.
+
+        Examples:
+            Forget all lost members:
+
+            >>> for member in await node.members("lost"):
+            ...     await node.forget(member.node_id)
+        """
         await self._call(endpoints.forget(node_id))
 
     async def members(
         self, status: str | None = endpoints.DEFAULT_STATUS, *, tag: str | Iterable[str] | None = ()
     ) -> list[Member]:
-        """Return the responding node, then the other members; or only those of one status.
+        """List the members of the cluster, as one node sees them.
 
-        `tag` selects by `NAME` or `NAME=VALUE`; of several, all must hold. It finds only active
-        members, unless you give a `status`, such as `all`.
+        Args:
+            status: List only members whose status is `"active"`, `"suspected"`, `"inactive"` or
+                `"lost"`, or pass `"all"`. Pass `"absent"` for members that shut down cleanly and
+                have since dropped out of the list. The default is `"all"`, or `"active"` if you
+                pass `tag`.
+            tag: List only members that have this tag, written as `"NAME"` or `"NAME=VALUE"`. If you
+                pass a list, a member must have all of the tags.
+
+        Returns:
+            A list of `Member` objects. The node that responded comes first, if it matches.
+
+        Raises:
+            BadRequest: If `status` or `tag` is invalid.
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to any node.
+
+        Examples:
+            >>> await node.tag("role", "web")
+            >>> for member in await node.members(tag="role=web"):
+            ...     print(member.status, member.tags["role"])
+            active web
         """
         return await self._call(endpoints.members(status, tag))
 
     async def tag(self, name: str, value: str, *, ttl: float | None = None) -> None:
-        """Set a tag of the node of the first URL, until that restarts or for `ttl` seconds."""
+        """Set a tag on the node at the first URL, so that others can find it with `members`.
+
+        Tags aren't stored on disk, so the tag disappears when the node restarts. It overrides a tag
+        of the same name in the node's `GOSSIP_TAGS` setting. The node publishes changes to its tags
+        at most once a second.
+
+        Args:
+            name: The tag's name, made of 1 to 64 ASCII letters, digits, underscores, dots and
+                hyphens. It can't start with a dot or a hyphen.
+            value: The tag's value. All of a node's tags together can take up to 1,024 bytes as
+                JSON.
+            ttl: Remove the tag after this many seconds, unless you set it again.
+
+        Returns:
+            `None`.
+
+        Raises:
+            BadRequest: If an argument is invalid, or the node's tags would be too large.
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to the first URL.
+            AnswerLost: If no response arrived. The tag may have been set.
+
+        Examples:
+            >>> await node.tag("role", "web", ttl=30)
+            >>> tags = await node.tags()
+            >>> tags["role"]
+            'web'
+        """
         await self._call(endpoints.tag(name, value, ttl=ttl))
 
     async def untag(self, name: str) -> None:
-        """Remove a tag of the node of the first URL, if it has it."""
+        """Remove a tag from the node at the first URL.
+
+        It isn't an error if the node doesn't have the tag. If the tag was overriding one in the
+        node's `GOSSIP_TAGS` setting, the value from the setting applies again.
+
+        Args:
+            name: The tag's name.
+
+        Returns:
+            `None`.
+
+        Raises:
+            ConditionFailed: If the tag comes from `GOSSIP_TAGS`, and so can't be removed.
+            BadRequest: If `name` is empty.
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to the first URL.
+            AnswerLost: If no response arrived. The tag may have been removed.
+
+        Examples:
+            >>> await node.tag("role", "web")
+            >>> await node.untag("role")
+            >>> "role" in await node.tags()
+            False
+        """
         await self._call(endpoints.untag(name))
 
     async def tags(self) -> dict[str, str]:
-        """Return the tags of the node of the first URL."""
+        """Return the tags of the node at the first URL.
+
+        To read the tags of other nodes, use `members`.
+
+        Returns:
+            A dictionary that maps each tag's name to its value. It includes the tags from the
+            node's `GOSSIP_TAGS` setting.
+
+        Raises:
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to the first URL.
+
+        Examples:
+            >>> await node.tag("role", "web")
+            >>> await node.tags()
+            {'role': 'web'}
+        """
         return await self._call(endpoints.tags())
 
     async def send(self, topic: str, value: object, *, to: str | None = None) -> None:
-        """Send a message to all members, or to the one with the id `to`. See `Client.send`."""
+        """Send a message to the programs that are currently listening for its topic.
+
+        Messages aren't stored, and are delivered at most once. A successful call means only that
+        the node accepted the message. Use a key for anything that must arrive.
+
+        Args:
+            topic: The topic, between 1 and 512 bytes in UTF-8. Listeners select messages by a
+                prefix of the topic.
+            value: The content, which can be any JSON value of up to 128 KiB.
+            to: Deliver the message only to listeners on the member with this node ID. By default,
+                it goes to all members, including the node that you send it through.
+
+        Returns:
+            `None`.
+
+        Raises:
+            BadRequest: If an argument is invalid or too large. Nothing was sent.
+            MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            Congested: If the node's queue of outgoing messages is still full after the retries, or
+                the request was rate-limited. Nothing was sent.
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to any node. Nothing was sent.
+            AnswerLost: If no response arrived. The message may have been sent.
+
+        Examples:
+            >>> async with await node.listen("cache/") as messages:
+            ...     await node.send("cache/flush", {"page": "home"})
+            ...     message = await anext(messages)
+            >>> message.data
+            {'page': 'home'}
+        """
         await self._call(messages.send(topic, value, to))
 
     async def send_many(
         self, pairs: Iterable[tuple[str, object]], *, to: str | None = None
     ) -> None:
-        """Send up to 1,000 pairs of topic and value, 1 MiB in all: in order, and all or none."""
+        """Send several messages in order, with one request.
+
+        The node accepts all of the messages or none of them. Messages aren't stored, and each is
+        delivered at most once, to the programs that are currently listening for its topic.
+
+        Args:
+            pairs: Up to 1,000 `(topic, value)` pairs, with a total size of up to 1 MiB.
+            to: Deliver the messages only to listeners on the member with this node ID. By default,
+                they go to all members, including the node that you send them through.
+
+        Returns:
+            `None`.
+
+        Raises:
+            BadRequest: If an argument is invalid or too large. Nothing was sent.
+            MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            Congested: If the node's queue of outgoing messages is still full after the retries, or
+                the request was rate-limited. Nothing was sent.
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to any node. Nothing was sent.
+            AnswerLost: If no response arrived. The messages may have been sent.
+
+        Examples:
+            >>> await node.send_many([("cache/flush", "home"), ("cache/flush", "prices")])
+        """
         if listed := list(pairs):
             await self._call(messages.send_many(listed, to))
 
     async def listen(self, prefix: str = "") -> AsyncStream[Message | Gap]:
-        """Return the messages with this prefix, from now on. See `Client.listen`."""
+        """Start receiving the messages whose topic starts with a prefix.
+
+        The node is already listening when this method returns. Use the result in an `async with`
+        block, so that its connection is closed afterwards. Iteration ends when you close the
+        client.
+
+        If the connection breaks, the stream reconnects, to another node if necessary. Messages
+        aren't stored, so the stream then yields a `Gap` to tell you that you may have missed some.
+
+        The stream also yields queries from `ask`, which you can answer with `reply`. It skips a
+        query if it can tell that the sender has stopped waiting for replies.
+
+        Args:
+            prefix: Receive only topics that start with this string. By default, you receive all
+                topics.
+
+        Returns:
+            An `AsyncStream` that yields `Message` and `Gap` objects.
+
+        Raises:
+            BadRequest: If `prefix` starts with `_reply/`, which is reserved, or if the client is
+                closed before the stream has connected.
+            Refused: If the client isn't allowed to listen. Listening needs write access, or a token
+                that permits the topic.
+            Unreachable: If the client can't connect to any node at the start, even after `retries`
+                and `startup_timeout`. Once it has connected, it reconnects indefinitely.
+            Unavailable: If no node can accept the request at the start.
+
+        Examples:
+            >>> from gossipnode.client import Gap
+            >>> async with await node.listen("cache/") as messages:
+            ...     await node.send("cache/flush", "home")
+            ...     async for message in messages:
+            ...         if isinstance(message, Gap):
+            ...             print("Some messages may have been lost")
+            ...         else:
+            ...             print(message.topic, message.data)
+            ...             break
+            cache/flush home
+        """
         subscriber = Subscriber(
             prefix, self._urls, self._retries, self._timeout, startup_timeout=self._startup_timeout
         )
@@ -206,13 +789,83 @@ class AsyncClient:
         return await AsyncStream.open(items)
 
     async def reply(self, message: Message, value: object) -> None:
-        """Reply to a query, as the member that delivered it."""
+        """Reply to a query that you received from `listen`.
+
+        The reply is sent through the node that delivered the query, and never fails over, because
+        the recipient identifies a reply by the node that it comes from. A successful call doesn't
+        mean that the recipient is still waiting.
+
+        Args:
+            message: The query. A `Message` is a query if its `reply` attribute isn't empty.
+            value: The content of the reply, which can be any JSON value of up to 128 KiB.
+
+        Returns:
+            `None`.
+
+        Raises:
+            BadRequest: If `message` isn't a query, or `value` is invalid.
+            MemberMissing: If the member that sent the query has left the cluster.
+            Congested: If the node's queue of outgoing messages is still full after the retries, or
+                the request was rate-limited. Nothing was sent.
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to the node that delivered the query.
+            AnswerLost: If no response arrived. The reply may have been sent.
+
+        Examples:
+            This example plays both roles. Normally, the listener is another program.
+
+            >>> async with await node.listen("shout") as queries:
+            ...     async with await node.ask("shout", "hello") as replies:
+            ...         query = await anext(queries)
+            ...         await node.reply(query, query.data.upper())
+            ...         answer = await anext(replies)
+            >>> answer.data
+            'HELLO'
+        """
         await self._call(messages.reply(message, value, self._urls))
 
     async def ask(
         self, topic: str, value: object, *, to: str | None = None, wait: float = WAIT
     ) -> AsyncStream[Message]:
-        """Send a query; return the replies of the next `wait` seconds. See `Client.ask`."""
+        """Send a query, which is a message that expects replies, and receive the replies.
+
+        The query has been sent when this method returns. Any number of listeners can reply, so the
+        stream stays open for the full `wait`. Use the result in an `async with` block, and leave
+        the block when you have enough replies.
+
+        Args:
+            topic: The topic, between 1 and 512 bytes in UTF-8. Listeners select messages by a
+                prefix of the topic.
+            value: The content, which can be any JSON value of up to 128 KiB.
+            to: Send the query only to listeners on the member with this node ID. By default, it
+                goes to all members, including the node that you send it through.
+            wait: How many seconds to wait for replies, up to 300.
+
+        Returns:
+            An `AsyncStream` that yields a `Message` for each reply. If nobody replies, the stream
+            ends without an error.
+
+        Raises:
+            BadRequest: If an argument is invalid or too large. Nothing was sent.
+            MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            Congested: If the node's queue of outgoing messages is still full after the retries, or
+                the request was rate-limited. Nothing was sent.
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to any node. Nothing was sent.
+            AnswerLost: If the connection breaks or the client is closed, either during this call or
+                during iteration. The query may have been sent, and replies may be missing.
+
+        Examples:
+            This example plays both roles. Normally, the listener is another program.
+
+            >>> async with await node.listen("shout") as queries:
+            ...     async with await node.ask("shout", "hello") as replies:
+            ...         query = await anext(queries)
+            ...         await node.reply(query, query.data.upper())
+            ...         answer = await anext(replies)
+            >>> answer.data
+            'HELLO'
+        """
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
         await self._probe(attempts.probes())
         async with self._semaphore.get():
@@ -221,7 +874,25 @@ class AsyncClient:
             )
 
     async def health(self) -> Health:
-        """Return the health of the node."""
+        """Return the health of the node that responds.
+
+        With several URLs, this call fails over like any other read. To check one particular node,
+        create a client with only that node's URL.
+
+        Returns:
+            A `Health` object. An unhealthy node is reported in its `status`, not by an exception.
+
+        Raises:
+            Unavailable: If the node can't handle the request at the moment.
+            Unreachable: If the client can't connect to any node.
+
+        Examples:
+            A node that runs alone is `isolated`:
+
+            >>> health = await node.health()
+            >>> health.status, health.active
+            ('isolated', 0)
+        """
         return await self._call(endpoints.health())
 
     def watch(
@@ -232,9 +903,48 @@ class AsyncClient:
         exact: bool = False,
         on_synced: Callable[[], object] | None = None,
     ) -> AsyncGenerator[Change, None]:
-        """Yield changes of all keys that begin with `prefix`, until the client is closed.
+        """Iterate over the changes to keys that start with a prefix.
 
-        With `current` it begins with the current values. See `Client.watch`.
+        The watch connects when you start iterating, and continues until you leave the loop or close
+        the client. If the connection breaks, the watch reconnects, to another node if necessary,
+        and yields what changed in the meantime. If a key changed several times while the watch was
+        disconnected, you may receive only the last change.
+
+        To avoid reporting an old value after a failover, the watch keeps the version of every
+        watched key, and of the last 100,000 deletes, in memory. A version can still go down if a
+        node that had the newer version loses it, for example when you restore a backup. The watch
+        then logs a warning and yields the older state, within about a minute. A key that has
+        vanished is reported as a delete whose `version` is `None`.
+
+        Args:
+            prefix: Watch only keys that start with this string. By default, all keys are watched.
+            current: Yield the current values first, and then the changes.
+            exact: Treat `prefix` as a complete key, and watch only that key.
+            on_synced: A regular function, not a coroutine function, to call once, without
+                arguments, after your loop has received all of the current values, even if there are
+                none. If you pass it, the watch doesn't start on a node whose data may be
+                incomplete, meaning that its `Gossip-Stale` header is `provisional`, `behind` or
+                `worker`.
+
+        Yields:
+            A `Change` for each write or delete. After a delete, `change.deleted` is `True` and
+            `change.entry` is `None`.
+
+        Raises:
+            BadRequest: If `exact` is true and `prefix` is empty.
+            Unreachable: If the client can't connect to any node at the start, even after `retries`
+                and `startup_timeout`. Once it has connected, it reconnects indefinitely.
+            Unavailable: If no node can accept the request at the start.
+
+        Examples:
+            >>> entry = await node.set("theme/color", "red")
+            >>> async for change in node.watch("theme/", current=True):
+            ...     print(change.key, change.data, change.deleted)
+            ...     if change.deleted:
+            ...         break
+            ...     version = await node.delete("theme/color")
+            theme/color red False
+            theme/color None True
         """
         keys = KeysTarget(prefix, current=current, exact=exact)
         return self._until_closed(self._read_changes(self._watcher(keys, on_synced=on_synced)))
@@ -242,17 +952,70 @@ class AsyncClient:
     def watch_members(
         self, *, current: bool = False, on_synced: Callable[[], object] | None = None
     ) -> AsyncGenerator[Member, None]:
-        """Yield each member that appears or changes its status or tags, until `close()`.
+        """Iterate over the members that join the cluster or change their status or tags.
 
-        With `current` it begins with all members. One that is no longer listed is `removed`.
+        The watch connects when you start iterating, and continues until you leave the loop or close
+        the client. It reconnects automatically. A status that lasts only briefly may be skipped.
+
+        Args:
+            current: Yield all of the current members first, and then the changes.
+            on_synced: A regular function, not a coroutine function, to call once, without
+                arguments, after your loop has received all of the current members. If you pass it,
+                the watch doesn't start on a node whose data may be incomplete.
+
+        Yields:
+            A `Member` with its new status and tags. A member that the node no longer lists has the
+            status `"removed"`.
+
+        Raises:
+            Unreachable: If the client can't connect to any node at the start, even after `retries`
+                and `startup_timeout`. Once it has connected, it reconnects indefinitely.
+            Unavailable: If no node can accept the request at the start.
+
+        Examples:
+            >>> async for member in node.watch_members(current=True):
+            ...     print(member.status)
+            ...     break
+            active
         """
         watcher = self._watcher(MembersTarget(current=current), on_synced=on_synced)
         return self._until_closed(self._read_changes(watcher))
 
     async def wait(self, key: str, *, newer_than: int = 0, within: float | None = None) -> Entry:
-        """Return the entry of a key once it has a value with a version above `newer_than`.
+        """Wait until a key exists, or until it has a newer version, and return it.
 
-        Raises `WaitTimeout` after `within` seconds.
+        If the key already meets the requirement, this method returns immediately.
+
+        Args:
+            key: The key to wait for.
+            newer_than: Wait for a version that is higher than this one. By default, any version is
+                accepted.
+            within: Give up after this many seconds. The client keeps trying to connect for all of
+                that time. By default, there is no time limit.
+
+        Returns:
+            The key's `Entry`.
+
+        Raises:
+            WaitTimeout: If a node responded, but the key didn't appear in time.
+            Unreachable: If the client never managed to connect to a node.
+            Unavailable: If the client connected, but no node accepted the request.
+            BadRequest: If `key` is invalid, or the client is closed while you wait.
+
+        Examples:
+            >>> written = await node.set("deploy/ready", True)
+            >>> entry = await node.wait("deploy/ready", within=30)
+            >>> entry.data
+            True
+
+            Wait half a second for the next change:
+
+            >>> from gossipnode.client import WaitTimeout
+            >>> try:
+            ...     await node.wait("deploy/ready", newer_than=entry.version, within=0.5)
+            ... except WaitTimeout:
+            ...     print("No change")
+            No change
         """
         keys = KeysTarget(key, current=True, exact=True)
         watcher = self._watcher(keys, within=within)
@@ -266,10 +1029,26 @@ class AsyncClient:
                     return entry
 
     async def close(self) -> None:
-        """Close this process's connections, and end its watches and listeners.
+        """Close the client's connections in this process, and end its watches and listeners.
 
-        You can call this from any task. Loops over `watch()`, `watch_members()` and
-        `listen()` end without an error. A pending `wait()` and all later calls raise `BadRequest`.
+        Leaving an `async with` block calls this method. You can call it from any task of the
+        client's event loop, for example to stop a watch that another task is reading.
+
+        Loops over `watch`, `watch_members` and `listen` end without an error. A write, `send` or
+        `ask` that is in progress raises `AnswerLost`. A pending `wait`, a `listen` that hasn't
+        connected yet, and all later calls raise `BadRequest`.
+
+        Returns:
+            `None`. It isn't an error to close a client twice.
+
+        Examples:
+            >>> from gossipnode.client import BadRequest
+            >>> await node.close()
+            >>> try:
+            ...     await node.get("banner")
+            ... except BadRequest as error:
+            ...     print(error)
+            the client is closed
         """
         await self._connections.get().close()
 
@@ -290,7 +1069,8 @@ class AsyncClient:
         connections, caught_up = self._connections.get(), None
         while True:
             try:
-                # Choose the node after the wait for the semaphore: it may have failed meanwhile.
+                # Choose the node after acquiring the semaphore, because a node may fail during the
+                # wait.
                 async with self._semaphore.get():
                     node = attempts.begin()
                     response = await connections.send(
@@ -302,7 +1082,8 @@ class AsyncClient:
                         node, method="GET", url="readyz", timeout=attempts.timeout
                     )
                     require_caught_up(readiness)
-                    # Ask again: it may have caught up only after that response.
+                    # Repeat the request, because the node may have finished catching up only after
+                    # it sent the first response.
                     caught_up = node
                     continue
             except FAILURES as error:
@@ -328,10 +1109,10 @@ class AsyncClient:
         request: dict[str, Any],
         check: Callable[[httpx.Response], None],
     ) -> AsyncGenerator[bytes, None]:
-        """Yield an empty part once the node has accepted the request, then the response's parts.
+        """Yield `b""` once the node has accepted the request, and then the response's chunks.
 
-        `check` raises the error for a response that is not wanted.
-        In a forked process it ends early: the rest belongs to the parent.
+        `check` raises an exception if the response isn't the expected one. In a forked child, the
+        generator ends early, because the rest of the response belongs to the parent.
         """
         pid = os.getpid()
         response = await self._connections.get().send(node, stream=True, **request)

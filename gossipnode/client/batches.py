@@ -21,18 +21,37 @@ from gossipnode.client.responses import STALE, fields, not_caught_up, require_ro
 from gossipnode.client.sse import LONGEST
 
 KEYS: Final = 1_000
-"""Keys that a node takes in one batch."""
+"""The maximum number of keys in a batch."""
 BYTES: Final = 1_048_576
-"""Bytes of the largest body that a node takes for a batch."""
+"""The maximum size of a batch's request body, in bytes."""
 _MAX_ITEM_BYTES: Final = BYTES - len(b'{"entries":[],"copies":999999999}')
 
 Item = TypeVar("Item", Write, bytes)
 
 
 def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
-    """Cut writes for `batch`, or lines for `merge`, into lists that each fit into one request.
+    """Split writes or export lines into lists that each fit in one request.
 
-    The order stays. A second write of a key begins a new list. Raises `BadRequest`.
+    The order is preserved. A batch can't contain the same key twice, so a second `Write` for a key
+    starts a new list. Each list is a separate transaction when you send it.
+
+    Args:
+        items: `Write` objects for `batch`, or lines of an export for `merge`.
+
+    Yields:
+        Lists of up to 1,000 items, with a total size of up to 1 MiB.
+
+    Raises:
+        BadRequest: If a `Write` is invalid, for example because its value can't be encoded as JSON.
+
+    Examples:
+        >>> from gossipnode.client import Client, Write, in_batches
+        >>> writes = [Write(f"squares/{n}", n * n) for n in range(1500)]
+        >>> with Client("http://localhost:3001") as node:
+        ...     for batch in in_batches(writes):
+        ...         print(len(node.batch(batch)))
+        1000
+        500
     """
     found: list[Item] = []
     keys: set[str] = set()
@@ -67,7 +86,7 @@ def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Ch
 
 
 def merge(lines: Sequence[bytes], copies: Copies | None = None) -> Call[int]:
-    """Merge entries of an export; the result is the number of those that were newer."""
+    """Build the request that merges export lines. Its result is the number of newer entries."""
 
     def read(response: httpx.Response) -> int:
         newer: int = _fields(response)["newer"]
@@ -77,12 +96,12 @@ def merge(lines: Sequence[bytes], copies: Copies | None = None) -> Call[int]:
 
 
 def empty(copies: Copies | None, *, merges: bool) -> Call[Any]:
-    """Write or merge nothing. The node checks token and copies all the same."""
+    """Build an empty batch or merge, for which the node still checks the token and `copies`."""
     return merge((), copies) if merges else batch((), copies)
 
 
 class Checked(NamedTuple):
-    """What a node has found out about keys, without writing them."""
+    """The result of asking a node whether keys could be written."""
 
     foreign: list[str]
     """The keys that only another node may write."""
@@ -91,7 +110,10 @@ class Checked(NamedTuple):
 
 
 def check(keys: Sequence[bytes]) -> Call[Checked | None]:
-    """Check keys, given as JSON, against the token's scope. None: the node is too old for that."""
+    """Build the request that checks JSON-encoded keys against the token's scope.
+
+    Its result is `None` if the node is too old to support the check.
+    """
 
     def read(response: httpx.Response) -> Checked | None:
         if response.status_code == 400 and "unknown field `check`" in response.text:
@@ -103,20 +125,23 @@ def check(keys: Sequence[bytes]) -> Call[Checked | None]:
 
 
 def checked_prefix(prefix: str) -> str:
-    """Return the prefix of keys to delete. Raises `BadRequest`."""
+    """Return the prefix unchanged, or raise `BadRequest` if it is empty."""
     if not prefix:
         raise BadRequest("the prefix is empty: that would delete every key")
     return prefix
 
 
 class PrefixDeletion:
-    """Deletes the keys with a prefix. Make each `call`, and pass its result to `take`."""
+    """Plans the requests that delete all keys with a prefix.
+
+    Send `call` and pass its result to `take`, until `call` is `None`.
+    """
 
     def __init__(self, prefix: str, copies: Copies | None, *, dry_run: bool = False) -> None:
         self.count = 0
-        """Keys that are deleted so far, or would be in a dry run."""
+        """The number of keys deleted so far. In a dry run, the number that would be deleted."""
         self.in_flight: list[Write] = []
-        """The deletes of `call`; none if that lists keys."""
+        """The deletes that `call` contains. The list is empty if `call` only lists keys."""
         self._copies = copies
         self._dry_run = dry_run
         self._listed: list[Write] = []
@@ -125,7 +150,7 @@ class PrefixDeletion:
         """The next request; None at the end."""
 
     def take(self, result: KeyPage | list[Change]) -> None:
-        """Count the result of `call`, and set the next one."""
+        """Process the result of `call`, and set `call` to the next request."""
         if not isinstance(result, KeyPage):
             self.count += sum(bool(change.version) for change in result)
             del self._listed[: len(result)]
@@ -147,7 +172,7 @@ class Export:
 
     def __init__(self, prefix: str, *, partial: bool = False) -> None:
         self.has_begun = False
-        """Whether the caller has got a line, so that no other node can take over."""
+        """Whether the caller has received a line. After that, the export can't fail over."""
         self._query = {"prefix": prefix} | ({"partial": "true"} if partial else {})
         self._rest = self._last = b""
 
@@ -157,11 +182,14 @@ class Export:
         return {"method": "GET", "url": "gossip/export", "params": self._query}
 
     def check(self, response: httpx.Response) -> None:
-        """Raise `ClientError` for a response that is no success, whose body has been read."""
+        """Raise `ClientError` if the request failed or the node's data is incomplete.
+
+        If the status is an error, the caller must have read the body already.
+        """
         if not response.is_success:
             require_route(response, "export by URL")
             fields(response)
-        # An older node exports whatever it has.
+        # Older nodes export even incomplete data, so check the header here.
         mark = response.headers.get(STALE)
         if mark in {"provisional", "behind"} and "partial" not in self._query:
             raise not_caught_up(mark)
@@ -186,7 +214,7 @@ class Export:
 
 
 def _measure(item: Write | bytes) -> tuple[str | None, int]:
-    """Return the key of a write, and the bytes that an item takes in a body, with its comma."""
+    """Return the item's key, if it is a `Write`, and its encoded size including the comma."""
     if isinstance(item, bytes):
         return None, len(item) + 1
     return item.key, len(_write_text(item)) + 1

@@ -28,9 +28,9 @@ from gossipnode.client.responses import (
 )
 
 PAGE: Final = 500
-"""Keys in one page of a listing: usually some 100 kB, with the largest values some 64 MB."""
+"""The number of keys per page of a listing. A page is typically 100 kB, and at most about 64 MB."""
 FIRST: Final = 0
-"""The node of the first URL."""
+"""The index of the node at the first URL."""
 
 T = TypeVar("T")
 
@@ -45,20 +45,22 @@ class Call(Generic[T]):
     query: Mapping[str, str | float | list[str]] = field(default_factory=dict)
     body: bytes | None = None
     only: int | None = None
-    """The only node that may get it: a condition holds at one node, and a tag belongs to one."""
+    """The index of the only node that may receive this request, or `None` to allow failover.
+    Conditions and tags apply to one node.
+    """
     copies: Copies | None = None
-    """The copies that the request asks for; None is the node's default."""
+    """The requested number of copies, or `None` for the node's default."""
     shows_absence: Callable[[T], bool] = lambda _: False
     """Whether the caller concludes from this result that keys do not exist."""
 
     @property
     def waits_for_copies(self) -> bool:
-        """Whether it asks the node to wait for other nodes."""
+        """Whether the request makes the node wait for other nodes to store the write."""
         return self.copies not in {None, 1}
 
     @property
     def is_read(self) -> bool:
-        """Whether it changes nothing, so that it may be repeated."""
+        """Whether the request only reads, which makes it safe to retry."""
         return self.method == "GET"
 
     def request(self) -> dict[str, Any]:
@@ -74,7 +76,8 @@ class Call(Generic[T]):
 
     def parse_response(self, response: httpx.Response) -> T:
         """Return the result in the response. Raises `ClientError`."""
-        # First, because a write that lacks copies raises an error, but is made.
+        # Log warnings before parsing, because an unconfirmed write raises an exception even though
+        # it was stored.
         if not self.is_read:
             log_warnings(response)
         try:
@@ -86,11 +89,13 @@ class Call(Generic[T]):
         return result
 
     def needs_readiness(self, response: httpx.Response, result: T) -> bool:
-        """Whether we must ask `/readyz` before we trust this result. Raises `Unavailable`.
+        """Return whether to check `/readyz` before trusting that keys are missing.
 
-        The mark `behind` has two causes. A node whose first fetch has stalled lacks the state. But
-        a node that has caught up, and whose quota refuses more, must still list its keys, or nobody
-        could delete there. Only `/readyz` tells them apart.
+        `Gossip-Stale: behind` has two causes. If the node's initial download has stalled, its
+        listing can't be trusted. If the node has only reached its quota, the client must still list
+        its keys, or nobody could delete them. Only `/readyz` tells the two apart.
+
+        Raises `Unavailable` for `Gossip-Stale: provisional`.
         """
         mark = response.headers.get(STALE) if self.shows_absence(result) else None
         if mark == "provisional":
@@ -99,13 +104,13 @@ class Call(Generic[T]):
 
 
 class KeyPage(NamedTuple):
-    """Part of the state, in the order of keys, deletions included."""
+    """One page of a listing, sorted by key and including tombstones."""
 
     changes: tuple[Change, ...]
     next: "Call[KeyPage] | None"
     """The call for the next page; None on the last."""
     stale: str = ""
-    """The `Gossip-Stale` header: why the node may lack keys."""
+    """The `Gossip-Stale` header, which gives the reason why keys may be missing."""
 
     def entries(self) -> list[Entry]:
         """Return the entries that have a value."""
@@ -145,7 +150,7 @@ def set_value(
 
     wanted = {"key": key, "value": value, "ttl": ttl, "ifVersion": if_version}
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
-    # Not PUT: a proxy may send that again to another process when the first is slow.
+    # Use POST rather than PUT, because a proxy may resend a slow PUT to another process.
     body = json_text(given | copies_option(copies))
     only = None if if_version is None else FIRST
     return Call(read, "POST", "gossip/data", body=body, only=only, copies=copies)
@@ -161,9 +166,9 @@ def delete(key: str, *, if_version: int | None, copies: Copies | None = None) ->
 def page(
     prefix: str, after: str = "", limit: int = PAGE, *, partial: bool = False
 ) -> Call[KeyPage]:
-    """List up to `limit` keys that begin with `prefix`, after the key `after`.
+    """List up to `limit` keys that start with `prefix` and sort after the key `after`.
 
-    With `partial`, the caller takes what any node has, and heeds `KeyPage.stale` itself.
+    With `partial`, an incomplete node isn't an error, and the caller must check `KeyPage.stale`.
     """
 
     def read(response: httpx.Response) -> KeyPage:
@@ -178,7 +183,10 @@ def page(
 
 
 class _DefaultStatus(str):
-    """The status of a caller who names none: `all`, but a search by tag finds active members."""
+    """The default `status` argument, which means `all`, or `active` in a search by tag.
+
+    It has its own type so that it can be told apart from an explicit `"all"`.
+    """
 
     __slots__ = ()
 
@@ -210,7 +218,7 @@ class Roster(NamedTuple):
 
     members: list[Member]
     stale: str
-    """The `Gossip-Stale` header: why the node may lack members."""
+    """The `Gossip-Stale` header, which gives the reason why members may be missing."""
 
 
 def roster() -> Call[Roster]:
@@ -264,7 +272,7 @@ def health() -> Call[Health]:
 
 
 def change(key: str, payload: Mapping[str, Any]) -> Change:
-    """Return the change that the state or an event describes: without `value`, a deletion."""
+    """Convert a listed entry or an event to a `Change`. A payload without `value` is a delete."""
     deleted = "value" not in payload
     expires_at = None if deleted else payload.get("expiresAt")
     return Change(key, payload.get("value"), payload["version"], expires_at, deleted)
@@ -311,7 +319,7 @@ def _member(payload: Mapping[str, Any]) -> Member:
 
 
 def checked_key(key: str) -> str:
-    """Return the key. Raises `BadRequest` if no node can have it."""
+    """Return the key unchanged, or raise `BadRequest` if it is empty or invalid Unicode."""
     if not key:
         raise BadRequest("the key is empty")
     try:
@@ -324,7 +332,7 @@ def checked_key(key: str) -> str:
 def required_version(
     only_if: object, if_version: int | None, *, if_absent: bool = False
 ) -> int | None:
-    """Return the `ifVersion` for a condition in either spelling. Raises `BadRequest`."""
+    """Convert the condition arguments to an `ifVersion` value. Raises `BadRequest`."""
     if if_absent and if_version not in (None, 0):
         raise BadRequest("if_absent and if_version cannot both hold: give one of them")
     if only_if is None:
@@ -340,7 +348,10 @@ def required_version(
 
 
 def copies_option(copies: Copies | None) -> dict[str, Copies]:
-    """Return the option of a write. Raises `BadRequest`: an older node may ignore a wrong one."""
+    """Return the `copies` option for a request, or raise `BadRequest` if it is invalid.
+
+    The client validates the option itself, because an older node might ignore an invalid one.
+    """
     if copies is None:
         return {}
     if copies == "all" or (type(copies) is int and copies >= 1):

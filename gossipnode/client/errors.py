@@ -1,101 +1,156 @@
-"""The exceptions of the client.
+"""The client's exceptions, which are all subclasses of `ClientError`.
 
-    ClientError
-    ├── BadRequest        the URL, the key, the value or an option cannot be used; nothing was done
-    ├── Refused           the node wants a token, or this client may not write; nothing was done
-    │   └── StateFull     the write would grow the state beyond the node's quota
-    ├── KeyMissing        there is nothing to delete under this key
-    ├── MemberMissing     there is no such member to forget, or it cannot get messages
-    ├── ConditionFailed   the condition of the write does not hold; nothing was written
-    ├── Unreachable       no connection could be made; nothing was done
-    ├── Unavailable       the node cannot do it now; nothing was written, try again later
-    │   └── Congested     a full queue or a rate limit refused a message; nothing was sent
-    ├── AnswerLost        the response was lost; the write or the message may have arrived
-    ├── Unconfirmed       the write is made, but fewer nodes than wanted have confirmed a copy
-    ├── UnexpectedAnswer  the response is not from a node: perhaps the URL is wrong
-    │   └── Unsupported   the node is too old for this request; nothing was done
-    └── WaitTimeout       the key did not come in time
-
-`retry` says which requests are repeated after `Unreachable` and `Unavailable`, and where.
+The `retry` module decides which requests are retried after `Unreachable` and `Unavailable`, and on
+which node.
 """
 
 
 class ClientError(Exception):
-    """The base of all exceptions of the client; its text is one line for people."""
+    """The base class of all exceptions that the client raises.
+
+    The message is one line of text for people to read. In code, use the exception's class and its
+    `reason` instead. This class is unrelated to `gossip.services.GossipError`.
+
+    Attributes:
+        key: The key that caused the request to be rejected, or `None`. For a batch, it tells you
+            which write failed.
+        reason: The node's code for the cause, such as `"quota"`, or `None` if there is no code.
+    """
 
     def __init__(self, *arguments: object, key: str | None = None) -> None:
         super().__init__(*arguments)
         self.key = key
-        """The key that caused a batch to be refused, if one did."""
         self.reason: str | None = None
-        """The node's code for a refusal, such as `quota`, if it gives one."""
 
 
 class BadRequest(ClientError):
-    """The URL, the key, the value or an option cannot be used, or the client is closed."""
+    """A URL, key, value or option is invalid, or the client is closed.
+
+    The request had no effect, and retrying it unchanged won't help.
+    """
 
 
 class Refused(ClientError):
-    """The node wants a token, or this client may not write."""
+    """The node doesn't permit the request, so the request had no effect.
+
+    Usually the token is missing or invalid, or doesn't give access to this key, topic or tag. A
+    node also refuses to send messages if other nodes can't authenticate its ID.
+    """
 
 
 class StateFull(Refused):
-    """The write would grow the state beyond the node's `GOSSIP_MAX_STATE_BYTES`."""
+    """The write would exceed the node's storage quota, so nothing was written.
+
+    Delete some keys, or raise the node's `GOSSIP_MAX_STATE_BYTES` setting.
+    """
 
 
 class KeyMissing(ClientError):
-    """The key to delete had no value on the node that handled the request."""
+    """The key that you tried to delete doesn't exist on the node that handled the request.
+
+    A delete without a condition still removes a value that hasn't replicated to that node yet.
+    Reading a missing key returns `None` instead of raising this exception.
+    """
 
 
 class MemberMissing(ClientError):
-    """The node knows no member with this id, or that member cannot get messages."""
+    """The node doesn't know a member with this ID, or that member can't receive messages."""
 
 
 class ConditionFailed(ClientError):
-    """The condition of the write does not hold, or the member to forget is connected."""
+    """The condition of a write wasn't met, so nothing was written.
+
+    Read the key again to get its current version before you retry. This exception is also raised if
+    you try to forget a member that is still connected, or to remove a tag that comes from the
+    `GOSSIP_TAGS` setting.
+    """
 
 
 class Unreachable(ClientError):
-    """No connection to the node could be made."""
+    """The client couldn't connect to a node.
+
+    The request was never sent, so it is safe to retry.
+    """
 
 
 class Unavailable(ClientError):
-    """The node, or a proxy in front of it, cannot do it now."""
+    """The node, or a proxy in front of it, can't handle the request at the moment.
+
+    For example, the node may still be downloading the data, too few nodes may be connected to
+    satisfy `copies`, or a rate limit may apply. The request had no effect, so it is safe to retry
+    later.
+
+    Attributes:
+        retry_after: How many seconds to wait if the response was 429 Too Many Requests. For every
+            other cause, it is `None`.
+
+    Examples:
+        Retry once after a rate limit:
+
+        >>> import time
+        >>> from gossipnode.client import Client, Unavailable
+        >>> with Client("http://localhost:3001") as node:
+        ...     try:
+        ...         entry = node.set("config/limit", 10)
+        ...     except Unavailable as error:
+        ...         if error.retry_after is None:
+        ...             raise
+        ...         time.sleep(error.retry_after)
+        ...         entry = node.set("config/limit", 10)
+    """
 
     retry_after: float | None = None
-    """The seconds to wait if the request was throttled with status 429, and otherwise None."""
 
 
 class Congested(Unavailable):
-    """A message was refused with status 429, so nothing was sent."""
+    """A message was rejected with 429 Too Many Requests, so nothing was sent.
+
+    If the node's queue of outgoing messages is full, the client retries before it raises this
+    exception. It retries on the same node, so that your messages stay in order.
+
+    Attributes:
+        throttled: `True` if a rate limit rejected the request, and `False` if the queue is full.
+        retry_after: How many seconds the node asks you to wait.
+    """
 
     throttled: bool = False
-    """True if a rate limit refused the request, and False if the node's message queue is full."""
 
     retry_after: float = 1.0
-    """Seconds that the node asks senders to wait."""
 
 
 class AnswerLost(ClientError):
-    """A write or a message was sent, and no response says what became of it."""
+    """A write or message was sent to the node, but the client doesn't know the outcome.
+
+    The node may or may not have accepted the request. The client doesn't retry, because that could
+    overwrite a newer value or deliver a message twice. After a write, read the key to find out what
+    happened.
+    """
 
 
 class Unconfirmed(ClientError):
-    """The write is made and spreads, but fewer nodes than wanted have confirmed a copy."""
+    """The write was stored, but fewer nodes than `copies` confirmed it in time.
+
+    The write will still replicate, so don't retry it.
+
+    Attributes:
+        copies: The number of nodes that are known to have the write on disk.
+    """
 
     def __init__(self, *arguments: object, copies: int = 1, key: str | None = None) -> None:
         super().__init__(*arguments, key=key)
         self.copies = copies
-        """Nodes that are known to have the write on their disks."""
 
 
 class UnexpectedAnswer(ClientError):
-    """The response is not from a node: perhaps the URL is wrong."""
+    """The response doesn't look like a response from a node.
+
+    Check that the URL is correct, including its path, and that it doesn't redirect.
+    """
 
 
 class Unsupported(UnexpectedAnswer):
-    """The node is too old for this request."""
+    """The node runs a release that is too old for this request, so the request had no effect."""
 
 
 class WaitTimeout(ClientError):
-    """The key did not come in time."""
+    """The key that `wait` was waiting for didn't appear or change within the time limit."""

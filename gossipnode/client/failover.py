@@ -1,10 +1,14 @@
-"""Failover: chooses the node for each request. Also keeps connections apart after a fork.
+"""Chooses the node for each request, and keeps connections separate after a fork.
 
-A node is healthy while it responds without a mark, which is the value of the header `Gossip-Stale`.
-With a mark it is stale. The client leaves a stale node for a healthy one. It fails back to the
-first URL, which has its tags and conditions, once that has been healthy for the hold-down time. It
-learns this from ordinary responses, heartbeats and probes. It has no thread of its own, so it sends
-the probes that are due before a request, and between two parts of a stream.
+In this package, a node's `mark` is the value of its `Gossip-Stale` header. A node is stale if it
+sends that header, and healthy if it responds without it. The client switches from a stale node to a
+healthy one.
+
+Tags and conditional writes always use the first URL, so the client returns to that node (failback)
+once it has been healthy for the hold-down time.
+
+The client learns about health from ordinary responses, heartbeats and probes. It has no background
+thread, so it sends any probes that are due before a request, or between two chunks of a stream.
 """
 
 import math
@@ -21,27 +25,34 @@ from gossipnode.client.responses import STALE
 from gossipnode.client.throttling import MAX_WAIT, parse_retry_after
 
 PROBE_INTERVAL: Final = 2.0
-"""Seconds for which a response shows the health of a node."""
+"""How many seconds a response counts as evidence of a node's health."""
 PROBE_TIMEOUT: Final = 1.0
-"""Seconds. A probe delays the caller, so this is short."""
+"""The timeout of a probe in seconds. It is short because probes delay the caller."""
 SILENT_INTERVAL: Final = 10.0
-"""Seconds between the probes of a node that lets them time out. They then take a tenth of the
-caller's time."""
+"""The seconds between probes of a node whose last probe timed out. This limits such probes to a
+tenth of the caller's time.
+"""
 PROBES: Final = 3
-"""Probes in a row, so that a long list of silent nodes does not stall the caller."""
+"""The maximum number of consecutive probes, so that many unresponsive nodes can't stall a call."""
 HOLD_DOWN: Final = 5.0
-"""Seconds for which the first node must be healthy before failback; each relapse doubles them."""
+"""How many seconds the first node must be healthy before failback. The time doubles whenever the
+node fails again after recovering.
+"""
 LONGEST_HOLD_DOWN: Final = 60.0
-"""The longest hold-down, in seconds. A node that stays healthy for twice as long starts again with
-the shortest."""
+"""The maximum hold-down in seconds. If a node stays healthy for twice this long, its hold-down is
+reset to `HOLD_DOWN`.
+"""
 REPLICATION: Final = 1.0
-"""Seconds after a write in which there is no failback: the first node may still lack it."""
+"""How many seconds failback is postponed after a write, so that the write can reach the first node.
+"""
 
 T = TypeVar("T")
 
 INHERITED: Final[list[object]] = []
-"""Responses that the parent process was reading at a fork. The garbage collector would close them,
-which takes the parent's locks and removes the socket from the parent's event loop."""
+"""Responses that the parent process was reading when it forked. The child keeps them here so that
+the garbage collector doesn't close them, which would acquire the parent's locks and remove the
+socket from the parent's event loop.
+"""
 
 
 @dataclass(slots=True)
@@ -56,7 +67,7 @@ class _NodeHealth:
     hold_down: float = 0.0
 
     def is_stale(self, *, listing: bool = False) -> bool:
-        # `partial` is about one listing: no probe or heartbeat has it.
+        # `partial` describes a single listing, and never appears on probes or heartbeats.
         return bool(self.mark) and (listing or self.mark != "partial")
 
     def mark_unhealthy(self, now: float) -> None:
@@ -69,9 +80,9 @@ class _NodeHealth:
 
 
 class NodeSelector:
-    """Chooses among the nodes of a client, which are numbered in the order of their URLs.
+    """Chooses among a client's nodes, which are numbered in the order of their URLs.
 
-    Threads need no lock: if two of them disagree, a request begins at another node.
+    It needs no lock, because a race between threads only makes a request start at a different node.
     """
 
     def __init__(self, count: int, clock: Callable[[], float] = time.monotonic) -> None:
@@ -83,7 +94,7 @@ class NodeSelector:
         self._is_pinned = False
 
     def choose(self, tried: Collection[int] = ()) -> int:
-        """Return the node to ask next. At least one must not be among the `tried`."""
+        """Return the next node to try. At least one node must not be in `tried`."""
         first = self._preferred
         in_order = ((first + step) % self.count for step in range(self.count))
         return next(node for node in in_order if node not in tried)
@@ -93,7 +104,7 @@ class NodeSelector:
         self._preferred = node
 
     def note_write(self, node: int) -> None:
-        """Prefer the node that has made a write: the next read should find it."""
+        """Prefer the node that stored a write, so that the next read sees that write."""
         self._preferred, self._written_at = node, self.clock()
 
     def pin(self, node: int) -> None:
@@ -101,7 +112,7 @@ class NodeSelector:
         self._preferred, self._is_pinned = node, True
 
     def take_pin(self) -> bool:
-        """Return whether `pin` was called since the last time."""
+        """Return whether `pin` was called, and clear the pin."""
         was_pinned, self._is_pinned = self._is_pinned, False
         return was_pinned
 
@@ -112,7 +123,7 @@ class NodeSelector:
             self._preferred = (node + 1) % self.count
 
     def note(self, node: int, mark: str) -> None:
-        """Remember a response or a heartbeat; `mark` is empty if it has none."""
+        """Record a response or heartbeat. `mark` is its `Gossip-Stale` value, or empty."""
         now, health = self.clock(), self._health[node]
         health.mark = mark
         if health.is_stale():
@@ -122,7 +133,7 @@ class NodeSelector:
         health.seen_at, health.next_probe = now, now + PROBE_INTERVAL
 
     def note_response(self, node: int, response: httpx.Response) -> None:
-        """Remember the mark of a response that the client can use."""
+        """Record the `Gossip-Stale` header of a usable response."""
         self.note(node, response.headers.get(STALE, ""))
 
     def note_failure(
@@ -135,11 +146,11 @@ class NodeSelector:
         health.next_probe = now + max(interval, min(retry_after or 0.0, MAX_WAIT))
 
     def has_marked(self, node: int) -> bool:
-        """Whether the last response of this node had a mark."""
+        """Whether the node's last response had a `Gossip-Stale` header."""
         return bool(self._health[node].mark)
 
     def probes(self, node: int, *, listing: bool = False) -> Iterator["Probe"]:
-        """Yield the probes that `better` needs. Send each before you take the next."""
+        """Yield the probes that `better` needs. Send each one before requesting the next."""
         for _ in range(PROBES):
             now = self.clock()
             others = self._alternatives(node, listing=listing)
@@ -151,13 +162,19 @@ class NodeSelector:
                 return
 
     def stream_probes(self, node: int) -> Iterator["Probe"]:
-        """Like `probes`, but first probe this node if its stream is too busy for heartbeats."""
+        """Yield the probes that are due during a stream.
+
+        A busy stream has no heartbeats, so the stream's own node may need a probe too.
+        """
         if self.count > 1 and self.clock() > self._health[node].next_probe + PROBE_INTERVAL:
             yield self._probe(node)
         yield from self.probes(node)
 
     def better(self, node: int, *, listing: bool = False) -> int:
-        """Return the node to move to, or else this one. With `listing`, `partial` is stale too."""
+        """Return the node to switch to, or `node` itself if there is no better one.
+
+        With `listing`, a node that sent `Gossip-Stale: partial` also counts as stale.
+        """
         is_urgent = self._health[node].is_stale(listing=listing)
         oldest = self.clock() - PROBE_INTERVAL
         for other in self._alternatives(node, listing=listing):
@@ -170,13 +187,14 @@ class NodeSelector:
     def reconsider(self, *, is_read: bool) -> None:
         """Prefer a better node, if there is one."""
         current, now = self._health[self._preferred], self.clock()
-        # A client that writes without a pause fails back too, but later, and with a write.
+        # A client that writes continuously would postpone failback forever. After the longest
+        # hold-down, let it fail back on a write.
         is_overdue = not is_read and now - self._health[FIRST].healthy_since > LONGEST_HOLD_DOWN
         if current.is_stale() or is_overdue or now - self._written_at >= REPLICATION:
             self._preferred = self.better(self._preferred)
 
     def _probe(self, node: int) -> "Probe":
-        # Other threads and tasks need not send the same probe.
+        # Postpone the next probe now, so that other threads and tasks don't send a duplicate.
         self._health[node].next_probe = self.clock() + PROBE_INTERVAL
         return Probe(self, node)
 
@@ -194,7 +212,8 @@ class Probe:
 
     def request(self) -> dict[str, Any]:
         """Return the arguments of `request` of an `httpx` client."""
-        # Any token may ask this, and it costs the node nothing. `/readyz` has no mark.
+        # This request is cheap, and every token permits it. `/readyz` wouldn't work, because it has
+        # no `Gossip-Stale` header.
         return {"method": "HEAD", "url": "gossip/events", "timeout": PROBE_TIMEOUT}
 
     def finish(self, outcome: httpx.Response | Exception) -> None:
@@ -209,10 +228,10 @@ class Probe:
 
 
 class PerProcess(Generic[T]):
-    """An object that a forked process must not share with its parent: sockets and locks.
+    """Holds one instance per process of an object that contains sockets or locks.
 
-    The child keeps the parent's object and never touches it. No lock guards the objects, because
-    a fork could copy it while another thread holds it.
+    A forked child keeps a reference to the parent's instance, but never uses it. There is no lock,
+    because a fork could copy the lock while another thread holds it.
     """
 
     def __init__(self, make: Callable[[], T]) -> None:

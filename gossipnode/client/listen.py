@@ -1,14 +1,16 @@
-"""Streams of messages: a listener, and the replies to a query. No I/O.
+"""The state of message streams, both for listeners and for replies to a query. No I/O.
 
-The client sends `request` to the node that `begin` names, and passes what it receives to `receive`
-until `is_over`. If the connection ends before that, it waits for `retry_delay` and begins again.
+The client calls `begin` to choose a node, sends `request` to it, and passes each chunk of the
+response to `receive` until `is_over` is true. After each chunk, the client sends the `probes`, and
+disconnects if `should_reconnect` returns true. If the connection ends early, the client waits for
+`retry_delay` and starts again.
 
-Nodes keep no messages. So a listener cannot resume, and reports a gap instead. A query that may
+Nodes don't store messages, so a listener can't resume, and reports a gap instead. A query that may
 have been sent is never sent again.
 
-After each part the client sends the `probes`, and disconnects if `should_reconnect`. A listener
-leaves a working connection only when it has no backlog, and delivers its last part once it is
-connected again. So it misses only what comes while it connects, however slow its caller is.
+A listener leaves a working connection only when it has no backlog, and holds back the last chunk
+until it has reconnected. That way, even a slow caller misses only the messages that are sent during
+the reconnection itself.
 """
 
 import logging
@@ -31,13 +33,15 @@ from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
 from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, log_move
 
 WAIT: Final = 5.0
-"""Seconds for which a query takes replies, unless the caller says otherwise."""
+"""The default number of seconds for which a query waits for replies."""
 SHORT_IDLE_TIMEOUT: Final = 3.0 * HEARTBEAT
-"""Seconds without a byte after which a listener of several nodes leaves one. It is longer than that
-of a watch, because a needless change loses messages."""
+"""The seconds of silence after which a listener with several URLs switches nodes. Watches switch
+sooner, but a listener loses messages whenever it switches.
+"""
 MAX_RUNS: Final = 20_000
-"""The most senders whose last position we keep: a node's limit of members. A sender that restarts
-counts anew."""
+"""The maximum number of senders whose last position is remembered, which equals a node's member
+limit. Each run of a sender, from start to stop, counts separately.
+"""
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -69,18 +73,18 @@ class MessageReader(ABC, Generic[T_co]):
 
     @abstractmethod
     def receive(self, received: bytes) -> Iterator[T_co | None]:
-        """Yield the items in these bytes. The stream begins with one None, once it is open."""
+        """Yield the items in these bytes. A single `None` comes first, when the stream opens."""
 
     @abstractmethod
     def retry_delay(self, error: Exception | None) -> float:
         """Return the seconds to wait before the next connection. Raises `ClientError`."""
 
     def probes(self) -> Iterator[Probe]:
-        """Yield the probes to send after a part of the stream."""
+        """Yield the probes to send after a chunk of the stream."""
         return iter(())
 
     def should_reconnect(self) -> bool:
-        """Whether to close this connection, in order to move."""
+        """Whether to close this connection in order to switch to another node."""
         return False
 
 
@@ -98,7 +102,8 @@ class Subscriber(MessageReader[Message | Gap]):
         clock: Callable[[], float] = time.monotonic,
         wall_clock: Callable[[], float] = time.time,
     ) -> None:
-        # Not the nodes of the client: the first URL has the tags, so it gets the queries.
+        # Use a separate `NodeSelector` that starts at the first URL. That node has the client's
+        # tags, so queries for this listener are addressed to it.
         nodes, startup = NodeSelector(len(urls), clock), Startup(startup_timeout, clock)
         super().__init__(
             Attempts(nodes, retries, timeout, is_read=True, startup=startup, max_wait=None)
@@ -113,12 +118,12 @@ class Subscriber(MessageReader[Message | Gap]):
         self._move_to: int | None = None
         self._must_move = False
         self._held: list[Message | Gap | None] = []
-        """The last items of the connection before a move."""
+        """The last items from the old connection, held back until the new one is open."""
         self._offsets: tuple[float, float] | None = None
         """The offsets of our wall clock and of our monotonic clock to the node's clock, as of the
         `hello` event."""
         self._last: dict[tuple[str, int], list[int]] = {}
-        """By sender and run: the position of the last message."""
+        """The position of the last message from each run of each sender."""
 
     def request(self) -> dict[str, Any]:
         has_others = self.nodes.count > 1
@@ -143,7 +148,8 @@ class Subscriber(MessageReader[Message | Gap]):
             if not isinstance(item, Message) or late <= 0:
                 yield item
             elif late > self._backlog.age:
-                # A node sends no query that is over, so its clock has been set back.
+                # The backlog is too short to explain the delay, and a node never delivers an
+                # expired query. Its clock must have been set back, so ignore the deadline.
                 yield replace(item, deadline=None)
             else:
                 line = "skipping the query %r from %s: its asker gave up %.1f s ago"
@@ -182,21 +188,26 @@ class Subscriber(MessageReader[Message | Gap]):
         if "now" in hello:
             now = hello["now"] / 1000
             self._offsets = self._wall_clock() - now, self.nodes.clock() - now
-        # The gap comes only now, so that whoever catches up after it misses nothing more.
+        # Report the gap only after reconnecting, so that a caller who recovers in response to it
+        # can't miss further messages.
         items, self._held = [*self._held, Gap() if self._is_open else None], []
         self._is_open = self._is_connected = True
         return items
 
     def _offset(self) -> float | None:
-        """Return the seconds by which our wall clock is ahead of the node's; in doubt, more."""
+        """Return how many seconds the local wall clock is ahead of the node's clock."""
         if self._offsets is None:
             return None
-        # If ours was set, the node's may have been set with it, or not.
+        # If the local clock was adjusted, the node's may or may not have been adjusted too. Use the
+        # larger offset, so that a query never expires early.
         wall, monotonic = self._offsets
         return max(wall, monotonic + self._wall_clock() - self.nodes.clock())
 
     def _advance(self, sender: str, position: list[int] | None) -> bool:
-        """Note the position of a message. Returns False for a repeat: the next node may lag."""
+        """Record a message's position, and return `False` if the message is a duplicate.
+
+        Duplicates occur after a failover to a node that lags behind the previous one.
+        """
         if not position:
             return True
         run = sender, position[0]
@@ -225,7 +236,7 @@ class Subscriber(MessageReader[Message | Gap]):
         return backoff(1)
 
     def _restart(self) -> None:
-        """Begin a round over all nodes. Once the caller has the stream, the rounds have no end."""
+        """Start trying the nodes again. Once the caller has the stream, retries are unlimited."""
         retries = sys.maxsize if self._is_open else self._retries
         self._attempts = Attempts(self.nodes, retries, self._timeout, is_read=True, max_wait=None)
         self._is_connected = False
@@ -233,7 +244,7 @@ class Subscriber(MessageReader[Message | Gap]):
 
 
 class QueryStream(MessageReader[Message]):
-    """Sends a query, and takes replies until the node says that the time is over."""
+    """Sends a query, and yields replies until the node reports that the wait has ended."""
 
     # The caller must learn that the query was sent and that replies may be missing.
     ends_on_close = False
@@ -246,7 +257,7 @@ class QueryStream(MessageReader[Message]):
 
     def request(self) -> dict[str, Any]:
         timeout = self._attempts.timeout
-        # Heartbeats bridge the time without replies.
+        # Heartbeats keep the read from timing out while no replies arrive.
         timeout.read = max(timeout.read or 0.0, 3.0 * HEARTBEAT)
         query = {"params": {"heartbeat": str(HEARTBEAT)}, "timeout": timeout}
         return self._call.request() | query
@@ -274,7 +285,7 @@ class QueryStream(MessageReader[Message]):
 
 
 def _message(event: ServerSentEvent, via: str = "", offset: float | None = None) -> Message:
-    """`offset`: seconds by which our clock is ahead of the node's, if that is known."""
+    """Parse a message. `offset` is how many seconds the local clock is ahead of the node's."""
     payload = event.data
     try:
         to, reply, due = (

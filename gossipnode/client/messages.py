@@ -16,19 +16,23 @@ PATH: Final = "gossip/messages"
 
 
 def send(topic: str, value: object, to: str | None, wait: float | None = None) -> Call[None]:
-    """Send one message; with `wait` as a query, whose response is a stream."""
+    """Build the request for one message. With `wait`, it is a query whose response is a stream."""
     body = _message(topic, value, to) | ({} if wait is None else {"wait": wait})
     return Call(_sent, "POST", PATH, body=json_text(body))
 
 
 def send_many(pairs: Sequence[tuple[str, object]], to: str | None) -> Call[None]:
-    """Send pairs of topic and value in order, all or none."""
+    """Build the request for several messages, which the node accepts or rejects together."""
     body = {"messages": [_message(topic, value, to) for topic, value in pairs]}
     return Call(_sent, "POST", PATH, body=json_text(body))
 
 
 def reply(message: Message, value: object, urls: Sequence[str]) -> Call[None]:
-    """Reply through the node that delivered the query: the asker knows replies by their sender."""
+    """Build the request for a reply.
+
+    It must go through the node that delivered the query, because the recipient identifies a reply
+    by its sender.
+    """
     if not message.reply:
         raise BadRequest("the message is no query, so it takes no reply")
     only = urls.index(message.via) if message.via in urls else None
@@ -36,7 +40,7 @@ def reply(message: Message, value: object, urls: Sequence[str]) -> Call[None]:
 
 
 def check_events(response: httpx.Response) -> None:
-    """Raise `ClientError` for a response that is no stream of messages or replies."""
+    """Raise `ClientError` unless the response is an event stream."""
     if not response.is_success:
         _sent(response)
     check_stream(response)
@@ -44,7 +48,8 @@ def check_events(response: httpx.Response) -> None:
 
 
 def _message(topic: str, value: object, to: str | None) -> dict[str, object]:
-    # An unset variable of a script must not turn a message for one into a message for all.
+    # Reject an empty ID, so that an unset variable in a script can't turn a private message into a
+    # broadcast.
     if to == "":
         raise BadRequest("the id of the member is empty")
     return {"topic": topic, "value": value} | ({} if to is None else {"to": to})

@@ -8,38 +8,57 @@ from typing import Any, Final, Literal, Self, TypeAlias
 from gossipnode.client.errors import BadRequest
 
 Copies: TypeAlias = int | Literal["all"]
-"""Nodes that must have a write on their disks, the asked one included; or every active one."""
+"""How many nodes must store a write, including the node that handles it. `"all"` means every active
+node.
+"""
 
 _NO_VALUE: Final = object()
-"""Not None, which is JSON's `null`."""
+"""The default value of a `Write`. The default can't be `None`, because that means JSON's `null`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A key that has a value."""
+    """A key together with its value, version and expiry time.
+
+    An `Entry` is always truthy, even when the value is `False` or `None`.
+
+    Attributes:
+        key: The key.
+        value: The value, decoded from JSON.
+        version: The version of this value, which you can pass as `if_version` in a conditional
+            write. When two writes conflict, the higher version wins on all nodes.
+        expires_at: When the key expires, as Unix time in milliseconds, or `None` if it never does.
+    """
 
     key: str
     value: Any
-    """The JSON value as Python objects."""
     version: int
-    """For `if_version` of a write. The greater version wins on all nodes."""
     expires_at: int | None = None
-    """Milliseconds since 1970; None if the key does not expire."""
 
     @property
     def data(self) -> Any:
-        """`value`, as `gossip.services` spells it."""
+        """The decoded value. It equals `value`, but `data` also works in `gossip.services`."""
         return self.value
 
 
 @dataclass(frozen=True, slots=True)
 class Absent:
-    """For `only_if`: the key has no value."""
+    """A condition for `only_if` that is met if the key doesn't exist.
+
+    It is equivalent to `if_version=0`. The client doesn't accept the class of the same name from
+    `gossip.services`.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class AtVersion:
-    """For `only_if`: the key has this version."""
+    """A condition for `only_if` that is met if the key currently has this version.
+
+    The client doesn't accept the class of the same name from `gossip.services`.
+
+    Attributes:
+        version: The required version, which must be at least 1.
+    """
 
     version: int
 
@@ -49,18 +68,33 @@ Condition: TypeAlias = Absent | AtVersion
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """One write of a batch: a value for a key, or with `delete` its deletion."""
+    """One write or delete to pass to `Client.batch` or `AsyncClient.batch`.
+
+    Attributes:
+        key: The key to write or delete.
+        value: The value to store. `None` is stored as JSON's `null`, and doesn't delete the key.
+        delete: Delete the key. Omit `value` in this case.
+        ttl: Expire the key after this many seconds.
+        if_version: Reject the whole batch unless the key currently has this version. `0` means that
+            the key must not exist.
+        only_if: The condition as an object, either `Absent()` or `AtVersion(version)`. You can't
+            combine it with `if_version`.
+
+    Raises:
+        BadRequest: If you pass neither a value nor `delete=True`.
+
+    Examples:
+        >>> from gossipnode.client import Write
+        >>> writes = [Write("banner", "Back soon", ttl=600), Write("flags/sale", delete=True)]
+    """
 
     key: str
     value: Any = _NO_VALUE
     _: KW_ONLY
     delete: bool = False
     ttl: float | None = None
-    """Seconds until the key expires."""
     if_version: int | None = None
-    """The version that the key must have; 0 means that it must have no value."""
     only_if: Condition | None = None
-    """Instead of `if_version`, as `gossip.services` spells it."""
 
     def __post_init__(self) -> None:
         if self.value is _NO_VALUE:
@@ -72,23 +106,32 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """The state of a key after a change."""
+    """The state of a key after a write or a delete, as reported by `watch` and `batch`.
+
+    Attributes:
+        key: The key that changed.
+        value: The new value, decoded from JSON, or `None` after a delete.
+        version: The version of the write or delete. In a watch, it is `None` if the key has
+            vanished and the node has no record of the delete. In the result of a batch, it is `0`
+            if the key to delete didn't exist.
+        expires_at: When the key expires, as Unix time in milliseconds, or `None` if it never does.
+        deleted: Whether the key was deleted.
+    """
 
     key: str
     value: Any = None
     version: int | None = None
-    """None for a deletion that the node itself has forgotten meanwhile."""
     expires_at: int | None = None
     deleted: bool = False
 
     @property
     def data(self) -> Any:
-        """`value`, as `gossip.services` spells it."""
+        """The decoded value. It equals `value`, but `data` also works in `gossip.services`."""
         return self.value
 
     @property
     def entry(self) -> Entry | None:
-        """The same as an `Entry`; None if the key is deleted."""
+        """The key's new `Entry`, or `None` if the key was deleted."""
         if self.deleted or self.version is None:
             return None
         return Entry(self.key, self.value, self.version, self.expires_at)
@@ -96,75 +139,115 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node of the cluster, as the responding node sees it."""
+    """A node of the cluster, as seen by the node that responded.
+
+    Attributes:
+        node_id: The member's unique ID.
+        status: `"active"` if the member is responding, `"suspected"` if it has stopped responding,
+            `"lost"` if it has been suspected for too long, or `"inactive"` if it shut down cleanly.
+            `watch_members` also reports `"removed"` for a member that is no longer listed.
+        api_endpoint: The URL of the member's HTTP API, or `None` if it is unknown.
+        gossip_endpoint: The WebSocket URL that other nodes connect to, or `None` if it is unknown.
+        region: The region that the member is configured with.
+        version: The version string that the member announces. For its release of gossipnode, use
+            `software` instead.
+        last_seen: When the member was last seen, or `None` if that is unknown.
+        name: The member's display name, or an empty string.
+        software: The release of gossipnode that the member runs, or an empty string if it is
+            unknown.
+        tags: The member's tags, as a mapping from name to value.
+        encryption: How the connection to the member is encrypted. It is `"keys"` if the nodes
+            encrypt the traffic themselves, `"tls"` if only TLS protects it, and `"none"` if it is
+            unencrypted. It is `None` if there is no connection.
+    """
 
     node_id: str
     status: str
-    """`active`, `suspected`, `inactive` or `lost`; in a watch also `removed`."""
     api_endpoint: str | None
     gossip_endpoint: str | None
     region: str
     version: str
     last_seen: datetime | None
     name: str = ""
-    """Its display name, if it has one."""
     software: str = ""
-    """The release that it runs, if it says so."""
     tags: Mapping[str, str] = field(default_factory=dict, hash=False)
     encryption: str | None = None
-    """What encrypts the link to it: `keys`, only `tls`, or `none`. None without a link."""
 
     @property
     def record(self) -> Self:
-        """The member itself, so that `record.node_id` works as in `gossip.services`."""
+        """This same object, so that `member.record.name` works as it does in `gossip.services`."""
         return self
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A message, or a reply to a query."""
+    """A message or query from `listen`, or a reply from `ask`.
+
+    Attributes:
+        sender: The node ID of the member that sent the message.
+        topic: The topic.
+        value: The content, decoded from JSON.
+        to: The node ID of the recipient, or an empty string if the message was sent to all members.
+        reply: The topic that replies are sent to, or an empty string if the message isn't a query.
+        via: The URL of the node that delivered the message. A reply is sent through the same node.
+        deadline: When the sender of a query stops waiting for replies, as Unix time in seconds. You
+            can compare it with `time.time()`. It is `None` if the time is unknown.
+    """
 
     sender: str
-    """The id of the member that sent it."""
     topic: str
     value: Any
     to: str = ""
-    """The id of the member that it is for; empty if it is for all."""
     reply: str = ""
-    """The topic for replies; empty if it is no query."""
     via: str = field(default="", compare=False, repr=False)
-    """The URL of the node that delivered it, which also sends the reply."""
     deadline: float | None = field(default=None, compare=False)
-    """When the asker of a query gives up, as this machine's `time.time()`; None if unknown."""
 
     @property
     def data(self) -> Any:
-        """`value`, as `gossip.services` spells it."""
+        """The decoded value. It equals `value`, but `data` also works in `gossip.services`."""
         return self.value
 
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """Messages may be missing at this place."""
+    """A notice from `listen` that you may have missed messages, on any topic.
+
+    Missed messages can't be fetched again, so recover in another way. For example, if your messages
+    invalidate cache entries, clear the whole cache.
+
+    You receive a `Gap` when the client reconnects, when messages from a member were lost on the
+    way, and usually when a sender restarts. A loss can be detected only after the sender is
+    reachable again. The notice then usually arrives within 3 seconds, and at worst within 18. You
+    don't receive one for a sender that started and crashed while the listener was disconnected.
+
+    Attributes:
+        sender: The node ID of the member whose messages may be missing, or an empty string if they
+            could be from any member.
+    """
 
     sender: str = ""
-    """The id of the member that sent them; empty if they may be from anybody."""
 
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """The health of the responding node."""
+    """The health of the node that responded.
+
+    Attributes:
+        status: `"healthy"`, `"degraded"` or `"isolated"`.
+        reasons: A code for each problem that the node has detected. The troubleshooting page of the
+            manual explains the codes.
+        total: The number of other members, not counting lost ones.
+        active: How many of the other members are active.
+        suspected: How many of the other members have stopped responding.
+    """
 
     status: str
-    """`healthy`, `degraded` or `isolated`."""
     reasons: tuple[str, ...]
-    """The problems that the node knows of; `docs/operating/troubleshooting.md` explains each."""
     total: int
-    """Other members."""
     active: int
     suspected: int
 
     @property
     def peers(self) -> Self:
-        """The health itself, so that `peers.active` works as in `gossip.services`."""
+        """This same object, so that `health.peers.active` works as it does in `gossip.services`."""
         return self

@@ -24,7 +24,7 @@ from gossipnode.client.errors import (
 from gossipnode.client.throttling import parse_retry_after
 
 MAY_STILL_HAPPEN: Final = "may still happen"
-"""Ends the message of a 503 to a write whose outcome the node does not know."""
+"""The end of the message in a 503 response when the node doesn't know a write's outcome."""
 _CONGESTED: Final = "sent, try again later"
 """The end of the message in a 429 response from a node whose message queue is full. Any other 429
 response comes from a rate limit, such as a REST framework throttle or a proxy."""
@@ -32,7 +32,7 @@ response comes from a rate limit, such as a REST framework throttle or a proxy."
 STALE: Final = "Gossip-Stale"
 """The header with which a node marks its responses while its data may be stale."""
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
-"""The values of that header with which a listing may lack most of the cluster's state."""
+"""The `Gossip-Stale` values that mean that a listing may be missing most of the data."""
 _CATCHING_UP: Final = frozenset({"provisional", "refused", "catching-up", "behind"})
 """The reasons of `/readyz` at a node that has not finished catching up."""
 
@@ -59,7 +59,7 @@ def fields(response: httpx.Response) -> dict[str, Any]:
 
 
 def not_caught_up(word: str) -> Unavailable:
-    """Return the error for a node that may only lack what it reports as absent."""
+    """Return the error for a node that reports keys as missing before it has caught up."""
     error = Unavailable(f"the node has not caught up with its cluster ({word})")
     error.reason = "behind"
     return error
@@ -71,19 +71,20 @@ def require_caught_up(readiness: httpx.Response) -> None:
         raise _throttled(readiness)
     payload = _object(readiness)
     words = {str(reason).partition(":")[0] for reason in payload.get("reasons", ())}
-    # `starting` is the only reason that proves it: `stopping`, say, hides all others.
+    # A node that isn't ready has provably caught up only if it reports `starting`. Other reasons,
+    # such as `stopping`, hide the reasons that would show otherwise.
     if not (payload.get("ready") or ("starting" in words and not words & _CATCHING_UP)):
         raise not_caught_up("behind")
 
 
 def log_warnings(response: httpx.Response) -> None:
-    """Log what the node says that it has changed in the values of a write or a message."""
+    """Log the node's warnings about values that it had to change in a write or message."""
     warnings = _object(response).get("warnings") if b'"warnings"' in response.content else None
     _log_each(warnings)
 
 
 def log_query_warnings(response: httpx.Response) -> None:
-    """Like `log_warnings` for a query, whose body is a stream."""
+    """Log the node's warnings about a query. They are in a header, because the body is a stream."""
     with suppress(ValueError):
         _log_each(json.loads(response.headers.get("Gossip-Warnings", "[]")))
 
@@ -108,7 +109,7 @@ def require_route(response: httpx.Response, ability: str) -> None:
 
 
 def require_copies(response: httpx.Response) -> None:
-    """Raise `Unconfirmed` if the node that has made a write did not know `copies`."""
+    """Raise `Unconfirmed` if the node stored the write but is too old to support `copies`."""
     if "copies" not in _object(response):
         raise Unconfirmed("the write is made with one copy: the node is too old to wait for more")
 
@@ -124,14 +125,14 @@ def _object(response: httpx.Response) -> dict[str, Any]:
 
 def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
     status, message = response.status_code, str(payload.get("message", ""))
-    # A wrong path in the URL gets 404 as well, and says "Cannot GET …". With
+    # Check the message, because a wrong path also returns 404, with "Cannot GET …". With
     # GOSSIP_COMPAT_MISSING_200, a node returns 200 for a missing key.
     if status in {200, 404} and message.startswith("Key "):
         is_guess = response.headers.get(STALE) == "provisional"
         return not_caught_up("provisional") if is_guess else KeyMissing(message)
     if status in _ERROR_BY_STATUS:
         return _refusal(status, message or f"HTTP {status} {response.reason_phrase}")
-    # Without a message it comes from a proxy, which may have sent the write on.
+    # A 507 without a message comes from a proxy, which may have forwarded the write.
     if status == 507 and message:
         return StateFull(message)
     if response.is_server_error:
@@ -157,14 +158,15 @@ def _throttled(response: httpx.Response) -> Unavailable:
 
 
 def _refusal(status: int, message: str) -> ClientError:
-    # A node of 0.2 refuses `copies` in a body. In a query it ignores them: see `require_copies`.
+    # Release 0.2 rejects `copies` in a request body. It ignores `copies` in a query string, which
+    # `require_copies` detects.
     if status == 400 and message.endswith("unknown field `copies`"):
         return Unsupported("the node is too old for copies; nothing was written")
     return _ERROR_BY_STATUS[status](message)
 
 
 def _failure(response: httpx.Response, payload: dict[str, Any], message: str) -> ClientError:
-    """Return the error for a failure of the node, or of a proxy that may have sent the write on."""
+    """Return the error for a 5xx response. A proxy that sent it may have forwarded the write."""
     # A proxy's 504 has no number of copies.
     if response.status_code == 504 and type(payload.get("copies")) is int:
         return Unconfirmed(

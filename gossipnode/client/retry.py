@@ -1,10 +1,12 @@
-"""Decides whether to repeat a request that failed, and which error to raise if not. No I/O.
+"""Decides whether to retry a failed request, and which error to raise otherwise. No I/O.
 
-A read may be repeated any number of times. A write is repeated only if it was never sent: if only
-its response was lost, a second write would overwrite what others wrote in between. A write also
-goes on to another node if a node says that it has written nothing. A message counts as a write.
-A write that lacks copies is made, so it is not repeated either.
-A read that a stale node has served is repeated once, if another node is healthy.
+Reads are always safe to retry. A read from a stale node is also repeated once if another node is
+healthy.
+
+A write is retried only if it was never sent. If only the response was lost, a retry could overwrite
+what others have written since. A write also fails over to another node if the node responds that it
+wrote nothing. A write with too few copies has been stored, so it isn't retried. Messages are
+treated as writes.
 
 A request that was throttled with status 429 had no effect, so even a write goes to the next node.
 Later rounds skip the throttled node until the time in its `Retry-After` header has passed.
@@ -35,24 +37,31 @@ from gossipnode.client.responses import lost_response_hint
 from gossipnode.client.throttling import MAX_CALL_WAIT, Throttles, retry_after
 
 TIMEOUT: Final = 10.0
-"""Seconds without progress after which a request fails: more than the node's own timeouts."""
+"""The seconds without progress after which a request fails. This exceeds the node's own timeouts.
+"""
 COPIES_TIMEOUT: Final = 5.0
 """Seconds that a node waits for copies of a write. They are added to the read timeout."""
 FAILOVER_TIMEOUT: Final = 2.0
-"""The timeout while another node is left. It allows for one lost packet of a new connection."""
+"""The timeout in seconds while there are other nodes left to try. It allows for one lost packet
+when connecting.
+"""
 RETRIES: Final = 2
-"""Rounds after the first: 0.3 s in all, so that a script soon learns that a node is down."""
+"""The default number of retries. Their delays total at most 0.3 s, so that a script fails quickly
+when its node is down.
+"""
 MAX_CONCURRENT: Final = 32
-"""Requests of an `AsyncClient` at the same time. The pool of httpx is very slow with many more."""
+"""The maximum number of concurrent requests of an `AsyncClient`. With many more, httpx's connection
+pool becomes very slow.
+"""
 FIRST_DELAY: Final = 0.1
-"""Seconds before the second attempt; each further one waits twice as long."""
+"""The seconds before the first retry. The delay doubles for each further retry."""
 LONGEST_DELAY: Final = 5.0
-"""Seconds: about as long as a node needs to restart."""
+"""The maximum delay between retries in seconds, which is about how long a node takes to restart."""
 STARTUP_DELAY: Final = 0.5
 """Seconds between two rounds while a node may be starting."""
 
 FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
-"""What a request may raise. The last two mean that no URL can hold the key."""
+"""The exceptions that a request can raise. The last two mean that the key can't be put in a URL."""
 _NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
 
 _log = logging.getLogger("gossipnode.client")
@@ -113,7 +122,7 @@ class Attempts:
         self._startup = startup
         self._may_move = only is None
         self._next: int | None = None
-        """The node that repeats a read."""
+        """The node on which to repeat a read after a stale response."""
 
     @classmethod
     def of(cls, call: Call[Any], nodes: NodeSelector, retries: int, timeout: float) -> Self:
@@ -124,7 +133,7 @@ class Attempts:
         )
 
     def probes(self) -> Iterator[Probe]:
-        """Yield the probes to send before the first attempt; then choose the node to begin at."""
+        """Yield the probes to send before the first attempt, and then choose the first node."""
         if self._may_move and self._is_read and self.nodes.take_pin():
             self._may_move = False
         if self._may_move:
@@ -139,18 +148,21 @@ class Attempts:
 
     @property
     def timeout(self) -> httpx.Timeout:
-        """The timeouts of this attempt: short in the first round, while another node is left."""
+        """The timeouts for this attempt. They are short in the first round, except on the last
+        node.
+        """
         if self._rounds > 0 or len(self._errors) == self._count - 1:
             return httpx.Timeout(self._timeout, read=self._read_timeout)
         short = min(self._timeout, FAILOVER_TIMEOUT)
-        # A write that was sent cannot go elsewhere, so a short timeout only loses its response.
+        # A write can't fail over once it has been sent, so a short read timeout would only lose its
+        # response.
         read = short if self._is_read else self._read_timeout
         return httpx.Timeout(self._timeout, connect=short, read=read)
 
     def retry_delay(self, error: Exception) -> float:
-        """Return the seconds until the next attempt after one of the `FAILURES`.
+        """Return the seconds to wait before the next attempt, given one of the `FAILURES`.
 
-        Raises `ClientError` if there is none.
+        Raises `ClientError` if the request must not be retried, or no retries are left.
         """
         failure = to_client_error(error, is_read=self._is_read)
         if isinstance(failure, Congested) and not failure.throttled:
@@ -228,9 +240,9 @@ class Attempts:
         return self._next is not None
 
     def _back_off(self, refusal: Congested) -> float:
-        """Wait, and try the same node again.
+        """Return the delay before retrying on the same node, whose message queue is full.
 
-        Another node would spread the flood, and could deliver messages out of order.
+        Failing over would spread the overload, and could deliver messages out of order.
         """
         if self._rounds == self._retries:
             raise refusal
@@ -257,7 +269,7 @@ def combine_errors(errors: Sequence[ClientError]) -> ClientError:
 
 
 def backoff(failed: int) -> float:
-    """Return the seconds to wait after `failed` failures: random, to spread the clients."""
+    """Return the delay after `failed` failures, with jitter to spread out clients' retries."""
     longest = min(FIRST_DELAY * 2.0 ** min(failed - 1, 10), LONGEST_DELAY)
     return longest * random.uniform(0.5, 1.0)  # noqa: S311  # no secret
 
@@ -299,7 +311,7 @@ def _where(error: httpx.HTTPError) -> str:
 
 
 def _cause(error: BaseException) -> str:
-    """Return the message of the system if there is one, else that of the error."""
+    """Return the message of the underlying `OSError` if there is one, or else the error's own."""
     inner: BaseException | None = error
     while inner is not None:
         if isinstance(inner, OSError) and inner.strerror:

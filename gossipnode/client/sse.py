@@ -7,9 +7,13 @@ from typing import Any, Final, NamedTuple, Self, TypeVar, cast
 from gossipnode.client.errors import UnexpectedAnswer
 
 LONGEST: Final = 1_048_576
-"""Bytes of the longest line: a value has 128 kB, or six times that if each byte is escaped."""
+"""The maximum length of a line in bytes. A value can be 128 KiB, or six times that if every byte is
+escaped.
+"""
 COMMENT: Final = ":"
-"""The kind of event that stands for a heartbeat. Its `mark` is the value of `Gossip-Stale`."""
+"""The event kind used for heartbeats, which arrive as comments. The event's `mark` is the current
+value of the `Gossip-Stale` header.
+"""
 
 T = TypeVar("T")
 
@@ -30,7 +34,7 @@ class EventReader:
         self._fields: dict[bytes, bytes] = {}
 
     def read(self, received: bytes) -> Iterator[ServerSentEvent]:
-        """Yield the events that are complete by now. Raises `UnexpectedAnswer`."""
+        """Yield the events that these bytes complete. Raises `UnexpectedAnswer`."""
         *lines, self._rest = (self._rest + received).split(b"\n")
         if len(self._rest) > LONGEST:
             raise UnexpectedAnswer("the node sends an event without an end")
@@ -60,9 +64,13 @@ class EventReader:
 
 
 class Stream(Iterator[T]):
-    """Messages or replies as they come.
+    """An iterator over messages, returned by `Client.listen` and `Client.ask`.
 
-    Only the thread that reads the stream may close it. From another thread, close the client.
+    Each step blocks until the next item arrives. Use the stream in a `with` block, so that its
+    connection is closed afterwards.
+
+    Only the thread that reads the stream may close it. To stop the stream from another thread,
+    close the client.
     """
 
     def __init__(self, items: Generator[T | None, None, None]) -> None:
@@ -70,7 +78,12 @@ class Stream(Iterator[T]):
 
     @classmethod
     def open(cls, items: Generator[T | None, None, None]) -> Self:
-        """Return the stream of a generator that yields one None once it is open."""
+        """Wait until a generator has connected, and wrap it in a stream.
+
+        The generator signals that it has connected by yielding `None` once.
+
+        :meta private:
+        """
         next(items)
         return cls(items)
 
@@ -78,7 +91,7 @@ class Stream(Iterator[T]):
         return cast("T", next(self._items))
 
     def close(self) -> None:
-        """Close the connection."""
+        """Close the stream's connection and end the iteration. The client stays open."""
         self._items.close()
 
     def __enter__(self) -> Self:
@@ -89,14 +102,24 @@ class Stream(Iterator[T]):
 
 
 class AsyncStream(AsyncIterator[T]):
-    """The same as `Stream`, for `async for`. Cancelling a step closes it."""
+    """An async iterator over messages, returned by `AsyncClient.listen` and `AsyncClient.ask`.
+
+    Read it with `async for`, inside an `async with` block so that its connection is closed
+    afterwards. If you cancel the wait for the next item, for example with `asyncio.timeout`, the
+    stream is closed.
+    """
 
     def __init__(self, items: AsyncGenerator[T | None, None]) -> None:
         self._items = items
 
     @classmethod
     async def open(cls, items: AsyncGenerator[T | None, None]) -> Self:
-        """Return the stream of a generator that yields one None once it is open."""
+        """Wait until a generator has connected, and wrap it in a stream.
+
+        The generator signals that it has connected by yielding `None` once.
+
+        :meta private:
+        """
         await anext(items)
         return cls(items)
 
@@ -104,7 +127,7 @@ class AsyncStream(AsyncIterator[T]):
         return cast("T", await anext(self._items))
 
     async def aclose(self) -> None:
-        """Close the connection."""
+        """Close the stream's connection and end the iteration. The client stays open."""
         await self._items.aclose()
 
     async def __aenter__(self) -> Self:

@@ -1,4 +1,4 @@
-"""Reads the `Retry-After` header of a 429 response, and tracks how long each node must be left."""
+"""Parses the `Retry-After` header of 429 responses, and tracks when to retry each node."""
 
 import math
 import re

@@ -1,17 +1,22 @@
-"""A watch that survives reconnects and failover. No I/O.
+"""The state of a watch, which survives reconnections and failover. No I/O.
 
-The client sends `request` to `node`, passes what it receives to `receive`, makes each call in
-`to_read`, and passes the result to `take`. Then it sends the `probes`, and disconnects if
-`should_reconnect`. Between two connections it waits for `retry_delay`.
+The client sends `request` to `node`, and passes each chunk of the response to `receive`. While
+`to_read` is set, the client makes that call and passes the result to `take`. It then sends the
+`probes`, and disconnects if `should_reconnect` returns true. Between connections, it waits for
+`retry_delay`.
 
-A reading lists the watched state. It follows the start of the event stream, at the same node, so
-that no change is missed in between. If the state fits on one page, it is polled while the stream is
-idle: the process that responded first may have lagged, and has caught up by then. It is also polled
-while the node shows an older state than was reported, and at the witnesses: see `watch_targets`.
+A "reading" is a complete listing of the watched keys or members. The first reading happens after
+the event stream has opened, and on the same node, so that no change is missed in between.
 
-A frozen node closes no connection. So a watch of several nodes asks for frequent heartbeats, and
-reconnects when they stop. It leaves a node that then sends no `hello` event. An older node sends no
-such heartbeats, but passes this test each time and resumes the stream.
+If the listing fits on one page, the watch repeats it while the stream is idle, in case the process
+that served the first one was lagging. The watch also repeats it while the node has older data than
+the watch has reported. See `watch_targets` for that case, and for the terms "dispute" and
+"witness".
+
+A frozen node doesn't close its connections. A watch with several URLs therefore asks for frequent
+heartbeats, and reconnects when they stop. If the node then doesn't send a `hello` event, the watch
+fails over. Older nodes don't send frequent heartbeats, so the watch reconnects to them repeatedly,
+receives `hello` and resumes the stream.
 """
 
 import logging
@@ -40,19 +45,24 @@ from gossipnode.client.throttling import Throttles, retry_after
 from gossipnode.client.watch_targets import WatchTarget
 
 IDLE_TIMEOUT: Final = 40.0
-"""Seconds without a byte after which a connection is closed: a node sends something every 15."""
+"""The seconds of silence after which a connection is closed. A node sends at least one heartbeat
+every 15 seconds.
+"""
 HEARTBEAT: Final = 2
 """Seconds between the heartbeats that a watch of several nodes asks for."""
 SHORT_IDLE_TIMEOUT: Final = HEARTBEAT + 1.0
-"""`IDLE_TIMEOUT` for a watch of several nodes."""
+"""The seconds of silence after which a watch with several URLs reconnects."""
 POLL_INTERVAL: Final = 15.0
-"""Seconds of silence after which the watch reads the state again, however frequent the heartbeats
-are. It waits twice as long if the state has several pages."""
+"""The seconds between readings while only heartbeats arrive, regardless of their frequency. The
+interval doubles if the listing has several pages.
+"""
 DISPUTED_POLL_INTERVAL: Final = 5.0
-"""Seconds between two such readings while the node shows an older state than we have reported, if
-the state is one page."""
+"""The seconds between readings while the node has older data than the watch has reported. This
+applies only if the listing fits on one page.
+"""
 DRAINED_AFTER: Final = 0.25
-"""Seconds of waiting for a stream that show that no backlog is left."""
+"""After the client has waited this many seconds for data, the stream is assumed to have no backlog.
+"""
 DEADLINE_SLACK: Final = 0.5
 """Seconds by which a wait may exceed its limit, for each node."""
 
@@ -66,7 +76,7 @@ class BacklogEstimator:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self.is_empty = False
-        """Whether the backlog was known to be empty when the last part came."""
+        """Whether the backlog was known to be empty when the last chunk arrived."""
         self._clock = clock
         self._empty_at = clock()
         self._waiting_since = math.inf
@@ -74,17 +84,17 @@ class BacklogEstimator:
 
     @property
     def age(self) -> float:
-        """The most seconds for which a part can have waited."""
+        """An upper bound on how many seconds a chunk has spent in the backlog."""
         return self._clock() - self._empty_at
 
     def begin_waiting(self) -> None:
-        """Note that the client waits for the next part."""
+        """Record that the client has started waiting for the next chunk."""
         self._waiting_since = self._clock()
 
     def end_waiting(self) -> None:
-        """Note that a part has come."""
+        """Record that a chunk has arrived."""
         now = self._clock()
-        # A sum, because the single pauses of a busy stream are short.
+        # Add up the waits, because on a busy stream each individual wait is short.
         self._waited += max(now - self._waiting_since, 0.0)
         self._waiting_since, self.is_empty = math.inf, self._waited >= DRAINED_AFTER
         if self.is_empty:
@@ -92,7 +102,7 @@ class BacklogEstimator:
 
 
 class Watcher(Generic[T]):
-    """Follows a target, at one node at a time."""
+    """Watches keys or members on one node at a time, and decides when to switch nodes."""
 
     def __init__(
         self,
@@ -104,7 +114,11 @@ class Watcher(Generic[T]):
         startup_timeout: float = 0.0,
         on_synced: Callable[[], object] | None = None,
     ) -> None:
-        """`within`: seconds until `WaitTimeout`; `on_synced`: called after the first reading."""
+        """Prepare the watch.
+
+        `within` is the number of seconds until `WaitTimeout` is raised. `on_synced` is called after
+        the first reading.
+        """
         self.node = nodes.choose()
         """The node of this connection, or of the next."""
         self._target = target
@@ -123,8 +137,9 @@ class Watcher(Generic[T]):
         self._errors: deque[ClientError] = deque(maxlen=nodes.count)
         self._has_started = self._has_hello = self._complete = False
         self._wants_heartbeats = self._has_heartbeats = self._has_others
-        """Whether to ask for frequent heartbeats. A watch of a single node needs them only to time
-        a dispute."""
+        """Whether to ask for frequent heartbeats. A watch with a single URL needs them only during
+        a dispute, to trigger its readings on time.
+        """
         self._next_reading = self._next_witnesses = -math.inf
         self._reading_node = self.node
         self._witnesses: list[int] = []
@@ -134,7 +149,7 @@ class Watcher(Generic[T]):
 
     @property
     def to_read(self) -> Call[Any] | None:
-        """The call to make before reading on from the stream."""
+        """The request to send before processing more of the stream, if any."""
         return self._target.to_read
 
     def request(self) -> dict[str, Any]:
@@ -179,7 +194,8 @@ class Watcher(Generic[T]):
                 # For an older node, `hello` stands in for the heartbeat.
                 is_silent = self._has_others
             elif event.kind == "end" and event.data["reason"] == "lost":
-                # Changes since then may be missing in the events that the node remembers.
+                # The node's event history may be incomplete, so don't resume from it. List the keys
+                # again instead.
                 is_silent = self._complete = False
             else:
                 is_silent = False
@@ -191,7 +207,8 @@ class Watcher(Generic[T]):
     def take(self, read: Any) -> Iterator[T]:
         """Yield the changes in the response to `to_read`. Raises `Unavailable`."""
         if self._on_synced is not None and read.stale in INCOMPLETE:
-            # The caller would take this for the whole state, and render an empty file, say.
+            # The caller would treat an incomplete listing as all of the data, and might write an
+            # empty configuration file, for example.
             raise Unavailable(f"the node may lack the state of its cluster ({read.stale})")
         yield from self._target.take(read)
         if self.to_read is not None:
@@ -201,7 +218,8 @@ class Watcher(Generic[T]):
             interval = DISPUTED_POLL_INTERVAL if is_disputed else POLL_INTERVAL
             self._next_reading = self._clock() + (interval if is_small else 2 * POLL_INTERVAL)
             self._wants_heartbeats = self._has_others or is_disputed
-            # Not at once: the watch may just have come from a witness that is frozen.
+            # Don't contact the witnesses immediately, because the watch may have just failed over
+            # from one that is frozen.
             if not self._complete:
                 self._witnesses, self._next_witnesses = [], self._clock() + POLL_INTERVAL
             elif self._clock() >= self._next_witnesses:
@@ -221,7 +239,7 @@ class Watcher(Generic[T]):
         self._backlog.begin_waiting()
 
     def should_reconnect(self) -> bool:
-        """Whether to connect again: to move, for heartbeats, or to keep the time limit."""
+        """Whether to reconnect to switch nodes, request heartbeats or meet the time limit."""
         if self._move_to is not None or (self._wants_heartbeats and not self._has_heartbeats):
             return True
         return self._has_hello and self._idle_timeout > self._left() + DEADLINE_SLACK
@@ -237,7 +255,7 @@ class Watcher(Generic[T]):
             self.node, self._move_to, self._complete = self._move_to, None, False
             return 0.0
         if self._reading_node != self.node and self.to_read is not None:
-            # Only a witness has failed.
+            # The failed request went to a witness, so the stream's own node is still usable.
             self._target.distrust(self._reading_node)
             self._target.to_read = None
             return 0.0
@@ -290,10 +308,11 @@ class Watcher(Generic[T]):
 
     def _on_hello(self, hello: dict[str, Any]) -> None:
         if not self._has_started:
-            # A failure from now on is another matter than the start, and gets its own warning.
+            # Reset the count of startup failures, so that the next failure logs its own warning.
             self._failed = 0
         self._has_started = self._has_hello = True
-        # A node that was replaced or has crashed may lag like any other, at the same URL.
+        # Treat a replaced or restarted node as a new source, because it may lag even though its URL
+        # is the same.
         self._target.connect(self.node, (self.node, hello.get("nodeId"), hello.get("startedAt")))
         if hello["resumed"]:
             self._failed = 0
@@ -303,7 +322,7 @@ class Watcher(Generic[T]):
 
     def _plan_reading(self, *, is_silent: bool) -> None:
         is_time = self._clock() >= self._next_reading
-        # The node's own interval of heartbeats is long enough.
+        # Without frequent heartbeats, the default ones are far enough apart to poll on every one.
         may_poll = is_silent and self._target.is_small and (is_time or not self._has_heartbeats)
         if self._witnesses:
             self._begin_reading(self._witnesses.pop())
@@ -327,7 +346,10 @@ def log_move(node: int, other: int, nodes: NodeSelector) -> None:
 
 
 def check_stream(response: httpx.Response) -> None:
-    """Raise `ClientError` for a response without events. The body of a failure has been read."""
+    """Raise `ClientError` unless the response is an event stream.
+
+    If the status is an error, the caller must have read the body already.
+    """
     if not response.is_success:
         fields(response)
     if not response.headers.get("Content-Type", "").startswith("text/event-stream"):

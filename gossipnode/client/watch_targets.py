@@ -1,17 +1,22 @@
-"""What a watch follows, keys or members, and what it has reported of them. No I/O.
+"""Tracks the keys or members that a watch has reported, to avoid repeating them. No I/O.
 
-After a reconnect a watch reports only what changed. The node first replays the events that it
-remembers. If these do not reach back far enough, the keys are read again and compared with what was
-reported. A change that was found this way may come again as an event, and is then dropped.
+After reconnecting, a watch reports only what has changed. The node first replays its recent events.
+If those don't go back far enough, the watch lists the keys again (a "reading") and compares them
+with what it has reported. If a change that was found this way later arrives as an event, the event
+is dropped.
 
-A node that shows an older version, or lacks a key, usually lags: one of its processes by some
-milliseconds, another node by any time. So the watch ignores that, and remembers deletes, so that an
-older value cannot revive a key. It only notes that the node disputes the key.
+When a node has an older version of a key, or doesn't have the key, it is usually just lagging.
+Another process of the same node can lag by milliseconds, and another node by any amount. The watch
+therefore doesn't report the older state, and only records that the node "disputes" the key. It also
+remembers deletes, so that an older value can't bring a key back.
 
-But a node may also have lost changes, as in a restore, or dropped a tombstone. The witnesses of a
-version are the URLs that have shown it, whichever node is there now. Once a witness has disputed a
-key for `SETTLE` seconds without a `Gossip-Stale` mark, the watch reverts to the older state. If it
-follows another node by then, it reads at the witness too, which makes the followed node a witness.
+However, a node may really have lost changes, for example after a restore, or may have discarded a
+tombstone. To detect that, the watch records the "witnesses" of each version. These are the URLs
+that have served the version, whichever node is at that URL now. If a witness disputes a key for
+`SETTLE` seconds without sending a `Gossip-Stale` header, the watch reverts to the older state.
+
+If the watch has switched to another node by then, it also lists the keys on the witness. When the
+witness turns out to have lost the version too, the current node becomes the witness.
 """
 
 import json
@@ -38,10 +43,11 @@ from gossipnode.client.models import Change, Member
 from gossipnode.client.sse import ServerSentEvent
 
 MAX_DELETES: Final = 100_000
-"""Deletes that a watch remembers: as many as the old ones that a node keeps."""
+"""The number of deletes that a watch remembers, which equals a node's limit of old tombstones."""
 SETTLE: Final = 30.0
-"""Seconds after which we take a node's older state for the truth, not for lag. A node without a
-mark catches up much sooner."""
+"""The seconds after which a node's older state is treated as real rather than as lag. A node that
+isn't stale catches up much sooner.
+"""
 
 T = TypeVar("T")
 
@@ -64,13 +70,14 @@ class SeenVersions:
         self._values: dict[str, _Seen] = {}
         self._deletes: OrderedDict[str, _Seen] = OrderedDict()
         self._unreported: dict[str, Hashable] = {}
-        """Keys that we read without reporting them, each with its source. An event for such a key
-        is reported even if it brings nothing new."""
+        """Keys that were listed but not reported, each with the source that listed it. An event for
+        such a key is reported even if its version is already known.
+        """
         self._node = 0
-        """The node of the stream."""
+        """The node that the event stream is connected to."""
         self._source: Hashable = None
         self._disputes: dict[int, dict[str, float]] = {}
-        """By node and key: since when that node has shown an older state than we have reported."""
+        """When each node started to dispute each key."""
         self._unmarked_since: dict[int, float] = {}
         self._reading_node, self._reading_began = 0, 0.0
         self._unseen: set[str] = set()
@@ -82,7 +89,7 @@ class SeenVersions:
         return bool(self._disputes.get(self._node))
 
     def witnesses(self) -> list[int]:
-        """Return the other nodes that have shown the disputed versions, if this one has not."""
+        """Return the witnesses of the disputed versions that the current node never had."""
         bits = 0
         for key in self._disputes.get(self._node, ()):
             if (seen := self._seen(key)) and not seen.witnesses >> self._node & 1:
@@ -90,23 +97,24 @@ class SeenVersions:
         return [node for node in range(bits.bit_length()) if bits >> node & 1]
 
     def connect(self, node: int, source: Hashable) -> None:
-        """Take events from this node. `source` changes with the node, and when that restarts."""
+        """Switch to this node's events. `source` differs for each node and after each restart."""
         if source != self._source:
             self._node, self._source = node, source
             self._disputes.clear()
 
     def distrust(self, node: int) -> None:
-        """Restart the timer of a node's disputes: it has shown a mark, or has failed."""
+        """Restart the `SETTLE` timer of a node that has failed or sent a stale response."""
         self._unmarked_since.pop(node, None)
 
     def trust(self, node: int) -> None:
-        """Note a listing without a mark."""
+        """Record that a node has returned a listing without a `Gossip-Stale` header."""
         self._unmarked_since.setdefault(node, self._clock())
 
     def on_event(self, change: Change) -> bool:
         """Remember the change in an event; return whether to report it."""
         was_unreported = change.key in self._unreported
-        # The first reading may be ahead of the events of its own node, which must be reported.
+        # The first reading can be newer than events that the same node has yet to deliver. Those
+        # events must still be reported.
         is_early = was_unreported and self._unreported[change.key] == self._source
         if self._is_outdated(change) and not is_early:
             if change.key in self._values or not change.deleted:
@@ -116,7 +124,7 @@ class SeenVersions:
         return self._record(change) or was_unreported
 
     def begin_reading(self, node: int) -> None:
-        """Prepare for a reading of all keys: at the node of the stream, or at a witness."""
+        """Prepare to list all keys, either on the stream's node or on a witness."""
         self._reading_node, self._reading_began = node, self._clock()
         self._unseen = set(self._disputes.get(self._node, ()))
         if node == self._node:
@@ -147,7 +155,7 @@ class SeenVersions:
         return is_new and (had_value or (reports_new and not change.deleted))
 
     def finish_reading(self) -> list[Change]:
-        """Return the deletions of keys that are gone, without a tombstone in the state."""
+        """Return a delete for each key that has vanished without leaving a tombstone."""
         gone: list[Change] = []
         for key in sorted(self._unseen):
             table = self._values if key in self._values else self._deletes
@@ -180,7 +188,7 @@ class SeenVersions:
         self._disputes.get(node, {}).pop(key, None)
 
     def _settles(self, key: str) -> bool:
-        """Note that this reading has an older state of a key; return whether to go back to it."""
+        """Record that this reading disputes a key, and return whether to revert the key now."""
         node, seen = self._reading_node, self._seen(key)
         since = max(self._dispute(node, key), self._unmarked_since.get(node, math.inf))
         is_witness = seen is not None and bool(seen.witnesses >> node & 1)
@@ -211,32 +219,32 @@ class SeenVersions:
 
 
 class WatchTarget(ABC, Generic[T]):
-    """Finds what to report in the events of a node, and in readings of its present state."""
+    """Decides what to report from a node's events and from listings of its current data."""
 
     def __init__(self, name: str, query: dict[str, str]) -> None:
         self.name = name
         self.query = query
-        """Selects the events."""
+        """The query parameters that filter the event stream."""
         self.to_read: Call[Any] | None = None
-        """The call to make before reading on from the stream."""
+        """The request to send before processing more of the stream, if any."""
         self.is_small = True
         """Whether the last reading took one request."""
 
     @property
     def is_disputed(self) -> bool:
-        """Whether the node shows an older state than was reported, so that readings must go on."""
+        """Whether the node has older data than was reported, so that polling must continue."""
         return False
 
     def witnesses(self) -> list[int]:
-        """Return the other nodes whose readings can settle that."""
+        """Return the other nodes whose listings can resolve the current disputes."""
         return []
 
     def distrust(self, node: int) -> None:
-        """Note that a node has shown a mark, or has failed."""
+        """Record that a node has failed or sent a stale response."""
 
     @abstractmethod
     def connect(self, node: int, source: Hashable) -> None:
-        """Take events from this node. `source` changes with the node, and when that restarts."""
+        """Switch to this node's events. `source` differs for each node and after each restart."""
 
     @abstractmethod
     def begin_reading(self, node: int) -> None:
@@ -244,7 +252,7 @@ class WatchTarget(ABC, Generic[T]):
 
     @abstractmethod
     def take(self, read: Any) -> Iterator[T]:
-        """Yield the changes in the response to `to_read`, and set that to the next call or None."""
+        """Yield the changes in a response, and set `to_read` to the next request or `None`."""
 
     @abstractmethod
     def on_event(self, event: ServerSentEvent) -> T | None:
@@ -262,7 +270,7 @@ class KeysTarget(WatchTarget[Change]):
         exact: bool,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`current`: begin with the current values."""
+        """With `current`, the existing values are reported first."""
         query = {"types": "data_set,data_deleted", "prefix": prefix}
         # An older node ignores `key`, and selects by the prefix.
         super().__init__(prefix, query | {"key": checked_key(prefix)} if exact else query)
@@ -313,12 +321,15 @@ class KeysTarget(WatchTarget[Change]):
 
 
 class MembersTarget(WatchTarget[Member]):
-    """The status and tags of each member. An event only names a member, so it starts a reading."""
+    """Watches the status and tags of each member.
+
+    An event contains only the member's ID, so each event triggers a new listing.
+    """
 
     def __init__(self, *, current: bool) -> None:
-        """`current`: begin with the current members."""
-        # An older node refuses `peer_updated` among the `types`. So this takes all types, and keeps
-        # the changes of keys away with a prefix that hardly any key has.
+        """With `current`, the existing members are reported first."""
+        # Older nodes reject `peer_updated` in `types`. Request all types instead, and filter out
+        # key changes with a prefix that hardly any key has.
         super().__init__("members", {"prefix": "\x7f"})
         self._reports_new = current
         self._known: dict[str, Member] = {}
@@ -339,7 +350,8 @@ class MembersTarget(WatchTarget[Member]):
                 old is None or (old.status, old.tags) != (member.status, member.tags)
             ):
                 yield member
-        # Another node may not have met everybody yet: it has until its second reading.
+        # After a failover, the new node may not know every member yet. Don't report removals until
+        # its second reading.
         if self._source == self._last_source and not read.stale:
             for node_id in sorted(self._known.keys() - {each.node_id for each in read.members}):
                 yield replace(self._known.pop(node_id), status="removed")

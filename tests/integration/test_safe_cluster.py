@@ -49,15 +49,16 @@ def url(address: str) -> str:
 def variables(keys: Path, own: str, first: str) -> dict[str, str]:
     """The variables of the manual, with the addresses and the file of this test."""
     block = re.search(
-        r"```ini\n(.*?)```", (ROOT / "docs/operating/cluster-keys.md").read_text(), re.DOTALL
+        r"```ini\n(.*?)```", (ROOT / "docs/operating/start.md").read_text(), re.DOTALL
     )
     shown = dict(line.split("=") for line in block[1].splitlines())
     ours = {
+        "GOSSIP_NODE_NAME": f"node{own.rpartition('.')[2]}",
         "GOSSIP_PUBLIC_URL": url(own),
         "GOSSIP_BOOTSTRAP_PEERS": url(first),
         "GOSSIP_CLUSTER_KEYS_FILE": str(keys),
     }
-    assert len(shown) == len(shown | ours) == 5
+    assert len(shown) == len(shown | ours) == 7
     return shown | ours
 
 
@@ -121,7 +122,7 @@ class Meddler:
         sink.close()
 
 
-def test_one_key_and_five_variables_make_a_cluster_safe(tmp_path: Path) -> None:
+def test_documented_production_settings_protect_cluster(tmp_path: Path) -> None:
     skip_without_own_network()
     in_own_network(lambda: run(tmp_path))
 

@@ -22,15 +22,34 @@ if TYPE_CHECKING:
 
 
 def embed(application: "A") -> "A":
-    """Run a node in the processes that serve this Django project: see `docs/django/serve.md`.
+    """Wrap a Django project's ASGI or WSGI application to connect it to a node.
 
-        application = gossip.embed(get_asgi_application())
+    With an ASGI application, the node runs inside your web server. Requests go to `application` as
+    before, and other nodes connect to the path of `GOSSIP_PUBLIC_URL`, which is `/ws` by default.
+    The server waits up to 20 seconds for the node to start, and then serves requests without it. If
+    the node fails, `node_failed` is logged and the node is started again.
 
-    Requests go to `application` as before. Peers of the node connect to the path of
-    `GOSSIP_PUBLIC_URL`, `/ws` by default.
+    A WSGI application can't run a node, so run `manage.py rungossip` next to it. Wrapping the
+    application makes each of its processes receive `gossip.signals`, starting with the first
+    request.
 
-    A WSGI application cannot run a node. Its processes get the signals of the one that
-    `manage.py rungossip` runs, each from its first request on.
+    Args:
+        application: The project's ASGI or WSGI application.
+
+    Returns:
+        An application of the same kind, for your web server to serve.
+
+    Raises:
+        ImproperlyConfigured: If `"gossip"` isn't in `INSTALLED_APPS`.
+
+    Examples:
+        In your project's `asgi.py`::
+
+            from django.core.asgi import get_asgi_application
+
+            import gossip
+
+            application = gossip.embed(get_asgi_application())
     """
     # Imported here, so that reading the version needs no Django.
     from django.apps import apps
@@ -50,12 +69,32 @@ def embed(application: "A") -> "A":
 
 
 def start_signals(**_: object) -> None:
-    """Send `gossip.signals` in this process from now on, such as one that runs queued tasks.
+    """Start sending `gossip.signals` in this process, for example in a Celery worker.
 
-        task_prerun.connect(gossip.start_signals)
+    Call this function after Django is set up and after the process has forked. The first call waits
+    up to two seconds for the signals to start, unless no node is running. Later calls do nothing.
+    Neither do calls in tests, or in a process that runs the node.
 
-    Call it after Django's setup and after the fork. The first call waits up to two seconds for the
-    signals to begin. Later calls do nothing, nor do those in tests or in a process with a node.
+    A WSGI application that is wrapped with `embed` starts its signals at the first request. To
+    start them earlier, call this function from gunicorn's `post_worker_init` hook. If a module
+    reads a key at import time under gunicorn's `--preload`, each new process receives
+    `entry_changed` for every key.
+
+    Args:
+        **_: Ignored. Keyword arguments are accepted so that you can connect this function to a
+            signal.
+
+    Returns:
+        `None`.
+
+    Examples:
+        In the module that defines your Celery application::
+
+            from celery.signals import task_prerun
+
+            import gossip
+
+            task_prerun.connect(gossip.start_signals)
     """
     from gossip.host import wsgi
 

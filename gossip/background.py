@@ -25,17 +25,33 @@ _log = get_logger()
 
 
 def run_in_background(job: J) -> J:
-    """Run this coroutine function beside the node, in every process that serves the project.
+    """Register a coroutine function to run in the background while the node is running.
 
-        @run_in_background
-        async def report_load() -> None:
-            while True:
-                await services.aset(f"load/{gethostname()}", getloadavg()[0], ttl=30)
-                await asyncio.sleep(10)
+    Use this decorator in a module that is imported at startup, for example from `AppConfig.ready`.
+    Under ASGI, the job runs in every process that serves the project. Under WSGI, it runs only in
+    `manage.py rungossip`, and not if you pass `--no-web`.
 
-    The job starts once the node serves, and is cancelled before the node stops. If it fails, the
-    error is logged and the job starts again after a pause; if it returns, it is done. Register it
-    where every process imports it, as in `AppConfig.ready`.
+    The job starts after the node has started, and is cancelled before the node stops. If the job
+    raises an exception, `job_failed` is logged and the job is restarted after a delay that doubles
+    from 1 second up to 60 seconds. A job that returns isn't restarted.
+
+    Args:
+        job: An `async def` function that takes no arguments.
+
+    Returns:
+        The same function.
+
+    Raises:
+        TypeError: If `job` isn't a coroutine function.
+
+    Examples:
+        Publish this machine's load every ten seconds::
+
+            @run_in_background
+            async def report_load():
+                while True:
+                    await services.aset(f"load/{gethostname()}", getloadavg()[0], ttl=30)
+                    await asyncio.sleep(10)
     """
     if not inspect.iscoroutinefunction(job):
         raise TypeError(f"{job!r} must be a coroutine function: what blocks cannot be stopped")

@@ -1,13 +1,19 @@
-"""Django signals for changes of the entries and the members, and for messages.
+"""Django signals that are sent when a key or member changes, or a message arrives.
 
-    @receiver(entry_changed)
-    def forget_flag(key: str, **_: object) -> None:
-        cache.delete(key)
+The signals are sent in every process that serves a site with `gossip.embed` or a standalone node,
+and in every process that calls `gossip.start_signals`. One change therefore calls your receiver
+once in each of these processes. Use receivers for work such as clearing a local cache, and not for
+work that must happen only once, such as sending an email.
 
-They are sent in every process that serves a node or a site with a node, and in those that call
-`gossip.start_signals`. Connect receivers before the process serves, as in `AppConfig.ready`. A
-receiver may be a coroutine function; others run in a thread, one after another, so that a slow
-receiver delays the rest.
+No signals are sent in `manage.py rungossip --no-web`, or by the in-memory node of a test.
+
+Connect your receivers before the process starts serving, for example in `AppConfig.ready`. The
+`sender` argument is always `None`.
+
+Synchronous receivers run one at a time in a thread, and can use the ORM. Async receivers run
+concurrently with each other and with the synchronous ones. The next change waits until all
+receivers have finished, so keep them fast. An exception in a receiver is logged and doesn't affect
+the others.
 """
 
 import asyncio
@@ -27,21 +33,80 @@ from gossip.services.data import Listing, aslices_of
 from gossip.services.messages import skip_expired
 
 entry_changed: Final = Signal()
-"""A key was set or deleted, on this node or another. Arguments: `key`; `entry`, its entry now,
-perhaps a tombstone. If this process may have missed changes, or its node has just caught up, every
-entry is sent."""
+"""Sent when a key is set or deleted on any node, or expires.
+
+The signal is also sent for every key, changed or not, after a new node has downloaded the data and
+whenever this process may have missed changes. Make your receiver safe to call repeatedly.
+
+Args:
+    key: The key that changed.
+    entry: The key's new `Entry`. After a delete, `entry.deleted` is `True` and `entry.data` is
+        `None`.
+
+Examples:
+    Remove a cached copy when its key changes::
+
+        from django.core.cache import cache
+        from django.dispatch import receiver
+
+        from gossip.signals import entry_changed
+
+        @receiver(entry_changed)
+        def clear_cached_copy(key, **kwargs):
+            cache.delete(key)
+"""
 member_changed: Final = Signal()
-"""Something happened to another member. Arguments: `node_id`; `kind`, a `ChangeKind`; `detail`, for
-people; `tags`, its tags now. If this process may have missed changes, every active member is sent
-as joined."""
+"""Sent when a member joins, leaves, stops responding, recovers or changes its tags.
+
+If this process may have missed changes, the signal is sent with `ChangeKind.PEER_JOINED` for every
+active member. Nothing is sent for members that left or failed in the meantime, so call
+`gossip.services.members` if you need an exact list.
+
+Args:
+    node_id: The member's node ID.
+    kind: A `ChangeKind` that says what happened.
+    detail: A description for people to read, which may be empty.
+    tags: A dictionary of the member's current tags.
+
+Examples:
+    Log the members that fail::
+
+        @receiver(member_changed)
+        def log_failure(node_id, kind, **kwargs):
+            if kind == services.ChangeKind.PEER_REMOVED:
+                logger.warning("%s has failed", node_id)
+"""
 message_received: Final = Signal()
-"""A message reached this node. Argument: `message`, a `services.Message`."""
+"""Sent when a message or query reaches the local node, whatever its topic.
+
+Args:
+    message: The `Message`. It is a query if `message.reply` isn't `None`.
+
+Examples:
+    Reply to a query::
+
+        @receiver(message_received)
+        def reply_to_ping(message, **kwargs):
+            if message.topic == "ping" and message.reply:
+                services.reply(message, "pong")
+"""
 messages_missed: Final = Signal()
-"""Messages may have been lost. Argument: `node_id`, their sender; None if this process missed some,
-of any sender."""
+"""Sent when messages may have been lost on their way to this process.
+
+Args:
+    node_id: The node ID of the member whose messages may have been lost, or `None` if they could be
+        from any member.
+
+Examples:
+    Clear the whole cache, because a message that invalidates part of it may be missing::
+
+        @receiver(messages_missed)
+        def clear_cache(**kwargs):
+            cache.clear()
+"""
 
 RETRY: Final = 1.0
-"""Seconds before a watch that ended begins again."""
+"""How many seconds to wait before restarting a watch or listener that has ended."""
 
 _DATA_KINDS: Final = {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
 
@@ -50,18 +115,23 @@ _DATA_KINDS: Final = {ChangeKind.DATA_SET, ChangeKind.DATA_DELETED}
 async def send_changes(
     begun: Callable[[], None] = lambda: None, has_read: Callable[[], bool] = lambda: False
 ) -> None:
-    """Send a signal for each change, until cancelled.
+    """Send `entry_changed` or `member_changed` for each change, until cancelled.
 
-    Calls `begun` when there is no reason to wait longer: the receivers are up to date, the node is
-    away, or there are none. `has_read` says whether the process may hold what it read earlier.
+    Args:
+        begun: Called when startup no longer needs to wait for this job, because the receivers are
+            up to date, the node is unavailable, or there are no receivers.
+        has_read: Returns whether this process has already read keys. If it has, it may have cached
+            old values, so the current state is sent first.
     """
     kinds = {kind for kind in ChangeKind if _signal(kind).has_listeners()}
     after: str | None = None
     late = False
     while kinds:
-        # The node ends a watch whose reader is slow, and may move to another process.
+        # Retry after an error. The node drops a watch whose reader is slow, and another process may
+        # take over the node.
         with suppress(GossipError):
-            # A watch begins only once a new node has caught up, so it misses what that fetched.
+            # A watch starts only after a new node has caught up, so it doesn't report the
+            # downloaded keys. Remember to send the current state in that case.
             late = late or (after is None and not (await services.aoverview()).complete)
             async with services.watch(kinds=kinds, after=after) as changes:
                 missed = (late or has_read()) if after is None else not changes.resumed
@@ -72,7 +142,7 @@ async def send_changes(
                 async for change in changes:
                     await _send(change)
                     after = change.id
-        # Without a watch the process goes on reading, from the database if the node is away.
+        # The process can still read keys while there is no watch, and may miss changes to them.
         late = True
         begun()
         await asyncio.sleep(RETRY)
@@ -81,7 +151,12 @@ async def send_changes(
 
 @run_in_background
 async def send_messages(begun: Callable[[], None] = lambda: None) -> None:
-    """Send a signal for each message and each gap, until cancelled. `begun` is as for changes."""
+    """Send `message_received` for each message and `messages_missed` for each gap, until cancelled.
+
+    Args:
+        begun: Called when startup no longer needs to wait for this job, because it is listening,
+            the node is unavailable, or there are no receivers.
+    """
     late = False
     while message_received.has_listeners() or messages_missed.has_listeners():
         with suppress(GossipError):
@@ -105,7 +180,7 @@ async def _send_received(items: Iterable[Message | Gap | None]) -> None:
         # A query may expire while receivers work on earlier messages of its batch.
         elif not skip_expired(item):
             await message_received.asend_robust(None, message=item)
-        # Receivers that never wait would otherwise hold the event loop for a whole burst.
+        # Yield to the event loop. Receivers that never await would block it for a whole burst.
         await asyncio.sleep(0)
 
 
@@ -130,7 +205,7 @@ async def _send_members() -> None:
 
 
 async def _send_entries() -> None:
-    # What the node still lacks follows as changes.
+    # A partial listing is enough, because the watch reports the remaining keys as they arrive.
     async for entries in aslices_of(Listing(tombstones=True, partial=True)):
         for entry in entries:
             await entry_changed.asend_robust(None, key=entry.key, entry=entry)

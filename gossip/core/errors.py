@@ -14,7 +14,7 @@ The core counts the faults of peers by `reason` and logs them, but never raises 
 
 
 class GossipError(Exception):
-    """Base of every error that this package raises on purpose."""
+    """The base class of all the exceptions that the `gossip` package defines."""
 
 
 class ConfigurationError(GossipError):
@@ -49,27 +49,50 @@ class _Refusal(GossipError):
 
 
 class EntryFault(_Refusal):
-    """A malformed entry. `reason` is a short word for counters."""
+    """A key, value or other argument is invalid. Nothing was written or sent.
+
+    The node also uses this exception internally to drop a malformed entry from a peer.
+
+    Attributes:
+        reason: A short name for what is invalid, such as `"key"`, `"ttl"` or `"batch-size"`.
+        key: The key that caused the error in a batch, or `None` if it isn't known.
+    """
 
 
 class WriteRefused(_Refusal):
-    """A local write that did not happen and will not.
+    """The node rejected a write. Nothing was written, and nothing will be written later.
 
-    `reason` is one of `behind` (the node catches up, and cannot judge a condition), `clock` (our
-    clock disagrees with most peers, or with the stored entry), `condition` (the condition of the
-    write does not hold), `copies` (too few peers could confirm it), `damaged` (the row that a
-    condition is about is damaged), `journal` (the write could not be made durable), `offline` (the
-    server only shows a backup), `overloaded` (too many writes wait), `owner` (the key belongs to
-    another node), `quota` (the state would grow too large), `setting` (the tag is from the
-    settings), `stopping` and `tags` (no room for this tag).
+    The `reason` attribute is one of the following:
+
+    - `"condition"`: The write's condition wasn't met.
+    - `"copies"`: Too few nodes are connected to store the requested number of copies.
+    - `"quota"`: The data would exceed the node's storage quota.
+    - `"behind"`: The node is still catching up, so it can't check the condition.
+    - `"damaged"`: The node's copy of the key is corrupt, so it can't check the condition.
+    - `"clock"`: The node's clock disagrees with most of its peers, or with the stored entry.
+    - `"journal"`: The node couldn't save the write to its database.
+    - `"overloaded"`: Too many writes are already waiting.
+    - `"owner"`: The key belongs to another node.
+    - `"offline"`: The server is showing a backup, which is read-only.
+    - `"stopping"`: The node is shutting down.
+    - `"setting"`: The tag comes from `GOSSIP_TAGS`, so it can't be removed.
+    - `"tags"`: The node's tags would be too large.
+
+    Attributes:
+        reason: Why the write was rejected.
+        key: The key that caused the rejection, or `None` if it isn't known.
     """
 
 
 class WriteUnconfirmed(GossipError):
-    """A local write that is made and spreads, but that too few nodes confirmed in time.
+    """A write was stored and will replicate, but too few nodes confirmed it in time.
 
-    `copies` is the number of nodes that are known to have stored it, this one included. Do not
-    repeat the write blindly: a condition would fail, and an increment would count twice.
+    Don't simply retry. The write has happened, so a condition would now fail and an increment would
+    be applied twice.
+
+    Attributes:
+        copies: The number of nodes that are known to have stored the write, including the local
+            one.
     """
 
     def __init__(self, copies: int, detail: str = "") -> None:
@@ -78,9 +101,9 @@ class WriteUnconfirmed(GossipError):
 
 
 class WriteUnanswered(GossipError):
-    """A local write with an unknown result: it may have happened, or may still happen.
+    """The node didn't respond to a write, so the write may have happened or may still happen.
 
-    To learn the result, read the key before you write again.
+    Read the key before you retry. For a message, this exception means that it may have been sent.
     """
 
     def __init__(self, why: str) -> None:

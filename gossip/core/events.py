@@ -24,8 +24,10 @@ RequestId = NewType("RequestId", int)
 and no negative ones."""
 
 Copies: TypeAlias = int | Literal["all"]
-"""The nodes that must store a write before it is acknowledged, this one included: a number, or
-every active native member."""
+"""How many nodes must store a write before it is acknowledged, including the local node.
+
+`"all"` means every active member except TypeScript nodes.
+"""
 
 KEEP_EXPIRY: Final = 0
 """A lifetime that keeps the expiry of the entry that the write replaces."""

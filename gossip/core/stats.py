@@ -67,35 +67,40 @@ COUNTERS = {
 
 
 class MemberView(msgspec.Struct, frozen=True, kw_only=True):
-    """One other member as this node sees it."""
+    """A member of the cluster as the local node sees it. `members` returns these."""
 
     record: PeerRecord
+    """The member's description of itself.
+
+    Its attributes include `name`, `api_endpoint` (the URL of its HTTP API), `gossip_endpoint` (its
+    WebSocket URL) and `last_seen` (Unix time in milliseconds).
+    """
     status: str
-    """`active`, `suspected`, `inactive` or `lost`."""
+    """One of `"active"`, `"suspected"`, `"inactive"` (shut down cleanly) and `"lost"`."""
     silent_since: int | None = None
-    """Milliseconds of wall time since when a suspected or lost member has been silent."""
+    """When a suspected or lost member stopped responding, as Unix time in milliseconds."""
     heartbeat_count: int
     """The number of heartbeats received from the member. If it sends fewer heartbeats than this
     node does, its responses to the pings that accompany our heartbeats are counted too."""
     linked: bool
-    """Whether we have a link to it now."""
+    """Whether the local node has a direct connection to the member."""
     neighbours: tuple[str, ...] = ()
-    """Ids of the members that it is linked to, if we requested them lately."""
+    """The IDs of the nodes that the member is connected to, after a recent `ask_for_links`."""
     same_data: bool | None = None
-    """Whether it has the same entries, apart from those under way; None if that is not known."""
+    """Whether the member has the same data, ignoring writes in transit, or `None` if unknown."""
     proof: str | None = None
-    """How it authenticated: the name of a cluster key, or `node-key`."""
+    """How the member authenticated, which is the name of a cluster key or `"node-key"`."""
     encryption: Encryption | None = None
-    """What encrypts our link to it: `keys`, only `tls`, or `none`. None without a link."""
+    """How the connection is encrypted (`"keys"`, `"tls"` or `"none"`), or `None` if unconnected."""
 
     @property
     def node_id(self) -> str:
-        """The id in its record."""
+        """The member's node ID."""
         return self.record.node_id
 
     @property
     def tags(self) -> dict[str, str]:
-        """The tags in its record."""
+        """The member's tags. Don't modify this dictionary, because it is shared."""
         return self.record.tags
 
 

@@ -74,11 +74,15 @@ T = TypeVar("T")
 
 
 class Written(msgspec.Struct, Generic[T], frozen=True, array_like=True):
-    """The result of an acknowledged write."""
+    """The result of a write, together with the number of nodes that stored it.
+
+    The HTTP API uses this class. Functions such as `set` return only the result.
+    """
 
     result: T
+    """What the write returned, such as the new `Entry`."""
     copies: int | None = None
-    """The nodes that have stored it; None if neither the writer nor the default asked for any."""
+    """The number of nodes that stored the write, or `None` if no copies were requested."""
 
 
 _PendingReply = asyncio.Future[Reply]
@@ -239,11 +243,15 @@ def _weight(writes: Sequence[KeyWrite | Entry]) -> int:
 
 
 class SendRefused(GossipError):
-    """Nothing was sent.
+    """The node rejected a message. Nothing was sent.
 
-    `reason` is `unreachable` (the addressee cannot get messages), `overloaded` (the peers take
-    messages more slowly than they come), `unproven` (the members cannot check this node's id),
-    `offline` (the server only shows a backup) or `stopping`.
+    The `reason` attribute is one of the following:
+
+    - `"unreachable"`: The recipient is unknown, has left, or can't receive messages.
+    - `"overloaded"`: Messages are being sent faster than the other nodes accept them.
+    - `"unproven"`: The other members can't verify the local node's ID.
+    - `"offline"`: The server is showing a backup, and isn't connected to a cluster.
+    - `"stopping"`: The node is shutting down.
     """
 
     def __init__(self, reason: str, detail: str = "") -> None:

@@ -12,38 +12,45 @@ MAX_RECORDS: Final = 20_000
 flap ten times an hour.
 """
 SAMPLE: Final = "sample"
-"""The kind of a record that sums up one minute; its detail is a `Sample`."""
+"""The `kind` of the records that summarize one minute. Their `detail` is a `Sample` as JSON."""
 
 
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One event in the history."""
+    """One event in the node's history, as returned by `history`."""
 
     number: int
-    """Greater than the numbers of all earlier records."""
+    """A sequence number, which is higher than that of every earlier record."""
     at: int
-    """Wall time in milliseconds."""
+    """When the event happened, as Unix time in milliseconds."""
     kind: str
+    """The type of event, such as `"started"`, `"peer_joined"` or `"trouble"`."""
     subject: str = ""
-    """What it is about: a node id, a URL, a release, or the first word of a health reason."""
+    """What the event is about, such as a node ID, a URL, a release or a health problem's name."""
     name: str = ""
-    """The display name of that node."""
+    """The display name of the node that the event is about, if any."""
     detail: str = ""
+    """Further information, whose form depends on `kind`."""
 
 
 class Sample(msgspec.Struct, frozen=True):
-    """Sums up one minute of the node."""
+    """A summary of one minute of the node's activity.
+
+    To get one, call `history(SAMPLE)` and decode a record with
+    `msgspec.json.decode(record.detail, type=Sample)`.
+    """
 
     writes: float
-    """Local writes per second."""
+    """The number of local writes per second."""
     frames: float
-    """Received frames per second."""
+    """The number of frames received from other nodes per second."""
     commit: float | None
-    """Milliseconds within which 99 % of the commits were durable; None without local writes."""
+    """The 99th percentile of commit times in milliseconds, or `None` without local writes."""
     lag: float | None
-    """Milliseconds of delay that 99 % of the node's timers did not exceed."""
+    """The 99th percentile of the delay of the node's timers, in milliseconds."""
     members: int
-    """Other members that were active."""
+    """The number of other members that were active."""
     keys: int
+    """The number of keys."""
 
 
 class History:

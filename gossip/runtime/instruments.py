@@ -14,14 +14,14 @@ BOUNDS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2
 
 
 class Distribution(NamedTuple):
-    """The durations observed so far."""
+    """A histogram of durations, with cumulative buckets as in Prometheus."""
 
     bounds: Sequence[float]
-    """Seconds, ascending; the last bucket has no bound."""
+    """The upper bound of each bucket in seconds, ascending. The last bucket has no bound."""
     counts: Sequence[int]
-    """Cumulative counts: the durations up to each bound, then all: one more than `bounds`."""
+    """The number of durations up to each bound, followed by the total number of durations."""
     sum: float
-    """Seconds of all durations together."""
+    """The sum of all the durations, in seconds."""
 
 
 class Histogram:
@@ -64,33 +64,34 @@ class LayerCounts(msgspec.Struct, frozen=True):
 
 
 class Vitals(msgspec.Struct, frozen=True, kw_only=True):
-    """The present metrics of the runtime. Those of the protocol are in `Overview`."""
+    """Performance metrics of the process that runs the node, as returned by `vitals`."""
 
     ready: bool = True
-    """See `NodePort.ready`."""
+    """Whether the node can serve requests."""
     loop_lag: Distribution
-    """How late the event loop fired the node's timers, of which one is due every second."""
+    """How late the event loop ran the node's timers. At least one is due every second."""
     commits: Distribution
-    """The time from a local write until it is durable, for the oldest of each group."""
+    """How long local writes took to reach the disk, for the oldest write of each commit."""
     backlog: int
-    """Entries and members that wait to be written behind."""
+    """The number of entries and members that are waiting to be saved in the background."""
     journal_failing: bool
+    """Whether the node is currently failing to write to its database."""
     writes_waiting: int
-    """Local writes that wait for the node's reply."""
+    """The number of local writes that the node hasn't acknowledged yet."""
     events_waiting: int
-    """Events that wait for the node, mostly frames."""
+    """The number of events, mostly received frames, that the node hasn't processed yet."""
     outbound_waiting: int
-    """Characters queued for the sockets, on all links."""
+    """The number of characters that are queued for sending, on all connections together."""
     sends_waiting: int = 0
-    """Calls that wait to send messages."""
+    """The number of calls that are waiting to send messages."""
     sends_refused: int = 0
-    """Such calls that were refused as `overloaded`, since the start."""
+    """The number of sends that were rejected as `"overloaded"` since the node started."""
     worker: str = ""
-    """Host name and process id of the worker that runs the node, if it is one of several."""
+    """The host name and ID of the process that runs the node, if several processes share it."""
     standby_since: int | None = None
-    """Wall time in milliseconds at which the present standby was found."""
+    """When the current standby process was found, as Unix time in milliseconds."""
     web_processes: int = 0
-    """Other processes of this node that are connected to the one that runs it."""
+    """The number of other processes that are connected to the one that runs the node."""
     layer: dict[str, LayerCounts] = {}
     """Deprecated: zeros for `web` and `worker`, if the node has a `worker`."""
     resident_memory: int | None = None

@@ -33,22 +33,26 @@ _log = get_logger()
 
 
 class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
-    """A message that reached this node."""
+    """A message, query or reply that reached the local node."""
 
     sender: str
-    """The node id of the member that sent it, perhaps this node."""
+    """The node ID of the sender, which may be the local node."""
     topic: str
+    """The topic that the sender chose."""
     value: bytes
-    """Normalised JSON text."""
+    """The content as normalized JSON. Use `data` to get it as a Python object."""
     to: str | None = None
-    """The id of this node; None if the message is for all."""
+    """The recipient's node ID, or `None` if the message was sent to all members."""
     reply: str | None = None
-    """The topic for replies, if the message is a query."""
+    """The topic for replies if the message is a query, and otherwise `None`."""
     position: Position | None = None
     """Its place among the sender's messages for all. Equality does not depend on it."""
     deadline: int | None = None
-    """When the asker of a query stops waiting: milliseconds since the epoch, by the clock of this
-    process. None if its node is too old to say. Equality does not depend on it either."""
+    """When the sender of a query stops waiting, as Unix time in milliseconds on the local clock.
+
+    It is `None` if the message isn't a query, or if the sender's release doesn't report it. It is
+    ignored when messages are compared.
+    """
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Message) and self._content == other._content
@@ -66,12 +70,12 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
 
     @property
     def expired(self) -> bool:
-        """Whether this is a query whose asker has stopped waiting."""
+        """Whether this is a query whose `deadline` has passed."""
         return self.deadline is not None and instant().wall >= self.deadline
 
     @property
     def data(self) -> Any:
-        """The value as a Python object."""
+        """The content as a Python object."""
         return msgspec.json.decode(self.value)
 
     @property
@@ -86,9 +90,19 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
 
 
 class Gap(msgspec.Struct, frozen=True, weakref=True, tag=True):
-    """Messages of this member were lost. Their topics are unknown, so every listener gets it."""
+    """A notice that messages from one member may have been lost.
+
+    Every listener receives it, because the topics of the lost messages are unknown. It usually
+    arrives within 3 seconds after the member is reachable again, and at worst after 18 seconds. You
+    also receive one after the member restarts, unless it shut down cleanly while it was connected
+    to the local node.
+
+    There is no notice while the member stays unreachable, or if it both started and crashed while
+    the local node was disconnected from it.
+    """
 
     sender: str
+    """The node ID of the member whose messages may have been lost."""
 
     @property
     def key(self) -> None:
@@ -121,6 +135,7 @@ skip_expired: Final = _ExpiredQueries().skip_expired
 
 
 Listener: TypeAlias = Subscription[Message | Gap]
+"""The async iterator of `Message` and `Gap` objects that `alisten` provides."""
 
 
 class MessageSubscription(Listener):

@@ -159,7 +159,11 @@ certain, and its `entries` never suspends."""
 
 
 class Unavailable(GossipError):
-    """The node cannot be reached now. Nothing was changed; a later try may succeed."""
+    """The node can't handle the call right now. Nothing was changed, and you can retry later.
+
+    For example, the node didn't respond in time, or it is new and still downloading the data. A new
+    node raises this exception instead of reporting that a key doesn't exist.
+    """
 
 
 class Unsure(Unavailable):

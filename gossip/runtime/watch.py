@@ -32,36 +32,45 @@ TAG: Final = 120
 
 
 class ChangeKind(StrEnum):
-    """What a `Change` reports."""
+    """The type of a `Change`. Each kind is also a string, such as `"data_set"`."""
 
     DATA_SET = "data_set"
+    """A key was written."""
     DATA_DELETED = "data_deleted"
+    """A key was deleted or has expired."""
     PEER_JOINED = NoticeKind.PEER_JOINED.value
+    """A member joined the cluster, or returned after being lost or inactive."""
     PEER_SUSPECTED = NoticeKind.PEER_SUSPECTED.value
+    """A member stopped responding. This is the first sign of a crash."""
     PEER_REFUTED = NoticeKind.PEER_REFUTED.value
+    """A suspected member responded again."""
     PEER_LEFT = NoticeKind.PEER_LEFT.value
+    """A member shut down cleanly or was forgotten."""
     PEER_REMOVED = NoticeKind.PEER_REMOVED.value
+    """A member was suspected for `GOSSIP_CLEANUP_TIMEOUT`, and now has the status `"lost"`."""
     PEER_UPDATED = NoticeKind.PEER_UPDATED.value
+    """The tags of a member or of the local node changed."""
 
 
 class Change(msgspec.Struct, frozen=True, weakref=True):
-    """One change of the data or of a member."""
+    """A change to a key or a member, as reported by `watch`."""
 
     id: str
-    """A watcher can resume after this id: see `gossip.runtime.feed`."""
+    """An identifier that you can pass to `watch` as `after`, to resume after this change."""
     kind: ChangeKind
+    """What happened."""
     subject: str
-    """The key, or the node id of the member."""
+    """The key that changed, or the node ID of the member that changed."""
     entry: Entry | None = None
-    """The new entry of the key, perhaps a tombstone; None if the change is about a member."""
+    """The key's new `Entry`, which is a tombstone after a delete. It is `None` for a member."""
     detail: str = ""
-    """Human-readable details about a member."""
+    """A description of a member's change for people to read, which may be empty."""
     tags: dict[str, str] | None = None
-    """All tags of the member after the change; None if the change is about a key."""
+    """All of the member's tags after the change, or `None` if a key changed."""
 
     @property
     def key(self) -> str | None:
-        """The key; None if the change is about a member."""
+        """The key that changed, or `None` if a member changed."""
         return None if self.entry is None else self.subject
 
     @property
@@ -95,11 +104,22 @@ class ChangeFilter(msgspec.Struct, frozen=True):
 
 
 class WatchRefused(GossipError):
-    """There is no room for another watcher, or the node does not serve."""
+    """The node already has too many watchers or listeners, or is shutting down."""
 
 
 class WatchEnded(GossipError):
-    """The watch is over; `reason` is `slow`, `lost`, `stopping` or `over`."""
+    """A watch or listener has ended, so you may have missed changes or messages.
+
+    The `reason` attribute is one of the following:
+
+    - `"slow"`: Your code fell too far behind.
+    - `"lost"`: This process lost its connection to the process that runs the node.
+    - `"stopping"`: The node or this process is shutting down.
+    - `"over"`: The `wait` time has passed.
+
+    For the last two reasons, a loop ends normally, and only `Subscription.batch` raises the
+    exception.
+    """
 
     def __init__(self, reason: str, detail: str) -> None:
         super().__init__(detail)
@@ -134,11 +154,11 @@ T = TypeVar("T", bound=SubscriptionItem)
 
 
 class Subscription(Generic[T]):
-    """The changes, or messages, for one reader, in order. `bound` bytes of them may wait.
+    """An async iterator that delivers changes or messages to one reader, in order.
 
-    Iteration ends when the node stops or the time is over; for any other reason it raises
-    `WatchEnded`. The feed adds changes in the node's event loop. The reader takes them in its own,
-    which may run in another thread, so each side writes fields that the other only reads.
+    You get a subscription from `watch`, `alisten` or `aask`. Iteration ends when the node shuts
+    down or the `wait` time has passed. If the subscription ends for any other reason, such as too
+    many unread items, iteration raises `WatchEnded`.
     """
 
     def __init__(
@@ -150,6 +170,11 @@ class Subscription(Generic[T]):
         bound: int,
         missed: list[T] | None = None,
     ) -> None:
+        """Create a subscription that can queue up to `bound` bytes for its reader.
+
+        The feed adds items in the node's event loop. The reader removes them in its own loop, which
+        may run in another thread, so each side writes fields that the other only reads.
+        """
         self.interest = interest
         self.turn: Callable[[], Awaitable[None]] | None = None
         """A reader in the node's event loop awaits this before it takes many changes."""
@@ -217,9 +242,17 @@ class Subscription(Generic[T]):
         return self._ended is not None
 
     async def batch(self, deadline: float | None = None) -> list[T]:
-        """Wait for the next changes and return them, some 64 KiB at most. Raises `WatchEnded`.
+        """Wait for the next items, and return up to about 64 KiB of them together.
 
-        Returns an empty list if none has come by `deadline`, a time of the reader's event loop.
+        Args:
+            deadline: When to stop waiting, on the clock of the running event loop (`loop.time()`).
+                By default there is no limit.
+
+        Returns:
+            A list of changes or messages, which is empty if none arrived before `deadline`.
+
+        Raises:
+            WatchEnded: If the subscription has ended and no items are left.
         """
         while True:
             if len(self._queue) > FEW:
@@ -305,7 +338,14 @@ class Subscription(Generic[T]):
 
 
 class Watch(Subscription[Change]):
-    """The changes for one reader, in the order in which they happened."""
+    """The async iterator of `Change` objects that `watch` provides.
+
+    Attributes:
+        start: The ID of the position at which this watch started. To resume before you have
+            received any change, pass it to `watch` as `after`.
+        resumed: Whether the watch continues exactly from the `after` that you passed. If it is
+            `False`, you may have missed changes.
+    """
 
     def __init__(
         self,

@@ -34,11 +34,14 @@ _log = get_logger()
 
 
 class WatchCounts(msgspec.Struct, frozen=True):
-    """Watchers now; and those refused for lack of room, or dropped as too slow, since the start."""
+    """Statistics about watches or listeners, from `watch_counts` or `listener_counts`."""
 
     watching: int
+    """The number that are open now."""
     refused: int
+    """The number that were rejected since the node started, because too many were open."""
     dropped: int
+    """The number that were ended since the node started, because their reader was too slow."""
 
 
 class ReaderKind(NamedTuple):

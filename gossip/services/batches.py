@@ -1,4 +1,4 @@
-"""Writes many keys in one commit: batches, entries of an export, and deletes by prefix."""
+"""Writes many keys at a time, for batches, imports and deletes by prefix."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import KW_ONLY, dataclass
@@ -30,9 +30,21 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """One write of a batch: `Write(key, value)` or `Write(key, delete=True)`.
+    """One write or delete in a call to `batch`.
 
-    `value`, `ttl`, `only_if` and `if_version` are those of `aset`.
+    Args:
+        key: The key to write or delete.
+        value: The value to store, which must be serializable as JSON. Leave it out for a delete.
+        delete: Delete the key instead of storing a value.
+        ttl: Expire the key after this many seconds. This isn't allowed for a delete.
+        only_if: Reject the whole batch unless this condition is met for the key. You can't combine
+            it with `if_version`.
+        if_version: Reject the whole batch unless the key currently has this version. `0` means that
+            the key must not exist.
+
+    Examples:
+        >>> show = services.Write("banner", "Back soon", ttl=600)
+        >>> hide = services.Write("banner", delete=True)
     """
 
     key: str
@@ -49,32 +61,106 @@ class _Keyed(msgspec.Struct):
 
 
 async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entry | None]:
-    """Write up to 1,000 different keys and 1 MiB in one commit: all or none at this node.
+    """Write or delete several keys in one transaction on the local node.
 
-    Returns the entry of each write, in order; None for the delete of a key without a value. Other
-    nodes may see the writes one by one. `copies` and the errors are those of `aset`; `key` of an
-    `EntryFault` or a `WriteRefused` names the write that caused it, if one did.
+    This is the async version of `batch`, whose documentation has more details.
 
-    As with `adelete`, an unconditional delete writes a tombstone even if the key has no value.
+    The local node stores either all the writes or none of them, even if it crashes. Other nodes may
+    receive the writes one at a time and in any order, and a concurrent write on another node can
+    win for any of the keys.
+
+    Args:
+        writes: Up to 1,000 `Write` objects, each for a different key. Their keys and values can
+            total up to 1 MiB.
+        copies: Wait until this many nodes, including the local one, have stored the batch. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        A list with one result for each write, in the same order. The result is the new `Entry`, or
+        `None` for the delete of a key that didn't exist.
+
+    Raises:
+        EntryFault: If a write is invalid, a key is repeated, or the batch is too large. Nothing was
+            written. If one write caused the error, the `key` attribute identifies it.
+        WriteRefused: If the node rejected the batch, for example because a condition wasn't met.
+            Nothing was written. If one write caused the error, the `key` attribute identifies it.
+        WriteUnconfirmed: If too few nodes confirmed the batch within five seconds. It was written
+            and will still replicate, so don't retry.
+        WriteUnanswered: If the node didn't respond in time. The batch may have been written, so
+            read one of its keys before you retry.
+        NoEngine: If the local node isn't running.
+        Unavailable: In development, if this call tried to start the node and that failed.
+
+    Examples:
+        >>> from gossip.services import Write
+        >>> writes = [Write("flags/sale", True), Write("banner", delete=True)]
+        >>> sale, banner = await services.abatch(writes)
+        >>> sale.data
+        True
+        >>> banner is None
+        True
     """
     return (await abatch_counted(writes, copies)).result
 
 
 def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entry | None]:
-    """`abatch` for threads."""
+    """Write or delete several keys in one transaction on the local node.
+
+    The local node stores either all the writes or none of them, even if it crashes. Other nodes may
+    receive the writes one at a time and in any order, and a concurrent write on another node can
+    win for any of the keys.
+
+    A reader on the local node that has seen one of the writes also sees the others. An
+    unconditional delete of a missing key isn't an error, and removes a value that was just set on
+    another node and hasn't arrived yet.
+
+    In async code, use `abatch` instead.
+
+    Args:
+        writes: Up to 1,000 `Write` objects, each for a different key. Their keys and values can
+            total up to 1 MiB.
+        copies: Wait until this many nodes, including the local one, have stored the batch. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        A list with one result for each write, in the same order. The result is the new `Entry`, or
+        `None` for the delete of a key that didn't exist.
+
+    Raises:
+        EntryFault: If a write is invalid, a key is repeated, or the batch is too large. Nothing was
+            written. If one write caused the error, the `key` attribute identifies it.
+        WriteRefused: If the node rejected the batch, for example because a condition wasn't met.
+            Nothing was written. If one write caused the error, the `key` attribute identifies it.
+        WriteUnconfirmed: If too few nodes confirmed the batch within five seconds. It was written
+            and will still replicate, so don't retry.
+        WriteUnanswered: If the node didn't respond in time. The batch may have been written, so
+            read one of its keys before you retry.
+        NoEngine: If the local node isn't running.
+        Unavailable: In development, if this call tried to start the node and that failed.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> from gossip.services import Write
+        >>> writes = [Write("flags/sale", True), Write("banner", delete=True)]
+        >>> sale, banner = services.batch(writes)
+        >>> sale.data
+        True
+        >>> banner is None
+        True
+    """
     checked = _checked_writes(writes), checked_copies(copies)
     return dispatch.wait("abatch", lambda: abatch_checked(*checked), WriteUnanswered).result
 
 
 async def abatch_counted(writes: Iterable[Write], copies: object) -> Written[list[Entry | None]]:
-    """`abatch`, with the number of copies."""
+    """Write a batch, and return its results with the number of nodes that stored it."""
     return await abatch_checked(_checked_writes(writes), checked_copies(copies))
 
 
 async def abatch_checked(
     writes: list[KeyWrite], copies: Copies | None
 ) -> Written[list[Entry | None]]:
-    """`abatch_counted` for writes of different keys that are valid and within the limits."""
+    """Write a batch that is already known to be valid, within the limits and free of duplicates."""
     port = dispatch.serving_port()
     written = await dispatch.write(port, port.batch(writes, copies))
     by_key = {entry.key: entry for entry in written.result}
@@ -84,16 +170,84 @@ async def abatch_checked(
 async def amerge(
     entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | None = None
 ) -> int:
-    """Merge entries, or lines of an export: the greater entry of each key stays.
+    """Import entries with their original versions, keeping the newer entry of each key.
 
-    They keep their versions, expiries and origins. Returns how many were newer, once those are
-    durable and on their way to the peers. `copies`, limits and errors are those of `abatch`.
+    This is the async version of `merge`, whose documentation has more details.
+
+    Args:
+        entries: `Entry` objects, or lines of an export file as `bytes` or `msgspec.Raw`. Leave out
+            the first and last lines of the file, which aren't entries. You can pass up to 1,000
+            entries and 1 MiB of keys and values in one call.
+        copies: Wait until this many nodes, including the local one, have stored the entries. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        The number of entries that were newer than the node's own, and so were stored.
+
+    Raises:
+        EntryFault: If an entry is invalid, or there are too many. Nothing was written.
+        WriteRefused: If the node rejected the entries, for example because it is full. Nothing was
+            written.
+        WriteUnconfirmed: If too few nodes confirmed the entries within five seconds. They were
+            written and will still replicate.
+        WriteUnanswered: If the node didn't respond in time. The entries may have been written.
+        NoEngine: If the local node isn't running.
+        Unavailable: In development, if this call tried to start the node and that failed.
+
+    Examples:
+        >>> line = b'{"key": "banner", "value": "Back soon", "version": 1700000000000}'
+        >>> await services.amerge([line])
+        1
+        >>> await services.amerge([line])
+        0
+        >>> await services.aget_value("banner")
+        'Back soon'
     """
     return (await amerge_counted(entries, copies)).result
 
 
 def merge(entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | None = None) -> int:
-    """`amerge` for threads."""
+    """Import entries with their original versions, keeping the newer entry of each key.
+
+    Use this function to restore an export or to copy entries from another cluster. Unlike `set`, it
+    keeps each entry's version, expiry time and origin, and skips an entry if the node already has a
+    newer one. Merging the same entries twice is harmless.
+
+    The entries are stored in one transaction on the local node, and then replicate like any other
+    write.
+
+    In async code, use `amerge` instead.
+
+    Args:
+        entries: `Entry` objects, or lines of an export file as `bytes` or `msgspec.Raw`. Leave out
+            the first and last lines of the file, which aren't entries. You can pass up to 1,000
+            entries and 1 MiB of keys and values in one call.
+        copies: Wait until this many nodes, including the local one, have stored the entries. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        The number of entries that were newer than the node's own, and so were stored.
+
+    Raises:
+        EntryFault: If an entry is invalid, or there are too many. Nothing was written.
+        WriteRefused: If the node rejected the entries, for example because it is full. Nothing was
+            written.
+        WriteUnconfirmed: If too few nodes confirmed the entries within five seconds. They were
+            written and will still replicate.
+        WriteUnanswered: If the node didn't respond in time. The entries may have been written.
+        NoEngine: If the local node isn't running.
+        Unavailable: In development, if this call tried to start the node and that failed.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> line = b'{"key": "banner", "value": "Back soon", "version": 1700000000000}'
+        >>> services.merge([line])
+        1
+        >>> services.merge([line])
+        0
+        >>> services.get_value("banner")
+        'Back soon'
+    """
     checked = _checked_entries(entries), checked_copies(copies)
     return dispatch.wait("amerge", lambda: _merge(*checked), WriteUnanswered).result
 
@@ -101,18 +255,49 @@ def merge(entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | No
 async def amerge_counted(
     entries: Iterable[Entry | bytes | msgspec.Raw], copies: object
 ) -> Written[int]:
-    """`amerge`, with the number of copies."""
+    """Merge entries, and return how many were newer and how many nodes stored them."""
     return await _merge(_checked_entries(entries), checked_copies(copies))
 
 
 async def adelete_prefix(
     prefix: str, dry_run: bool = False, *, copies: Copies | None = None
 ) -> int:
-    """Delete the keys with this prefix, which must not be empty. Returns how many had a value.
+    """Delete every key that starts with a prefix.
 
-    A dry run only counts them. This takes several batches: after an error some keys are deleted,
-    and a key that is written meanwhile may stay. So does a key that hasn't reached this node yet.
-    Raises what `aentries` and `abatch` raise.
+    This is the async version of `delete_prefix`.
+
+    This isn't atomic. The keys are deleted in batches of 500, and the first error stops the
+    operation, so some keys may already be deleted when an exception is raised. A key can survive if
+    it is written during the call, or if it hasn't reached the local node yet.
+
+    Args:
+        prefix: The start of the keys to delete. It can't be empty.
+        dry_run: Only count the keys, without deleting them.
+        copies: Wait until this many nodes, including the local one, have stored the deletes. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        The number of keys that were deleted, or that would be deleted in a dry run.
+
+    Raises:
+        EntryFault: If `prefix` is empty or too long, or `copies` is invalid.
+        WriteRefused: If the node rejected a batch, for example because too few nodes are connected.
+        WriteUnconfirmed: If too few nodes confirmed a batch within five seconds. That batch was
+            deleted, but later ones weren't.
+        WriteUnanswered: If the node didn't respond in time.
+        Unavailable: If the node can't list the keys, for example because it is still downloading
+            the data.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> entry = await services.aset("carts/1", ["tea"])
+        >>> entry = await services.aset("carts/2", ["milk"])
+        >>> await services.adelete_prefix("carts/", dry_run=True)
+        2
+        >>> await services.adelete_prefix("carts/")
+        2
+        >>> await services.aget_value("carts/1") is None
+        True
     """
     count, copies = 0, checked_copies(copies)
     keys: list[str] = []
@@ -120,7 +305,8 @@ async def adelete_prefix(
     async def delete() -> int:
         return len(keys) if dry_run else _count_deleted(await abatch(_deletes(keys), copies=copies))
 
-    # Keys are gathered, because a step of a listing may have a single large value.
+    # Collect keys into full batches instead of deleting each chunk of the listing. When values are
+    # large, a chunk may contain only one key.
     async for entry in data.aentries(prefix=_checked_prefix(prefix)):
         keys.append(entry.key)
         if len(keys) == STEP:
@@ -130,7 +316,44 @@ async def adelete_prefix(
 
 
 def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None = None) -> int:
-    """`adelete_prefix` for threads."""
+    """Delete every key that starts with a prefix.
+
+    This isn't atomic. The keys are deleted in batches of 500, and the first error stops the
+    operation, so some keys may already be deleted when an exception is raised. A key can survive if
+    it is written during the call, or if it hasn't reached the local node yet.
+
+    In async code, use `adelete_prefix` instead.
+
+    Args:
+        prefix: The start of the keys to delete. It can't be empty.
+        dry_run: Only count the keys, without deleting them.
+        copies: Wait until this many nodes, including the local one, have stored the deletes. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        The number of keys that were deleted, or that would be deleted in a dry run.
+
+    Raises:
+        EntryFault: If `prefix` is empty or too long, or `copies` is invalid.
+        WriteRefused: If the node rejected a batch, for example because too few nodes are connected.
+        WriteUnconfirmed: If too few nodes confirmed a batch within five seconds. That batch was
+            deleted, but later ones weren't.
+        WriteUnanswered: If the node didn't respond in time.
+        Unavailable: If the node can't list the keys, for example because it is still downloading
+            the data.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> entry = services.set("carts/1", ["tea"])
+        >>> entry = services.set("carts/2", ["milk"])
+        >>> services.delete_prefix("carts/", dry_run=True)
+        2
+        >>> services.delete_prefix("carts/")
+        2
+        >>> services.get_value("carts/1") is None
+        True
+    """
     dispatch.refuse_own_loop(dispatch.serving_port(), "adelete_prefix")
     copies = checked_copies(copies)
     keys = (entry.key for entry in data.entries(prefix=_checked_prefix(prefix)))
@@ -142,7 +365,7 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
 
 
 def batched(writes: Iterable[KeyWrite]) -> Iterator[list[KeyWrite]]:
-    """Cut writes into batches within the limits."""
+    """Split writes into batches that are within the limits on keys and bytes."""
     part: list[KeyWrite] = []
     total = 0
     for write in writes:
@@ -191,7 +414,7 @@ def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
 
 def _checked_write(write: Write) -> KeyWrite:
     key, only_if = checked_key(write.key), checked_condition(write.only_if, write.if_version)
-    # The client spells a delete with the value None.
+    # `gossipnode.client.Write` represents a delete with the value None, so accept that too.
     has_value = write.value is not msgspec.UNSET and not (write.delete and write.value is None)
     if write.delete == has_value:
         raise EntryFault("batch", "a write has either a value or `delete`")
@@ -206,7 +429,7 @@ def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Ent
     greatest: dict[str, Entry] = {}
     size = 0
     for given in _checked_count(entries):
-        # A caller may have made the entry itself, so it gets the checks of a line.
+        # The caller may have constructed the `Entry`, so validate it like a line of an export.
         entry = _decoded(encode_entry(given) if isinstance(given, Entry) else bytes(given))
         size = _add_size(size, entry)
         if entry.supersedes(greatest.get(entry.key)):

@@ -34,54 +34,86 @@ _LISTED: Final = tuple(status for status in Status if status is not Status.LOST)
 
 
 class PeerCounts(msgspec.Struct, frozen=True):
-    """The other members by status; `total` counts the inactive ones too."""
+    """The number of other members in the cluster, as reported by `health`."""
 
     total: int
+    """The number of active, suspected and inactive members. Lost members aren't counted."""
     active: int
+    """The number of members that are responding."""
     suspected: int
+    """The number of members that have recently stopped responding."""
 
 
 class Health(msgspec.Struct, frozen=True, kw_only=True):
-    """How well this node is connected."""
+    """The state of the local node and its connections, as returned by `health`."""
 
     status: str
-    """`healthy`; `isolated`: no active peer; `degraded`: `overview.reasons` has any but
-    `settings`; always while no worker responds."""
+    """One of `"healthy"`, `"isolated"` and `"degraded"`.
+
+    A node is isolated if no other member is active. Otherwise, it is degraded if `reasons` contains
+    a problem other than `settings`. The status is also degraded whenever the process that runs the
+    node doesn't respond.
+    """
     peers: PeerCounts
+    """The number of other members, as a `PeerCounts`."""
     overview: Overview
+    """The node's counters, in the form that `overview` returns."""
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """`overview.reasons`. This property and the next three match `gossipnode.client`."""
+        """A description of each current problem, which starts with the problem's name."""
         return self.overview.reasons
 
     @property
     def total(self) -> int:
+        """The number of other members, not counting lost ones."""
         return self.peers.total
 
     @property
     def active(self) -> int:
+        """The number of other members that are responding."""
         return self.peers.active
 
     @property
     def suspected(self) -> int:
+        """The number of other members that have recently stopped responding."""
         return self.peers.suspected
 
 
 class Readiness(msgspec.Struct, frozen=True):
-    """Whether this node can serve, and why not."""
+    """Whether the local node can serve requests, as returned by `ready`."""
 
     ready: bool
+    """`True` if the node can serve requests."""
     reasons: tuple[str, ...] = ()
+    """The reasons why the node isn't ready. This is empty if it is ready."""
 
 
 async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
-    """Set a tag of this node, for `ttl` seconds or until the node as a whole stops.
+    """Set a tag on the local node, so that other members can find the node by it.
 
-    The node publishes changes at most once a second. To set the same value again renews the `ttl`,
-    and sends nothing. While it lasts, the tag overrides one of the same name in `GOSSIP_TAGS`.
-    Raises `EntryFault`, `WriteRefused("tags")` if all tags would take more than 1,024 bytes as
-    JSON, `WriteUnanswered` and `NoEngine`.
+    This is the async version of `tag`, whose documentation has more details.
+
+    Args:
+        name: The tag's name, which consists of 1 to 64 ASCII letters, digits, underscores, dots and
+            hyphens. It can't start with a dot or a hyphen.
+        value: The tag's value, which must be a string.
+        ttl: Remove the tag after this many seconds. Setting the same value again renews the tag
+            without any network traffic. By default the tag lasts until the node stops.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If an argument is invalid.
+        WriteRefused: With the reason `"tags"`, if the node's tags would exceed 1,024 bytes as JSON.
+        WriteUnanswered: If the node didn't respond in time. The tag may have been set.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> await services.atag("role", "signer", ttl=30)
+        >>> await services.atags()
+        {'role': 'signer'}
     """
     checked = checked_name(name), checked_value(value), lifetime(ttl)
     port = serving_port()
@@ -89,53 +121,181 @@ async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
 
 
 def tag(name: str, value: str, *, ttl: float | None = None) -> None:
-    """`atag` for threads."""
+    """Set a tag on the local node, so that other members can find the node by it.
+
+    A tag is a name and a value, such as `role=signer`. It overrides a tag with the same name in the
+    `GOSSIP_TAGS` setting. It isn't stored on disk, so it is lost when the node stops. The node
+    publishes changes to its tags at most once a second.
+
+    In async code, use `atag` instead.
+
+    Args:
+        name: The tag's name, which consists of 1 to 64 ASCII letters, digits, underscores, dots and
+            hyphens. It can't start with a dot or a hyphen.
+        value: The tag's value, which must be a string.
+        ttl: Remove the tag after this many seconds. Setting the same value again renews the tag
+            without any network traffic. By default the tag lasts until the node stops.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If an argument is invalid.
+        WriteRefused: With the reason `"tags"`, if the node's tags would exceed 1,024 bytes as JSON.
+        WriteUnanswered: If the node didn't respond in time. The tag may have been set.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> services.tag("role", "signer", ttl=30)
+        >>> services.tags()
+        {'role': 'signer'}
+    """
     wait("atag", lambda: atag(name, value, ttl=ttl), WriteUnanswered)
 
 
 async def auntag(name: str) -> None:
-    """Remove a tag that was set at run time. It is no error if this node has no such tag.
+    """Remove a tag that was set on the local node with `tag`.
 
-    Raises `WriteRefused("setting")` for a tag of `GOSSIP_TAGS`, and what `atag` raises.
+    This is the async version of `untag`, whose documentation has more details.
+
+    Args:
+        name: The name of the tag to remove.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If `name` isn't a valid tag name.
+        WriteRefused: With the reason `"setting"`, if the tag comes only from `GOSSIP_TAGS`.
+        WriteUnanswered: If the node didn't respond in time. The tag may have been removed.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> await services.atag("role", "signer")
+        >>> await services.auntag("role")
+        >>> await services.atags()
+        {}
     """
     port = serving_port()
     await write(port, port.tag(checked_name(name), None, None))
 
 
 def untag(name: str) -> None:
-    """`auntag` for threads."""
+    """Remove a tag that was set on the local node with `tag`.
+
+    Nothing happens if the node has no such tag. If the tag overrode one from the `GOSSIP_TAGS`
+    setting, the value from the setting applies again.
+
+    In async code, use `auntag` instead.
+
+    Args:
+        name: The name of the tag to remove.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If `name` isn't a valid tag name.
+        WriteRefused: With the reason `"setting"`, if the tag comes only from `GOSSIP_TAGS`.
+        WriteUnanswered: If the node didn't respond in time. The tag may have been removed.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> services.tag("role", "signer")
+        >>> services.untag("role")
+        >>> services.tags()
+        {}
+    """
     wait("auntag", lambda: auntag(name), WriteUnanswered)
 
 
 async def atags() -> dict[str, str]:
-    """Return the tags of this node, ordered by name, with changes that it has yet to publish."""
+    """Return the tags of the local node.
+
+    This is the async version of `tags`.
+
+    Returns:
+        A dictionary of tag names and values, sorted by name. It includes the tags from the
+        `GOSSIP_TAGS` setting, and changes that the node hasn't published yet.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> await services.atag("zone", "west")
+        >>> await services.atags()
+        {'zone': 'west'}
+    """
     port = serving_port()
     return dict((await read(port, port.overview())).me.tags)
 
 
 def tags() -> dict[str, str]:
-    """`atags` for threads."""
+    """Return the tags of the local node.
+
+    In async code, use `atags` instead.
+
+    Returns:
+        A dictionary of tag names and values, sorted by name. It includes the tags from the
+        `GOSSIP_TAGS` setting, and changes that the node hasn't published yet.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> services.tag("zone", "west")
+        >>> services.tags()
+        {'zone': 'west'}
+    """
     return wait("atags", atags)
 
 
 async def amembers(
     status: str | None = None, *, tag: str | Iterable[str] | None = None
 ) -> list[MemberView]:
-    """Return the other members, ordered by node id, or only those with this status.
+    """List the members of the cluster, optionally filtered by status or by tag.
 
-    Only the statuses `lost` and `all` include lost members, which failed and may come back for
-    three days. `absent` returns those that left gracefully in that time and are no longer listed.
+    This is the async version of `members`.
 
-    `tag` filters by tags: `"role=signer"`, `"role"` for any value, or several, which
-    must all hold. It returns only active members unless `status` says otherwise, and this node
-    too, so that every node returns the same list. Raises `EntryFault` for an unknown status or an
-    impossible tag.
+    Without `tag`, the result contains only the other members. With `tag`, the local node is
+    included if it matches, so that every node returns the same list.
+
+    Args:
+        status: Return only members with this status, which can be `"active"`, `"suspected"`
+            (stopped responding), `"inactive"` (shut down cleanly) or `"lost"` (failed within the
+            last three days). Pass `"all"` for all four. Pass `"absent"` for members that shut down
+            within the last three days and are no longer listed. The default is `"active"` if you
+            pass `tag`, and otherwise every status except `"lost"`.
+        tag: Return only members with this tag. Pass `"role=signer"` to match a value, or `"role"`
+            to match any value. If you pass a list, a member must match every item.
+
+    Returns:
+        A list of `MemberView` objects, sorted by node ID.
+
+    Raises:
+        EntryFault: If `status` is unknown or `tag` is invalid, for example a dictionary.
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        In a cluster with two other members, of which one is tagged `role=signer`:
+
+        >>> [member.node_id for member in await services.amembers()]
+        ['node-2', 'node-3']
+        >>> for member in await services.amembers(tag="role=signer"):
+        ...     print(member.node_id, member.record.api_endpoint)
+        node-2 http://localhost:3002
     """
     if status and status not in _STATUSES:
         choices = ", ".join(_STATUSES)
         raise EntryFault("status", f"`status` must be one of {choices}, not {status!r:.80}")
     if isinstance(tag, Mapping):
-        # Iterating over it would drop the values.
+        # Iterating over a mapping would use only its keys and silently ignore the values.
         raise EntryFault("tag", '`tag` is "name=value" or a list of such texts, not a mapping')
     wanted = tuple(map(_parse_tag_filter, [tag] if isinstance(tag, str) else tag or ()))
     port = serving_port()
@@ -145,68 +305,265 @@ async def amembers(
 def members(
     status: str | None = None, *, tag: str | Iterable[str] | None = None
 ) -> list[MemberView]:
-    """`amembers` for threads."""
+    """List the members of the cluster, optionally filtered by status or by tag.
+
+    Without `tag`, the result contains only the other members. With `tag`, the local node is
+    included if it matches, so that every node returns the same list.
+
+    In async code, use `amembers` instead.
+
+    Args:
+        status: Return only members with this status, which can be `"active"`, `"suspected"`
+            (stopped responding), `"inactive"` (shut down cleanly) or `"lost"` (failed within the
+            last three days). Pass `"all"` for all four. Pass `"absent"` for members that shut down
+            within the last three days and are no longer listed. The default is `"active"` if you
+            pass `tag`, and otherwise every status except `"lost"`.
+        tag: Return only members with this tag. Pass `"role=signer"` to match a value, or `"role"`
+            to match any value. If you pass a list, a member must match every item.
+
+    Returns:
+        A list of `MemberView` objects, sorted by node ID.
+
+    Raises:
+        EntryFault: If `status` is unknown or `tag` is invalid, for example a dictionary.
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        In a cluster with two other members, of which one is tagged `role=signer`:
+
+        >>> [member.node_id for member in services.members()]
+        ['node-2', 'node-3']
+        >>> for member in services.members(tag="role=signer"):
+        ...     print(member.node_id, member.record.api_endpoint)
+        node-2 http://localhost:3002
+    """
     return wait("amembers", lambda: amembers(status, tag=tag))
 
 
 async def find_members(wanted: MemberFilter) -> list[MemberView]:
-    """Return some of the other members, ordered by node id. For the node's own interfaces."""
+    """Return the other members that match a filter, sorted by node ID. This is a private API."""
     port = serving_port()
     return await read(port, port.find_members(wanted))
 
 
 async def ask_for_links() -> None:
-    """Ask the members for their links; `amembers` returns them a moment later."""
+    """Ask the other members which nodes they are connected to.
+
+    This coroutine doesn't wait for the responses. They appear a moment later in the `neighbours`
+    attribute of the members that `members` returns. There is no synchronous version.
+
+    Returns:
+        `None`.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> import asyncio
+        >>> await services.ask_for_links()
+        >>> await asyncio.sleep(0.2)
+        >>> connections = {each.node_id: each.neighbours for each in await services.amembers()}
+    """
     port = serving_port()
     await read(port, port.ask_for_links())
 
 
 async def aforget(node_id: str) -> None:
-    """Remove a member from the lists, the dial plans and the disks of all nodes.
+    """Remove a member that won't return from the member lists of all nodes.
 
-    It comes back when it joins again. Nodes still dial bootstrap peers, because the operator named
-    them. A legacy node is removed at this node only. Raises `UnknownMember`, `ForgetRefused`,
-    `WriteUnanswered` and `NoEngine`.
+    This is the async version of `forget`, whose documentation has more details.
+
+    Args:
+        node_id: The node ID of the member to remove.
+
+    Returns:
+        `None`.
+
+    Raises:
+        UnknownMember: If there is no such member. This is a subclass of `KeyError`.
+        ForgetRefused: If the member is still connected, or is the local node.
+        WriteUnanswered: If the node didn't respond in time. The member may have been removed.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> for member in await services.amembers("lost"):
+        ...     await services.aforget(member.node_id)
+        ...     print("Removed", member.node_id)
+        Removed node-4
     """
     port = serving_port()
     await write(port, _forget(port, node_id))
 
 
 def forget(node_id: str) -> None:
-    """`aforget` for threads."""
+    """Remove a member that won't return from the member lists of all nodes.
+
+    Use this function after you retire a machine that didn't shut down cleanly. Otherwise, the lost
+    member keeps the cluster's health degraded for three days.
+
+    The nodes delete the member's stored address and stop trying to connect to it, unless it is one
+    of their bootstrap peers. If the member joins again, it is listed again. A TypeScript node is
+    removed only from the local node's list.
+
+    In async code, use `aforget` instead.
+
+    Args:
+        node_id: The node ID of the member to remove.
+
+    Returns:
+        `None`.
+
+    Raises:
+        UnknownMember: If there is no such member. This is a subclass of `KeyError`.
+        ForgetRefused: If the member is still connected, or is the local node.
+        WriteUnanswered: If the node didn't respond in time. The member may have been removed.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> for member in services.members("lost"):
+        ...     services.forget(member.node_id)
+        ...     print("Removed", member.node_id)
+        Removed node-4
+    """
     wait("aforget", lambda: aforget(node_id), WriteUnanswered)
 
 
 async def aoverview() -> Overview:
-    """Return an overview of this node now."""
+    """Return the local node's identity and current counters.
+
+    This is the async version of `overview`.
+
+    Returns:
+        An object with the following attributes, among others.
+
+        - `me` describes the local node, and has the attributes `node_id`, `name` and `tags`.
+        - `live` is the number of keys, and `total` also counts the records of deleted keys.
+        - `active`, `suspected` and `lost` are the numbers of other members with each status.
+        - `links` is the number of connections to other nodes.
+        - `quota_used` is the fraction of the storage quota that is in use.
+        - `complete` is `True` if the node has caught up with the cluster and has had room for all
+          the data.
+        - `reasons` describes the node's current problems.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> entry = await services.aset("flags/sale", True)
+        >>> overview = await services.aoverview()
+        >>> overview.live, overview.complete
+        (1, True)
+    """
     port = serving_port()
     return await read(port, _overview(port))
 
 
 def overview() -> Overview:
-    """`aoverview` for threads."""
+    """Return the local node's identity and current counters.
+
+    In async code, use `aoverview` instead.
+
+    Returns:
+        An object with the following attributes, among others.
+
+        - `me` describes the local node, and has the attributes `node_id`, `name` and `tags`.
+        - `live` is the number of keys, and `total` also counts the records of deleted keys.
+        - `active`, `suspected` and `lost` are the numbers of other members with each status.
+        - `links` is the number of connections to other nodes.
+        - `quota_used` is the fraction of the storage quota that is in use.
+        - `complete` is `True` if the node has caught up with the cluster and has had room for all
+          the data.
+        - `reasons` describes the node's current problems.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> entry = services.set("flags/sale", True)
+        >>> overview = services.overview()
+        >>> overview.live, overview.complete
+        (1, True)
+    """
     return wait("aoverview", aoverview)
 
 
 async def avitals() -> Vitals:
-    """Return the runtime metrics of this node now: queues, journal, event loop."""
+    """Return performance metrics of the local node, such as queue lengths and commit times.
+
+    This is the async version of `vitals`.
+
+    Returns:
+        A `Vitals` object.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> vitals = await services.avitals()
+        >>> vitals.writes_waiting, vitals.journal_failing
+        (0, False)
+    """
     port = serving_port()
     return await read(port, port.vitals())
 
 
 def vitals() -> Vitals:
-    """`avitals` for threads."""
+    """Return performance metrics of the local node, such as queue lengths and commit times.
+
+    In async code, use `avitals` instead.
+
+    Returns:
+        A `Vitals` object.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> vitals = services.vitals()
+        >>> vitals.writes_waiting, vitals.journal_failing
+        (0, False)
+    """
     return wait("avitals", avitals)
 
 
 async def ahistory(
     kind: str = "", before: int | None = None, limit: int | None = None
 ) -> list[Record]:
-    """Return what happened to this node in the last days, the newest first.
+    """Return the events that the local node has recorded, newest first.
 
-    `kind`: the only kind to return; without it, all but `SAMPLE`. `before`: only records older than
-    the one with this number. `limit`: the maximum number of records. Raises `EntryFault` for a
-    negative limit. No kind is refused, since other releases record other kinds.
+    This is the async version of `history`, whose documentation has more details.
+
+    Args:
+        kind: Return only records of this kind, such as `"started"`, `"peer_joined"` or `"trouble"`.
+            By default, every kind except `SAMPLE` is returned. An unknown kind isn't an error,
+            because other releases may record other kinds.
+        before: Return only records whose `number` is lower than this. To fetch the next page, pass
+            the number of the last record of the previous page.
+        limit: The maximum number of records to return. By default there is no limit.
+
+    Returns:
+        A list of `Record` objects.
+
+    Raises:
+        EntryFault: If `limit` is negative.
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        Find the members that failed most recently:
+
+        >>> records = await services.ahistory("peer_removed", limit=10)
+        >>> failed = [record.subject for record in records]
     """
     if limit is not None and limit < 0:
         raise EntryFault("limit", f"`limit` must not be negative, and is {limit}")
@@ -215,25 +572,98 @@ async def ahistory(
 
 
 def history(kind: str = "", before: int | None = None, limit: int | None = None) -> list[Record]:
-    """`ahistory` for threads."""
+    """Return the events that the local node has recorded, newest first.
+
+    The history includes starts and stops of the node, membership changes, and the beginning and end
+    of each health problem. The node keeps up to 20,000 records, even across restarts.
+
+    In async code, use `ahistory` instead.
+
+    Args:
+        kind: Return only records of this kind, such as `"started"`, `"peer_joined"` or `"trouble"`.
+            By default, every kind except `SAMPLE` is returned. An unknown kind isn't an error,
+            because other releases may record other kinds.
+        before: Return only records whose `number` is lower than this. To fetch the next page, pass
+            the number of the last record of the previous page.
+        limit: The maximum number of records to return. By default there is no limit.
+
+    Returns:
+        A list of `Record` objects.
+
+    Raises:
+        EntryFault: If `limit` is negative.
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        Find the members that failed most recently:
+
+        >>> records = services.history("peer_removed", limit=10)
+        >>> failed = [record.subject for record in records]
+    """
     return wait("ahistory", lambda: ahistory(kind, before, limit))
 
 
 async def ahealth() -> Health:
-    """Return how well this node is connected. Cheap, because monitoring calls it often."""
+    """Return the health of the local node and the number of members that it sees.
+
+    This is the async version of `health`, whose documentation has more details.
+
+    Returns:
+        A `Health` object. Its `status` is `"healthy"`, `"degraded"` or `"isolated"`, and its
+        `reasons` describe any problems. A node without other active members is isolated.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> health = await services.ahealth()
+        >>> health.status, health.active, health.reasons
+        ('healthy', 2, ())
+    """
     port = serving_port()
     return await read(port, _health(port))
 
 
 def health() -> Health:
-    """`ahealth` for threads."""
+    """Return the health of the local node and the number of members that it sees.
+
+    This call is cheap, so a monitoring system can make it often.
+
+    In async code, use `ahealth` instead.
+
+    Returns:
+        A `Health` object. Its `status` is `"healthy"`, `"degraded"` or `"isolated"`, and its
+        `reasons` describe any problems. A node without other active members is isolated.
+
+    Raises:
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> health = services.health()
+        >>> health.status, health.active, health.reasons
+        ('healthy', 2, ())
+    """
     return wait("ahealth", ahealth)
 
 
 def ready() -> Readiness:
-    """Return whether this node can serve. For any thread or event loop: it does not ask the node.
+    """Return whether the local node can serve requests.
 
-    Never raises: a missing engine is one of the reasons why not.
+    This function doesn't wait for the node, so you can call it from any thread or event loop. It
+    never raises an exception. If no node is running, that is reported in the result.
+
+    Returns:
+        A `Readiness` object. Test its `ready` attribute, because the object itself is always
+        truthy.
+
+    Examples:
+        >>> services.ready()
+        Readiness(ready=True, reasons=())
     """
     found = registry.running()
     if why := registry.why_given_up():
@@ -248,18 +678,30 @@ def ready() -> Readiness:
 
 
 def stale_for() -> float:
-    """Return the seconds since the node last reported its state; 0 in its own process.
+    """Return how long ago this process last received a status report from the local node.
 
-    Reads still include all acknowledged writes, but may miss other changes since that report. Does
-    not ask the node, like `ready`. Raises `NoEngine`.
+    Reads still include every write that the local node has acknowledged, but they may miss other
+    changes since that report. This function doesn't wait for the node, so you can call it from any
+    thread or event loop.
+
+    Returns:
+        The time in seconds. It is always `0.0` in the process that runs the node.
+
+    Raises:
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> services.stale_for()
+        0.0
     """
     return serving_port().stale_for
 
 
 def mark(*, listing: bool = False) -> str | None:
-    """Return why the last result may be stale or partial, for `Gossip-Stale`; else None.
+    """Return the value of the `Gossip-Stale` header for the last read, or None if it isn't needed.
 
-    `listing`: whether that result lists keys. Does not ask the node, and never raises.
+    Pass `listing=True` if that read listed keys. This function doesn't wait for the node, and never
+    raises an exception.
     """
     try:
         port = reading_port()
@@ -286,7 +728,7 @@ async def _members(
 
 
 def _parse_tag_filter(text: str) -> tuple[str, str | None]:
-    """Split `name=value` or `name`, which asks for any value."""
+    """Split `name=value` into its parts. For a bare `name`, the value is None and matches any."""
     name, equals, value = checked_value(text).partition("=")
     return checked_name(name), value if equals else None
 
@@ -298,7 +740,7 @@ async def _forget(port: NodePort, node_id: str) -> None:
     if not (views := await port.find_members(wanted) or wanted.select(await port.absent())):
         raise UnknownMember(node_id)
     found = views[0]
-    # The link to a machine that lost its power stays open for a while.
+    # The connection to a machine that lost power stays open for a while, so check the status too.
     if found.linked and found.status not in ("suspected", "lost"):
         raise ForgetRefused(
             f"Member '{node_id}' is connected: stop it, and it is removed by itself"
@@ -308,7 +750,8 @@ async def _forget(port: NodePort, node_id: str) -> None:
 
 async def _overview(port: NodePort) -> Overview:
     now = await port.overview()
-    # A web process may have another copy of a file than its worker.
+    # Add this process's own problems. It may see a different copy of a file than the process that
+    # runs the node.
     own = [problem for problem in process_problems() if problem not in now.reasons]
     if now.suspected > now.active > 0:
         counts = f"{now.suspected:,} members, against {now.active:,} active"
@@ -323,10 +766,12 @@ async def _health(port: NodePort) -> Health:
 
 
 def _status(peers: PeerCounts, reasons: tuple[str, ...]) -> str:
-    # Without a worker, nobody knows whether the node has peers.
+    # While the process that runs the node doesn't respond, the number of peers is unknown, so don't
+    # report `isolated`.
     if Problem.WORKER in by_kind(reasons):
         return "degraded"
     if peers.active == 0:
         return "isolated"
-    # A rolling change of settings waits for `healthy` before it restarts the next process.
+    # Ignore differing settings. A rolling restart that changes them waits for `healthy` before it
+    # restarts the next process, so it would never finish.
     return "degraded" if by_kind(reasons).keys() - {Problem.SETTINGS} else "healthy"

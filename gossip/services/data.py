@@ -30,36 +30,70 @@ from gossip.services.validation import (
 )
 
 _NO_KEY: Final = ""
-"""A key that no node has. A node that reports it as absent has caught up, so reading it tests
-whether a listing would be complete."""
+"""A key that can't exist, which is read to check that a listing would be complete.
+
+A node reports a key as missing only after it has caught up with its cluster.
+"""
 
 
 class Listing(NamedTuple):
-    """The filter of a listing."""
+    """The options that select which entries to list."""
 
     prefix: str = ""
     after: str = ""
     limit: int | None = None
     tombstones: bool = False
     partial: bool = False
-    """Whether the caller accepts the incomplete listing of a provisional or stalled node. Such a
-    caller must not conclude that a key is absent."""
+    """Whether the caller accepts an incomplete listing from a node that hasn't caught up.
+
+    Such a caller must not conclude that an unlisted key doesn't exist.
+    """
 
 
 async def aget(key: str) -> Entry | None:
-    """Return the entry of this key, or None if it has no value.
+    """Return a key's value together with its version and expiry time.
 
-    Raises `Unavailable` rather than return None until the node has caught up, or if the stored row
-    of the key is damaged. While the process that runs the node is down, it reads the database.
+    This is the async version of `get`, whose documentation has more details.
+
+    Don't use the result itself to test a flag. An `Entry` is always truthy, even when the stored
+    value is `False`.
+
+    Args:
+        key: The key to read.
+
+    Returns:
+        An `Entry`, or `None` if the key was never set, was deleted, or has expired. `entry.data` is
+        the decoded value, and `entry.value` is the raw JSON as bytes. `entry.version` is the
+        version, and `entry.expires_at` is the expiry as Unix time in milliseconds, or `None`.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or can't tell whether the key exists. The node
+            can't tell while it is new and still downloading the data, or when its stored copy of
+            the key is corrupt.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `key` isn't a string.
+
+    Examples:
+        >>> written = await services.aset("banner", {"text": "Back soon"})
+        >>> entry = await services.aget("banner")
+        >>> entry.data
+        {'text': 'Back soon'}
+        >>> entry.version == written.version
+        True
+        >>> await services.aget("no-such-key") is None
+        True
     """
     port = reading_port()
-    # This saves a round trip to the node's loop, which takes many times as long.
+    # Try to read the entry directly, which is much faster than a round trip to the node's loop.
     certain, entry = port.peek(_text(key))
     return entry if certain else _if_live(await read(port, port.get(key)))
 
 
 async def aget_partial(key: str) -> Entry | None:
-    """`aget` for a response with `Gossip-Stale`: a provisional or stalled node returns None too."""
+    """Return a key's entry, or None if it is missing, even if the node hasn't caught up.
+
+    Use this only for responses that report incomplete data with the `Gossip-Stale` header.
+    """
     try:
         return await aget(key)
     except Incomplete:
@@ -67,28 +101,140 @@ async def aget_partial(key: str) -> Entry | None:
 
 
 def get(key: str) -> Entry | None:
-    """`aget` without `await`, in a thread or in any event loop."""
+    """Return a key's value together with its version and expiry time.
+
+    Use this function when you need the version, for example for a conditional write. If you only
+    need the value, use `get_value`.
+
+    Don't use the result itself to test a flag. An `Entry` is always truthy, even when the stored
+    value is `False`.
+
+    You can call this function from async code, but use `aget` if you can. This function doesn't
+    wait there for a new node to finish its download. If the node runs in another process, it also
+    blocks the event loop until the node responds, which takes up to 3.5 seconds if the node is
+    frozen.
+
+    Args:
+        key: The key to read.
+
+    Returns:
+        An `Entry`, or `None` if the key was never set, was deleted, or has expired. `entry.data` is
+        the decoded value, and `entry.value` is the raw JSON as bytes. `entry.version` is the
+        version, and `entry.expires_at` is the expiry as Unix time in milliseconds, or `None`.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or can't tell whether the key exists. The node
+            can't tell while it is new and still downloading the data, or when its stored copy of
+            the key is corrupt.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `key` isn't a string.
+
+    Examples:
+        >>> written = services.set("banner", {"text": "Back soon"})
+        >>> entry = services.get("banner")
+        >>> entry.data
+        {'text': 'Back soon'}
+        >>> entry.version == written.version
+        True
+        >>> services.get("no-such-key") is None
+        True
+    """
     port = reading_port()
     certain, entry = port.peek(_text(key))
     return entry if certain else _fetch(port, [key]).get(key)
 
 
 async def aget_value(key: str, default: Any = None) -> Any:
-    """Return the value of this key, or `default` if it has none. Raises what `aget` raises."""
+    """Return the value of a key, or `default` if the key doesn't exist.
+
+    This is the async version of `get_value`, whose documentation has more details.
+
+    Args:
+        key: The key to read.
+        default: The value to return if the key was never set, was deleted, or has expired. It isn't
+            used when the read fails. In that case, an exception is raised.
+
+    Returns:
+        The value, decoded from JSON. If the stored value is `None`, the result is `None` rather
+        than `default`.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or can't tell whether the key exists. The node
+            can't tell while it is new and still downloading the data, or when its stored copy of
+            the key is corrupt.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `key` isn't a string.
+
+    Examples:
+        >>> entry = await services.aset("flags/sale", True)
+        >>> await services.aget_value("flags/sale")
+        True
+        >>> await services.aget_value("config/page-size", default=20)
+        20
+    """
     entry = await aget(key)
     return default if entry is None else entry.data
 
 
 def get_value(key: str, default: Any = None) -> Any:
-    """`aget_value` without `await`, in a thread or in any event loop."""
+    """Return the value of a key, or `default` if the key doesn't exist.
+
+    The value comes from the local node's copy of the data, so a very recent write to another node
+    may not be visible yet. If the local node is stopped, the value is read from its database.
+
+    You can call this function from async code, but it may block the event loop while it waits for
+    the node. Use `aget_value` to avoid that.
+
+    Args:
+        key: The key to read.
+        default: The value to return if the key was never set, was deleted, or has expired. It isn't
+            used when the read fails. In that case, an exception is raised.
+
+    Returns:
+        The value, decoded from JSON. If the stored value is `None`, the result is `None` rather
+        than `default`.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or can't tell whether the key exists. The node
+            can't tell while it is new and still downloading the data, or when its stored copy of
+            the key is corrupt.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `key` isn't a string.
+
+    Examples:
+        >>> entry = services.set("flags/sale", True)
+        >>> services.get_value("flags/sale")
+        True
+        >>> services.get_value("config/page-size", default=20)
+        20
+    """
     entry = get(key)
     return default if entry is None else entry.data
 
 
 async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
-    """Return the entries of those keys that have a value. Raises what `aget` raises.
+    """Read several keys and return the entries of those that exist.
 
-    It asks the node at most once for 500 keys or 1 MiB of values.
+    This is the async version of `get_many`, whose documentation has more details.
+
+    Args:
+        keys: The keys to read. Duplicates are ignored.
+
+    Returns:
+        A dictionary that maps each existing key to its `Entry`. Keys that were never set, were
+        deleted, or have expired are left out.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or can't tell whether one of the keys exists, for
+            example because it is still downloading the data.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `keys` is a single string, or contains something other than strings.
+
+    Examples:
+        >>> entry = await services.aset("flags/sale", True)
+        >>> found = await services.aget_many(["flags/sale", "flags/beta"])
+        >>> {key: entry.data for key, entry in found.items()}
+        {'flags/sale': True}
     """
     port, wanted = reading_port(), _texts(keys)
     found = port.peek_many(wanted)
@@ -96,7 +242,33 @@ async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
 
 
 def get_many(keys: Iterable[str]) -> dict[str, Entry]:
-    """`aget_many` without `await`, in a thread or in any event loop."""
+    """Read several keys and return the entries of those that exist.
+
+    This is faster than reading the keys one by one, because a single request to the node fetches up
+    to 500 keys or 1 MiB of values.
+
+    You can call this function from async code, but it may block the event loop while it waits for
+    the node. Use `aget_many` to avoid that.
+
+    Args:
+        keys: The keys to read. Duplicates are ignored.
+
+    Returns:
+        A dictionary that maps each existing key to its `Entry`. Keys that were never set, were
+        deleted, or have expired are left out.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or can't tell whether one of the keys exists, for
+            example because it is still downloading the data.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `keys` is a single string, or contains something other than strings.
+
+    Examples:
+        >>> entry = services.set("flags/sale", True)
+        >>> found = services.get_many(["flags/sale", "flags/beta"])
+        >>> {key: entry.data for key, entry in found.items()}
+        {'flags/sale': True}
+    """
     port, wanted = reading_port(), _texts(keys)
     found = port.peek_many(wanted)
     return _fetch(port, wanted) if found is None else found
@@ -118,18 +290,57 @@ async def aset(
     if_version: int | None = None,
     copies: Copies | None = None,
 ) -> Entry:
-    """Write a value. Returns the entry once it is durable and on its way to the peers.
+    """Store a value under a key and replicate it to the other nodes.
 
-    `value` is a Python object that JSON can represent, or JSON text as `msgspec.Raw`. The key
-    expires `ttl` seconds from now; each node compares that time with its own clock. If this node's
-    entry does not satisfy `only_if`, raises `WriteRefused("condition")`. `if_absent` and
-    `if_version` are shorthands for `Absent()` and `AtVersion`, as in `gossipnode.client`; version 0
-    means absent.
+    This is the async version of `set`, whose documentation has more details.
 
-    `copies` is the number of nodes that must have stored the write, this one included, or `"all"`;
-    the default is `GOSSIP_COPIES`. With too few peers, raises `WriteRefused("copies")` and writes
-    nothing. If they do not confirm in time, raises `WriteUnconfirmed`: the write is made.
-    Also raises `EntryFault`, `WriteUnanswered` and `NoEngine`.
+    Conditions are checked only against the local node's data, so they can't be used as a
+    cluster-wide lock.
+
+    Args:
+        key: The key to write, between 1 and 512 bytes in UTF-8.
+        value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up to
+            128 KiB as JSON. Integers above 2**53 are rounded, with a `RuntimeWarning`. To pass JSON
+            that is already encoded, wrap it in `msgspec.Raw`.
+        ttl: Expire the key after this many seconds. Each node compares the expiry time with its own
+            clock. By default the key never expires, even if its previous value had a `ttl`.
+        only_if: Write only if this condition is met, for example `Present()`. You can't combine it
+            with `if_absent` or `if_version`.
+        if_absent: Write only if the key doesn't exist.
+        if_version: Write only if the key currently has this version. `0` means that the key must
+            not exist.
+        copies: Wait until this many nodes, including the local one, have stored the write. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        The new `Entry`, including its `version`.
+
+    Raises:
+        EntryFault: If an argument is invalid. Nothing was written.
+        WriteRefused: If the node rejected the write. Nothing was written. The most common values of
+            its `reason` attribute are `"condition"` (the condition wasn't met), `"copies"` (too few
+            nodes are connected) and `"quota"` (the node is full).
+        WriteUnconfirmed: If too few nodes confirmed the write within five seconds. The value was
+            written and will still replicate, so don't retry.
+        WriteUnanswered: If the node didn't respond in time. The value may have been written, so
+            read the key before you retry.
+        NoEngine: If the local node isn't running.
+        Unavailable: In development, if this call tried to start the node and that failed.
+
+    Examples:
+        Show a banner for ten minutes:
+
+        >>> entry = await services.aset("banner", "Back soon", ttl=600)
+
+        Update it only if nobody else has changed it. The second attempt fails, because the first
+        one changed the version:
+
+        >>> updated = await services.aset("banner", "Back at noon", if_version=entry.version)
+        >>> try:
+        ...     await services.aset("banner", "Back at one", if_version=entry.version)
+        ... except services.WriteRefused as error:
+        ...     print(error.reason)
+        condition
     """
     only_if = checked_condition(only_if, if_version, if_absent=if_absent)
     return (await aset_counted(key, value, ttl, only_if, copies)).result
@@ -145,9 +356,66 @@ def set(  # noqa: A001  (the word that users know)
     if_version: int | None = None,
     copies: Copies | None = None,
 ) -> Entry:
-    """`aset` for threads."""
+    """Store a value under a key and replicate it to the other nodes.
+
+    By default, this function returns as soon as the write is on the local node's disk, and
+    replication continues in the background. If two nodes write the same key at about the same time,
+    the higher version wins and the other write is discarded without an error.
+
+    Conditions are checked only against the local node's data, so they can't be used as a
+    cluster-wide lock.
+
+    In async code, use `aset` instead.
+
+    Args:
+        key: The key to write, between 1 and 512 bytes in UTF-8.
+        value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up to
+            128 KiB as JSON. Integers above 2**53 are rounded, with a `RuntimeWarning`. To pass JSON
+            that is already encoded, wrap it in `msgspec.Raw`.
+        ttl: Expire the key after this many seconds. Each node compares the expiry time with its own
+            clock. By default the key never expires, even if its previous value had a `ttl`.
+        only_if: Write only if this condition is met, for example `Present()`. You can't combine it
+            with `if_absent` or `if_version`.
+        if_absent: Write only if the key doesn't exist.
+        if_version: Write only if the key currently has this version. `0` means that the key must
+            not exist.
+        copies: Wait until this many nodes, including the local one, have stored the write. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        The new `Entry`, including its `version`.
+
+    Raises:
+        EntryFault: If an argument is invalid. Nothing was written.
+        WriteRefused: If the node rejected the write. Nothing was written. The most common values of
+            its `reason` attribute are `"condition"` (the condition wasn't met), `"copies"` (too few
+            nodes are connected) and `"quota"` (the node is full).
+        WriteUnconfirmed: If too few nodes confirmed the write within five seconds. The value was
+            written and will still replicate, so don't retry.
+        WriteUnanswered: If the node didn't respond in time. The value may have been written, so
+            read the key before you retry.
+        NoEngine: If the local node isn't running.
+        Unavailable: In development, if this call tried to start the node and that failed.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        Show a banner for ten minutes:
+
+        >>> entry = services.set("banner", "Back soon", ttl=600)
+
+        Update it only if nobody else has changed it. The second attempt fails, because the first
+        one changed the version:
+
+        >>> updated = services.set("banner", "Back at noon", if_version=entry.version)
+        >>> try:
+        ...     services.set("banner", "Back at one", if_version=entry.version)
+        ... except services.WriteRefused as error:
+        ...     print(error.reason)
+        condition
+    """
     only_if = checked_condition(only_if, if_version, if_absent=if_absent)
-    # Checked in this thread: a large value takes milliseconds, too long for the event loop.
+    # Validate in the calling thread. A large value takes milliseconds to validate, which would
+    # block the node's event loop for too long.
     checked = _checked_write(key, value, ttl, only_if, copies)
     return wait("aset", lambda: aset_checked(*checked), WriteUnanswered).result
 
@@ -155,14 +423,14 @@ def set(  # noqa: A001  (the word that users know)
 async def aset_counted(
     key: str, value: object, ttl: float | None, only_if: Condition | None, copies: object
 ) -> Written[Entry]:
-    """`aset`, with the number of copies."""
+    """Write a key, and return its entry together with the number of nodes that stored it."""
     return await aset_checked(*_checked_write(key, value, ttl, only_if, copies))
 
 
 async def aset_checked(
     key: str, text: bytes, only_if: Condition | None, millis: int | None, copies: Copies | None
 ) -> Written[Entry]:
-    """`aset_counted` for arguments that `gossip.services.validation` has returned."""
+    """Write a key whose arguments were already validated by `gossip.services.validation`."""
     port = serving_port()
     return await write(port, port.write(key, text, only_if, millis, copies))
 
@@ -174,35 +442,45 @@ async def adelete(
     if_version: int | None = None,
     copies: Copies | None = None,
 ) -> Entry:
-    """Delete a key on every node.
+    """Delete a key and replicate the delete to the other nodes.
 
-    An unconditional delete writes a tombstone even if this node has no value for the key, so it
-    also removes a value that was just set on another node and hasn't arrived yet. It still raises
-    `UnknownKey` in that case. A conditional delete writes nothing if the key has no value.
+    This is the async version of `delete`, whose documentation has more details.
+
+    Unlike Django's `cache.delete`, this function raises an exception if the key doesn't exist.
 
     Args:
         key: The key to delete.
-        only_if: A condition that this node's entry must satisfy.
-        if_version: The version that this node's entry must have.
-        copies: The number of nodes that must store the tombstone, including this one, or `"all"`.
-            The default is `GOSSIP_COPIES`.
+        only_if: Delete only if this condition is met. You can't combine it with `if_version`.
+        if_version: Delete only if the key currently has this version.
+        copies: Wait until this many nodes, including the local one, have stored the delete. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
 
     Returns:
-        The tombstone, after it has been stored.
+        An `Entry` that records the delete (a tombstone). Its `deleted` attribute is `True`. It
+        doesn't contain the old value.
 
     Raises:
-        UnknownKey: The key had no value on this node.
-        WriteRefused: Nothing was deleted, for example because the condition wasn't met.
-        WriteUnconfirmed: The key was deleted, but too few nodes confirmed that in time.
-        WriteUnanswered: The node didn't respond, so the key may or may not have been deleted.
-        Unavailable: The node can't tell yet whether the key has a value.
-        NoEngine: This process has no node.
+        UnknownKey: If the key doesn't exist on the local node. This is a subclass of `KeyError`.
+        EntryFault: If an argument is invalid. Nothing was deleted.
+        WriteRefused: If the node rejected the delete, for example because the condition wasn't met.
+            Nothing was deleted.
+        WriteUnconfirmed: If too few nodes confirmed the delete within five seconds. The key was
+            deleted, and the delete will still replicate.
+        WriteUnanswered: If the node didn't respond in time. The key may have been deleted.
+        Unavailable: If the node is still downloading the data and doesn't have the key yet.
+        NoEngine: If the local node isn't running.
 
     Examples:
-        Delete a key that may not exist:
+        >>> entry = await services.aset("flags/beta", True)
+        >>> tombstone = await services.adelete("flags/beta")
+        >>> tombstone.deleted
+        True
 
-            with contextlib.suppress(services.UnknownKey):
-                await services.adelete("sessions/42")
+        To ignore a key that is already gone:
+
+        >>> from contextlib import suppress
+        >>> with suppress(services.UnknownKey):
+        ...     await services.adelete("flags/beta")
     """
     return (await adelete_counted(key, checked_condition(only_if, if_version), copies)).result
 
@@ -214,13 +492,57 @@ def delete(
     if_version: int | None = None,
     copies: Copies | None = None,
 ) -> Entry:
-    """`adelete` for threads."""
+    """Delete a key and replicate the delete to the other nodes.
+
+    Unlike Django's `cache.delete`, this function raises an exception if the key doesn't exist.
+
+    An unconditional delete takes effect even when it raises `UnknownKey`. It removes a value that
+    was just set on another node and hasn't arrived yet. A conditional delete of a missing key
+    changes nothing.
+
+    In async code, use `adelete` instead.
+
+    Args:
+        key: The key to delete.
+        only_if: Delete only if this condition is met. You can't combine it with `if_version`.
+        if_version: Delete only if the key currently has this version.
+        copies: Wait until this many nodes, including the local one, have stored the delete. Pass
+            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+
+    Returns:
+        An `Entry` that records the delete (a tombstone). Its `deleted` attribute is `True`. It
+        doesn't contain the old value.
+
+    Raises:
+        UnknownKey: If the key doesn't exist on the local node. This is a subclass of `KeyError`.
+        EntryFault: If an argument is invalid. Nothing was deleted.
+        WriteRefused: If the node rejected the delete, for example because the condition wasn't met.
+            Nothing was deleted.
+        WriteUnconfirmed: If too few nodes confirmed the delete within five seconds. The key was
+            deleted, and the delete will still replicate.
+        WriteUnanswered: If the node didn't respond in time. The key may have been deleted.
+        Unavailable: If the node is still downloading the data and doesn't have the key yet.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> entry = services.set("flags/beta", True)
+        >>> tombstone = services.delete("flags/beta")
+        >>> tombstone.deleted
+        True
+
+        To ignore a key that is already gone:
+
+        >>> from contextlib import suppress
+        >>> with suppress(services.UnknownKey):
+        ...     services.delete("flags/beta")
+    """
     only_if = checked_condition(only_if, if_version)
     return wait("adelete", lambda: adelete(key, only_if=only_if, copies=copies), WriteUnanswered)
 
 
 async def adelete_counted(key: str, only_if: Condition | None, copies: object) -> Written[Entry]:
-    """`adelete`, with the number of copies."""
+    """Delete a key, and return its tombstone with the number of nodes that stored it."""
     checked = _text(key), checked_condition(only_if), checked_copies(copies)
     port = serving_port()
     return await write(port, _delete(port, *checked))
@@ -238,16 +560,46 @@ async def adelete_existing(key: str, only_if: Condition | None, copies: Copies |
 def aslices(
     *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
 ) -> AsyncIterator[list[Entry]]:
-    """Like `aentries`, in steps of up to 500 entries or about 64 KiB, with `tombstones` or not.
+    """Iterate over entries in chunks, sorted by key.
 
-    Other tasks run between two steps. In the event loop of a node in this process, the first step
-    has the keys at the time of this call, so that they match what was read just before.
+    This is the async version of `slices`, whose documentation has more details.
+
+    The result isn't a snapshot. A write that happens during the iteration may or may not be
+    included.
+
+    Other tasks can run between two chunks. In the node's own event loop, the first chunk has the
+    keys that exist at the time of the call, so it is consistent with what you read just before.
+
+    Args:
+        prefix: Return only keys that start with this string.
+        after: Return only keys that sort after this one. To fetch the next page, pass the last key
+            of the previous page.
+        limit: The maximum number of entries to return. By default there is no limit.
+        tombstones: Also return expired entries and the records of deleted keys (tombstones). The
+            `deleted` attribute of a tombstone is `True`.
+
+    Returns:
+        An async iterator of lists of `Entry` objects. Each list has up to 500 entries or about 64
+        KiB.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
+            also be raised during iteration.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `limit` is negative.
+
+    Examples:
+        >>> written = await services.abatch(services.Write(f"items/{n}", n) for n in range(3))
+        >>> tombstone = await services.adelete("items/1")
+        >>> async for chunk in services.aslices(prefix="items/", tombstones=True):
+        ...     print([(entry.key, entry.deleted) for entry in chunk])
+        [('items/0', False), ('items/1', True), ('items/2', False)]
     """
     return aslices_of(Listing(prefix, after, limit, tombstones))
 
 
 def aslices_of(wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """`aslices` with all options of a listing."""
+    """Iterate over the entries that `wanted` selects, in chunks, from any event loop."""
     port, wanted = reading_port(), _checked_listing(wanted)
     if asyncio.get_running_loop() is port.loop:
         return _steps(port, wanted)
@@ -257,45 +609,217 @@ def aslices_of(wanted: Listing) -> AsyncIterator[list[Entry]]:
 def slices(
     *, prefix: str = "", after: str = "", limit: int | None = None, tombstones: bool = False
 ) -> Iterator[list[Entry]]:
-    """`aslices` for threads."""
+    """Iterate over entries in chunks, sorted by key.
+
+    Use this function to process many keys a list at a time, or to see deleted keys. To iterate over
+    single entries, use `entries`.
+
+    The result isn't a snapshot. A write that happens during the iteration may or may not be
+    included.
+
+    In async code, use `aslices` instead.
+
+    Args:
+        prefix: Return only keys that start with this string.
+        after: Return only keys that sort after this one. To fetch the next page, pass the last key
+            of the previous page.
+        limit: The maximum number of entries to return. By default there is no limit.
+        tombstones: Also return expired entries and the records of deleted keys (tombstones). The
+            `deleted` attribute of a tombstone is `True`.
+
+    Returns:
+        An iterator of lists of `Entry` objects. Each list has up to 500 entries or about 64 KiB.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
+            also be raised during iteration.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `limit` is negative.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> written = services.batch(services.Write(f"items/{n}", n) for n in range(3))
+        >>> tombstone = services.delete("items/1")
+        >>> for chunk in services.slices(prefix="items/", tombstones=True):
+        ...     print([(entry.key, entry.deleted) for entry in chunk])
+        [('items/0', False), ('items/1', True), ('items/2', False)]
+    """
     return _steps_for_thread("aslices", Listing(prefix, after, limit, tombstones))
 
 
 def aentries(
     *, prefix: str = "", after: str = "", limit: int | None = None
 ) -> AsyncIterator[Entry]:
-    """Iterate over the entries with a value, ordered by key: those with this prefix, after `after`.
+    """Iterate over the existing keys and their values, sorted by key.
 
-    Each entry is as it was at some time after this call. Works in any event loop. Any step may
-    raise `Unavailable`, and the first does until the node has caught up.
+    This is the async version of `entries`, whose documentation has more details.
+
+    The entries are read in chunks of up to 500, so the result isn't a snapshot. A write that
+    happens during the iteration may or may not be included.
+
+    Args:
+        prefix: Return only keys that start with this string.
+        after: Return only keys that sort after this one. To fetch the next page, pass the last key
+            of the previous page.
+        limit: The maximum number of entries to return. By default there is no limit.
+
+    Returns:
+        An async iterator of `Entry` objects. Deleted and expired keys are left out.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
+            also be raised during iteration.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `limit` is negative.
+
+    Examples:
+        >>> entry = await services.aset("flags/sale", True)
+        >>> entry = await services.aset("flags/beta", False)
+        >>> async for entry in services.aentries(prefix="flags/"):
+        ...     print(entry.key, entry.data)
+        flags/beta False
+        flags/sale True
     """
     return _flatten(aslices(prefix=prefix, after=after, limit=limit))
 
 
 def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> Iterator[Entry]:
-    """`aentries` for threads."""
+    """Iterate over the existing keys and their values, sorted by key.
+
+    The entries are read in chunks of up to 500, so the result isn't a snapshot. A write that
+    happens during the iteration may or may not be included.
+
+    If the local node is stopped, the entries are read from its database. A node that is missing
+    keys only because its quota is full lists the keys that it has, so that you can delete some.
+
+    In async code, use `aentries` instead.
+
+    Args:
+        prefix: Return only keys that start with this string.
+        after: Return only keys that sort after this one. To fetch the next page, pass the last key
+            of the previous page.
+        limit: The maximum number of entries to return. By default there is no limit.
+
+    Returns:
+        An iterator of `Entry` objects. Deleted and expired keys are left out.
+
+    Raises:
+        Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
+            also be raised during iteration.
+        NoEngine: If no node is running and there is no database to read from.
+        EntryFault: If `limit` is negative.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> entry = services.set("flags/sale", True)
+        >>> entry = services.set("flags/beta", False)
+        >>> for entry in services.entries(prefix="flags/"):
+        ...     print(entry.key, entry.data)
+        flags/beta False
+        flags/sale True
+    """
     return chain.from_iterable(_steps_for_thread("aentries", Listing(prefix, after, limit)))
 
 
 async def aaside() -> list[Entry]:
-    """Deprecated: no entry is deferred any more, so the list is empty. Raises `NoEngine`."""
+    """Return an empty list. This function is deprecated.
+
+    This is the async version of `aside`.
+
+    It exists for programs that list the entries that a node has postponed. Nodes don't postpone
+    entries, so you can remove the call.
+
+    Returns:
+        An empty list.
+
+    Raises:
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> await services.aaside()
+        []
+    """
     serving_port()
     return []
 
 
 def aside() -> list[Entry]:
-    """`aaside` for threads."""
+    """Return an empty list. This function is deprecated.
+
+    It exists for programs that list the entries that a node has postponed. Nodes don't postpone
+    entries, so you can remove the call.
+
+    In async code, use `aaside` instead.
+
+    Returns:
+        An empty list.
+
+    Raises:
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> services.aside()
+        []
+    """
     return wait("aaside", aaside)
 
 
 async def adrop_aside(key: str) -> Entry:
-    """Deprecated: no entry is deferred any more. Raises `UnknownKey`, or `NoEngine`."""
+    """Raise `UnknownKey` for any key. This function is deprecated.
+
+    This is the async version of `drop_aside`.
+
+    It exists for programs that discard an entry that a node has postponed. Nodes don't postpone
+    entries, so you can remove the call.
+
+    Args:
+        key: The key to include in the exception.
+
+    Returns:
+        Nothing, because it always raises an exception.
+
+    Raises:
+        UnknownKey: Whenever the local node is running.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> try:
+        ...     await services.adrop_aside("banner")
+        ... except services.UnknownKey as error:
+        ...     print(error)
+        Key 'banner' not found
+    """
     serving_port()
     raise UnknownKey(key)
 
 
 def drop_aside(key: str) -> Entry:
-    """`adrop_aside` for threads."""
+    """Raise `UnknownKey` for any key. This function is deprecated.
+
+    It exists for programs that discard an entry that a node has postponed. Nodes don't postpone
+    entries, so you can remove the call.
+
+    In async code, use `adrop_aside` instead.
+
+    Args:
+        key: The key to include in the exception.
+
+    Returns:
+        Nothing, because it always raises an exception.
+
+    Raises:
+        UnknownKey: Whenever the local node is running.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> try:
+        ...     services.drop_aside("banner")
+        ... except services.UnknownKey as error:
+        ...     print(error)
+        Key 'banner' not found
+    """
     return wait("adrop_aside", lambda: adrop_aside(key), WriteUnanswered)
 
 
@@ -307,7 +831,7 @@ def _checked_write(
 
 
 def _text(key: object) -> str:
-    """Refuse a key such as `7` or `b"a"`, which would be reported as absent."""
+    """Reject a key that isn't a string, such as `7`, instead of reporting it as missing."""
     if not isinstance(key, str):
         raise EntryFault("key", f"a key is text, not {type(key).__name__}")
     return key
@@ -369,7 +893,7 @@ async def _delete_existing(
         if _if_live(await port.get(key)) is None:
             return None
     except Unsure as error:
-        # A delete is how an operator gets rid of a damaged key that no peer has.
+        # Allow deleting a corrupt key. If no peer has a copy, that is the only way to remove it.
         if error.reason != "damaged":
             raise
     return await port.write(key, None, only_if, None, copies)
@@ -388,14 +912,15 @@ async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
 
 
 def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """Read the steps in the node's own event loop."""
+    """Return the chunks of a listing. Call this in the node's own event loop."""
     if wanted.partial or port.peek(_NO_KEY)[0]:
         return _filtered(port.entries(wanted.prefix, wanted.after), wanted, instant().wall)
     return _steps_if_caught_up(port, wanted)
 
 
 async def _steps_if_caught_up(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    # Check before listing: a node could pass a later check with keys that its listing lacked.
+    # Check that the node has caught up before listing. Otherwise it could catch up between the
+    # listing and the check, and an incomplete listing would pass as complete.
     await port.get(_NO_KEY)
     async for step in _steps(port, wanted._replace(partial=True)):
         yield step
@@ -417,14 +942,14 @@ async def _filtered(
 
 
 async def _steps_for_loop(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """Read the steps in the node's event loop, and yield them in the running one."""
+    """Read the chunks in the node's event loop, and yield them in the caller's loop."""
     steps = await read(port, _start_steps(port, wanted))
     while step := await read(port, _next(steps)):
         yield step
 
 
 def _steps_for_thread(instead: str, wanted: Listing) -> Iterator[list[Entry]]:
-    """Read the steps in the node's event loop, and yield them in this thread."""
+    """Read the chunks in the node's event loop, and yield them in the calling thread."""
     port, wanted = reading_port(), _checked_listing(wanted)
     steps = wait(instead, lambda: _start_steps(port, wanted), port=port)
     return iter(lambda: wait(instead, lambda: _next(steps), port=reading_port()), [])
@@ -435,5 +960,5 @@ async def _start_steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[En
 
 
 async def _next(steps: AsyncIterator[list[Entry]]) -> list[Entry]:
-    """Return the next step, or an empty one after the last."""
+    """Return the next chunk, or an empty list after the last one."""
     return await anext(steps, [])

@@ -1,9 +1,11 @@
-"""Runs a call in the node's event loop, with a timeout; and the errors of the services.
+"""Runs calls in the node's event loop with a timeout, and defines the related exceptions.
 
-in the node's loop       the caller awaits the coroutine itself, without a task or a future
-in another event loop    the coroutine runs in the node's loop, and the caller awaits the result
-in a thread              the coroutine runs in the node's loop, and the thread blocks meanwhile
-with `NO_LOOP`           the caller runs the coroutine itself
+How a coroutine runs depends on where the caller is:
+
+- In the node's event loop, the caller awaits it directly, without a task or a future.
+- In another event loop, it runs in the node's loop and the caller awaits the result.
+- In a thread without an event loop, it runs in the node's loop while the thread blocks.
+- If the port has no event loop (`NO_LOOP`), the caller runs it directly.
 """
 
 import asyncio
@@ -16,7 +18,10 @@ from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
 from gossip.runtime.tasks import running_loop
 
 TIMEOUT = 10.0
-"""Seconds. A commit takes milliseconds, and a write waits at most five seconds for its copies."""
+"""How many seconds to wait for the node.
+
+A commit takes milliseconds, and a write waits at most five seconds for its copies.
+"""
 
 T = TypeVar("T")
 
@@ -24,16 +29,31 @@ _OWN_NODE_DOWN: Final = "the node of this process is starting or stopping, or ha
 
 
 class NoEngine(GossipError):
-    """No node runs in this process, and none responds in another with its data directory."""
+    """The local node isn't running, so the call did nothing.
+
+    No node runs in this process, and no other process with the same data directory responds. The
+    message explains why. Start the node with `manage.py rungossip`, or use `gossip.embed` to run it
+    in your ASGI server.
+
+    Reads raise this exception only if they can't use the node's database instead. That happens if
+    no node has ever run, or if a data directory that was created in development is used with
+    cluster settings.
+    """
 
     def __init__(self, *, ours: bool = False) -> None:
-        """`ours`: whether the process should have a node of its own."""
+        """Choose the message. `ours` is True if this process is supposed to run the node."""
         why = _OWN_NODE_DOWN if ours else registry.fallback().why_no_node()
         super().__init__(registry.why_given_up() or registry.fallback().why_refused() or why)
 
 
 class UnknownKey(GossipError, KeyError):
-    """The key was never written, or is deleted."""
+    """The key that you tried to delete doesn't exist on the local node.
+
+    This is also a `KeyError`.
+
+    Attributes:
+        key: The key that wasn't found.
+    """
 
     def __init__(self, key: str) -> None:
         super().__init__(key)
@@ -44,18 +64,27 @@ class UnknownKey(GossipError, KeyError):
 
 
 class UnknownMember(GossipError, KeyError):
-    """No such member is listed."""
+    """The member that you tried to forget isn't known to the local node.
+
+    This is also a `KeyError`.
+    """
 
     def __str__(self) -> str:
         return f"Member '{self.args[0]}' is not listed"
 
 
 class ForgetRefused(GossipError):
-    """The member is connected: stop it, and it leaves by itself."""
+    """The member that you tried to forget is still connected, or is the local node.
+
+    Stop that member instead. It leaves the cluster by itself when it shuts down.
+    """
 
 
 def serving_port() -> NodePort:
-    """Return the port of the node, which this call may start. Raises `NoEngine`, `Unavailable`."""
+    """Return the interface to the running node. In development, start the node if necessary.
+
+    Raises `NoEngine` if there is no node, and `Unavailable` if starting one failed.
+    """
     found = registry.running() or registry.fallback().writer()
     if found is None:
         raise NoEngine(ours=registry.has_own_node())
@@ -63,7 +92,7 @@ def serving_port() -> NodePort:
 
 
 def reading_port() -> NodePort:
-    """Return a port that reads entries, even if no node runs. Raises `NoEngine`."""
+    """Return an interface that reads from the node or its database, or raise `NoEngine`."""
     if (found := registry.running()) is not None:
         return found.port
     if (port := registry.fallback().reader()) is None:
@@ -72,15 +101,18 @@ def reading_port() -> NodePort:
 
 
 def check_store() -> None:
-    """Raise `Unavailable` if the store is refused. Call it before you query the tables yourself."""
+    """Raise `Unavailable` if the node's database must not be used with the current settings.
+
+    Call this before you query the node's tables directly.
+    """
     if why := registry.fallback().why_refused():
         raise Unavailable(why)
 
 
 def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
-    """Return an awaitable, for any event loop, that gives the result of a coroutine of the port.
+    """Wrap a coroutine of the port so that it can be awaited in any event loop.
 
-    It raises what the coroutine raises, and `Unavailable` if the node's loop takes too long.
+    From another loop, the result raises `Unavailable` if the node takes longer than `TIMEOUT`.
     """
     if asyncio.get_running_loop() is port.loop or port.loop is NO_LOOP:
         return work
@@ -88,7 +120,7 @@ def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]
 
 
 def write(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
-    """Like `read`, for a coroutine that changes something. Raises `WriteUnanswered` on timeout."""
+    """Wrap a write for any event loop. The result raises `WriteUnanswered` after `TIMEOUT`."""
     return _with_timeout(port, work, WriteUnanswered)
 
 

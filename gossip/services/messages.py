@@ -28,13 +28,22 @@ from gossip.services.watching import opened
 T = TypeVar("T", bound=Message | Gap)
 
 LONGEST_WAIT: Final = 300
-"""Seconds that a query may wait for replies. For that time it takes the place of a listener."""
+"""The largest `wait` that you can pass to `ask` or `listen`, in seconds.
+
+An open query counts towards the node's limit on listeners for that long.
+"""
 _POLL_INTERVAL: Final = 1.0
-"""Seconds between two checks of a waiting thread that the node's event loop still runs."""
+"""How often a waiting thread checks that the node's event loop is still running, in seconds."""
 
 
 class Outgoing(msgspec.Struct, frozen=True):
-    """One message of `send_many`, with the arguments of `send`."""
+    """A message for `send_many`, which can have its own recipient.
+
+    Args:
+        topic: The topic of the message.
+        value: The content, which must be serializable as JSON.
+        to: The node ID of the recipient. By default, the message goes to all members.
+    """
 
     topic: str
     value: object
@@ -42,47 +51,232 @@ class Outgoing(msgspec.Struct, frozen=True):
 
 
 async def asend(topic: str, value: object, *, to: str | None = None) -> None:
-    """Send a message to all members, this node included, or to the one with the node id `to`.
+    """Send a message to all members of the cluster, or to one of them.
 
-    Topics and values have the limits of keys and values. Returns once the node has accepted the
-    message, and waits up to three seconds while its peers lag behind. Raises `EntryFault`,
-    `SendRefused`, `Unavailable`, `NoEngine`, and `WriteUnanswered` if it may have been sent.
+    This is the async version of `send`, whose documentation has more details.
+
+    Messages aren't stored. They are delivered at most once, and only to code that is listening when
+    they arrive. A successful call means that the local node accepted the message, not that anyone
+    received it.
+
+    Args:
+        topic: A name that listeners use to select messages, between 1 and 512 bytes in UTF-8.
+        value: The content, which can be anything that is serializable as JSON, up to 128 KiB.
+        to: The node ID of the recipient. By default, the message goes to all members, including
+            listeners on the local node.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If an argument is invalid. Nothing was sent.
+        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
+            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
+            queue was still full after three seconds).
+        WriteUnanswered: If the node didn't respond in time. The message may have been sent.
+        Unavailable: If the node can't be reached. Nothing was sent.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> await services.asend("cache/clear", {"page": "/prices/"})
+        >>> await services.asend("reports/build", {"month": 3}, to="node-2")
     """
     await asend_checked([checked_message(topic, value, to)])
 
 
 def send(topic: str, value: object, *, to: str | None = None) -> None:
-    """`asend` for threads."""
+    """Send a message to all members of the cluster, or to one of them.
+
+    Messages aren't stored. They are delivered at most once, and only to code that is listening when
+    they arrive. A successful call means that the local node accepted the message, not that anyone
+    received it.
+
+    To receive messages, use `listen` or the `message_received` signal.
+
+    In async code, use `asend` instead.
+
+    Args:
+        topic: A name that listeners use to select messages, between 1 and 512 bytes in UTF-8.
+        value: The content, which can be anything that is serializable as JSON, up to 128 KiB.
+        to: The node ID of the recipient. By default, the message goes to all members, including
+            listeners on the local node.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If an argument is invalid. Nothing was sent.
+        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
+            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
+            queue was still full after three seconds).
+        WriteUnanswered: If the node didn't respond in time. The message may have been sent.
+        Unavailable: If the node can't be reached. Nothing was sent.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> services.send("cache/clear", {"page": "/prices/"})
+        >>> services.send("reports/build", {"month": 3}, to="node-2")
+    """
     _send("asend", [checked_message(topic, value, to)])
 
 
 async def asend_many(
     messages: Iterable[Outgoing | tuple[str, object]], *, to: str | None = None
 ) -> None:
-    """Like `asend`, for up to 1,000 messages and 1 MiB: sends all of them in order, or none.
+    """Send several messages in order. The node accepts either all of them or none.
 
-    A message is an `Outgoing`, or a pair of topic and value. `to` addresses all of them.
+    This is the async version of `send_many`.
+
+    Each message is delivered at most once, and only to code that is listening when it arrives.
+
+    Validating a large batch blocks the event loop, so await large batches one at a time instead of
+    running them concurrently.
+
+    Args:
+        messages: Up to 1,000 messages, whose topics and values can total up to 1 MiB. Each message
+            is either a `(topic, value)` pair or an `Outgoing`, which can have its own recipient.
+        to: The node ID of the recipient of all the messages. By default, a message without a
+            recipient goes to all members, including listeners on the local node.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If a message is invalid, the batch is too large, or an `Outgoing` has a
+            recipient that differs from `to`. Nothing was sent.
+        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
+            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
+            queue was still full after three seconds).
+        WriteUnanswered: If the node didn't respond in time. The messages may have been sent.
+        Unavailable: If the node can't be reached. Nothing was sent.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> private = services.Outgoing("reports/build", {"month": 3}, to="node-2")
+        >>> await services.asend_many([("cache/clear", {"page": "/prices/"}), private])
     """
     await asend_checked(_checked_batch(messages, to))
 
 
 def send_many(messages: Iterable[Outgoing | tuple[str, object]], *, to: str | None = None) -> None:
-    """`asend_many` for threads."""
+    """Send several messages in order. The node accepts either all of them or none.
+
+    Each message is delivered at most once, and only to code that is listening when it arrives.
+
+    In async code, use `asend_many` instead.
+
+    Args:
+        messages: Up to 1,000 messages, whose topics and values can total up to 1 MiB. Each message
+            is either a `(topic, value)` pair or an `Outgoing`, which can have its own recipient.
+        to: The node ID of the recipient of all the messages. By default, a message without a
+            recipient goes to all members, including listeners on the local node.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If a message is invalid, the batch is too large, or an `Outgoing` has a
+            recipient that differs from `to`. Nothing was sent.
+        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
+            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
+            queue was still full after three seconds).
+        WriteUnanswered: If the node didn't respond in time. The messages may have been sent.
+        Unavailable: If the node can't be reached. Nothing was sent.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> private = services.Outgoing("reports/build", {"month": 3}, to="node-2")
+        >>> services.send_many([("cache/clear", {"page": "/prices/"}), private])
+    """
     _send("asend_many", _checked_batch(messages, to))
 
 
 async def areply(message: Message, value: object) -> None:
-    """Reply to a query. Raises what `asend` raises; `EntryFault` if the message is no query."""
+    """Send a reply to the member that sent a query with `ask`.
+
+    This is the async version of `reply`, whose documentation has more details.
+
+    Args:
+        message: The query, as you received it from a listener or a signal. A `Message` is a query
+            if its `reply` attribute isn't `None`.
+        value: The content of the reply, which can be anything that is serializable as JSON, up to
+            128 KiB.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If `message` isn't a query, or `value` is invalid. Nothing was sent.
+        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
+            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
+            queue was still full after three seconds).
+        WriteUnanswered: If the node didn't respond in time. The reply may have been sent.
+        Unavailable: If the node can't be reached. Nothing was sent.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        A node receives its own queries, so this example plays both roles:
+
+        >>> async with services.alisten("double") as messages:
+        ...     async with services.aask("double", 21, wait=1) as replies:
+        ...         async for query in messages:
+        ...             await services.areply(query, query.data * 2)
+        ...             break
+        ...         async for reply in replies:
+        ...             print(reply.data)
+        ...             break
+        42
+    """
     await asend_checked([_reply_to(message, value)])
 
 
 def reply(message: Message, value: object) -> None:
-    """`areply` for threads."""
+    """Send a reply to the member that sent a query with `ask`.
+
+    You can reply to a query more than once. You get no error if the sender has stopped waiting for
+    replies.
+
+    In async code, use `areply` instead.
+
+    Args:
+        message: The query, as you received it from a listener or a signal. A `Message` is a query
+            if its `reply` attribute isn't `None`.
+        value: The content of the reply, which can be anything that is serializable as JSON, up to
+            128 KiB.
+
+    Returns:
+        `None`.
+
+    Raises:
+        EntryFault: If `message` isn't a query, or `value` is invalid. Nothing was sent.
+        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
+            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
+            queue was still full after three seconds).
+        WriteUnanswered: If the node didn't respond in time. The reply may have been sent.
+        Unavailable: If the node can't be reached. Nothing was sent.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        A node receives its own queries, so this example plays both roles:
+
+        >>> with services.listen("double") as messages:
+        ...     with services.ask("double", 21, wait=1) as replies:
+        ...         for query in messages:
+        ...             services.reply(query, query.data * 2)
+        ...             break
+        ...         for reply in replies:
+        ...             print(reply.data)
+        ...             break
+        42
+    """
     _send("areply", [_reply_to(message, value)])
 
 
 async def asend_checked(messages: list[user_messages.Outgoing]) -> None:
-    """`asend_many` for messages that `checked_message` has returned."""
+    """Send messages that `checked_message` has already validated."""
     port = serving_port()
     await write(port, port.send(messages))
 
@@ -90,8 +284,11 @@ async def asend_checked(messages: list[user_messages.Outgoing]) -> None:
 def checked_message(
     topic: str, value: object, to: str | None, replies: str = ""
 ) -> user_messages.Outgoing:
-    """Return the message for the core; `replies` is the topic for replies. Raises `EntryFault`."""
-    # For the core an empty addressee means all, which a caller who names one does not want.
+    """Validate a message and convert it to the core's type, or raise `EntryFault`.
+
+    For a query, `replies` is the topic on which the replies are expected.
+    """
+    # Reject `to=""`. The core would send the message to all members, but the caller meant one.
     if to is not None and not (0 < len(to) <= LIMITS.key and _is_unicode(to)):
         raise EntryFault("to", "the addressee is no node id")
     return user_messages.Outgoing(checked_topic(topic), value_text(value), to or "", replies)
@@ -99,24 +296,86 @@ def checked_message(
 
 @asynccontextmanager
 async def alisten(prefix: str = "", *, internal: bool = False) -> AsyncIterator[Listener]:
-    """Listen to the messages whose topics have this prefix, from entering the context on.
+    """Receive the messages and queries whose topic starts with a prefix.
 
-        async with services.alisten("sign") as messages:
-            async for message in messages:
-                if isinstance(message, services.Message) and message.reply:
-                    await services.areply(message, sign(message.data))
+    This is the async version of `listen`, whose documentation has more details.
 
-    A `Gap` says that messages of a member were lost. A query whose `deadline` passes before its
-    turn is skipped. Iterating ends when the node stops. It raises `WatchEnded` if 16 MiB of
-    messages is unread, or if this process loses the worker. Works in any event loop. Raises
-    `EntryFault`, `WatchRefused`, `Unavailable` and `NoEngine`. `internal` is for the node itself.
+    Use this function with `async with`, and iterate over the result with `async for`. You receive
+    the messages that arrive after you enter the block. The loop ends when the node shuts down.
+
+    Check the type of each item. A `Gap` instead of a `Message` means that messages from one member
+    may have been lost.
+
+    Args:
+        prefix: Receive only topics that start with this string. By default, you receive every
+            topic.
+        internal: Reserved for gossipnode's own use.
+
+    Returns:
+        An async context manager that provides a `Listener`, which is an async iterator of `Message`
+        and `Gap` objects.
+
+    Raises:
+        WatchEnded: During iteration, if you fall more than 16 MiB behind or this process loses its
+            connection to the node. Messages may have been lost.
+        WatchRefused: If the node already has too many listeners, or is shutting down.
+        EntryFault: If an argument is invalid.
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> async with services.alisten("cache/") as messages:
+        ...     await services.asend("cache/clear", {"page": "/prices/"})
+        ...     async for message in messages:
+        ...         if isinstance(message, services.Message):
+        ...             print(message.topic, message.data)
+        ...             break
+        cache/clear {'page': '/prices/'}
     """
     with opened(await _subscribe(_topics(prefix, internal=internal))) as listener:
         yield listener
 
 
 def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message | Gap]":
-    """`alisten` for threads. Listens from this call on, for `wait` seconds or until closed."""
+    """Receive the messages and queries whose topic starts with a prefix.
+
+    Use this function in a `with` statement, and iterate over the result. You receive the messages
+    that arrive after the call. The loop ends after `wait` seconds, or when the node shuts down.
+
+    Check the type of each item. A `Gap` instead of a `Message` means that messages from one member
+    may have been lost.
+
+    A query is skipped if its sender's `wait` runs out before you get to it.
+
+    In async code, use `alisten` instead.
+
+    Args:
+        prefix: Receive only topics that start with this string. By default, you receive every
+            topic.
+        wait: Stop listening after this many seconds, up to 300. By default there is no limit.
+
+    Returns:
+        An iterator of `Message` and `Gap` objects, which is also a context manager. To end the loop
+        early, you can call its `close()` method from any thread.
+
+    Raises:
+        WatchEnded: During iteration, if you fall more than 16 MiB behind or this process loses its
+            connection to the node. Messages may have been lost.
+        WatchRefused: If the node already has too many listeners, or is shutting down.
+        EntryFault: If an argument is invalid.
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        >>> with services.listen("cache/") as messages:
+        ...     services.send("cache/clear", {"page": "/prices/"})
+        ...     for message in messages:
+        ...         if isinstance(message, services.Message):
+        ...             print(message.topic, message.data)
+        ...             break
+        cache/clear {'page': '/prices/'}
+    """
     topics = _topics(prefix)
     if wait is not None:
         _check_wait(wait)
@@ -124,14 +383,48 @@ def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message 
 
 
 def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0) -> "Query":
-    """Send a query to all members or to one, and yield the replies of the next `wait` seconds.
+    """Send a query to all members, or to one of them, and collect the replies.
 
-        async with services.aask("sign", document) as replies:
-            async for reply in replies:
-                ...  # break when there are enough
+    This is the async version of `ask`, whose documentation has more details.
 
-    Entering the context sends the query, and raises what `asend` and `alisten` raise. `async for`
-    works without a context too. A member may reply several times, or not at all.
+    Use this function with `async with`, which sends the query, and iterate over the result with
+    `async for`. You can also use `async for` directly.
+
+    Every listener on a member can reply, so a member may reply several times or not at all. The
+    loop therefore always runs for `wait` seconds, unless you break out of it when you have enough
+    replies.
+
+    Args:
+        topic: A name that listeners use to select messages, between 1 and 512 bytes in UTF-8.
+        value: The content, which can be anything that is serializable as JSON, up to 128 KiB.
+        to: The node ID of the member to ask. By default, the query goes to all members, including
+            listeners on the local node.
+        wait: How many seconds to wait for replies, up to 300.
+
+    Returns:
+        An async context manager that provides an async iterator of `Message` objects. Each reply
+        has the member's node ID in `sender` and the value in `data`.
+
+    Raises:
+        EntryFault: If an argument is invalid. Nothing was sent.
+        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
+            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
+            queue was still full after three seconds).
+        WriteUnanswered: If the node didn't respond in time. The query may have been sent.
+        WatchRefused: If the node already has too many listeners and open queries, or is shutting
+            down.
+        WatchEnded: During iteration, if you fall more than 16 MiB behind or this process loses its
+            connection to the node.
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        In a cluster where `node-2` replies to the topic `stock`:
+
+        >>> async with services.aask("stock", {"item": "tea"}, wait=0.5) as replies:
+        ...     async for reply in replies:
+        ...         print(reply.sender, reply.data)
+        node-2 12
     """
     return Query(_query(topic, value, to, wait), wait)
 
@@ -139,28 +432,93 @@ def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0)
 def ask(
     topic: str, value: object, *, to: str | None = None, wait: float = 5.0
 ) -> "Blocking[Message]":
-    """`aask` for threads. This call sends the query."""
+    """Send a query to all members, or to one of them, and collect the replies.
+
+    The query is sent immediately. Use this function in a `with` statement, and iterate over the
+    result. Members receive the query with `listen` or the `message_received` signal, and respond
+    with `reply`.
+
+    Every listener on a member can reply, so a member may reply several times or not at all. The
+    loop therefore always runs for `wait` seconds, unless you break out of it when you have enough
+    replies.
+
+    In async code, use `aask` instead.
+
+    Args:
+        topic: A name that listeners use to select messages, between 1 and 512 bytes in UTF-8.
+        value: The content, which can be anything that is serializable as JSON, up to 128 KiB.
+        to: The node ID of the member to ask. By default, the query goes to all members, including
+            listeners on the local node.
+        wait: How many seconds to wait for replies, up to 300.
+
+    Returns:
+        An iterator of `Message` objects, which is also a context manager. Each reply has the
+        member's node ID in `sender` and the value in `data`.
+
+    Raises:
+        EntryFault: If an argument is invalid. Nothing was sent.
+        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
+            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
+            queue was still full after three seconds).
+        WriteUnanswered: If the node didn't respond in time. The query may have been sent.
+        WatchRefused: If the node already has too many listeners and open queries, or is shutting
+            down.
+        WatchEnded: During iteration, if you fall more than 16 MiB behind or this process loses its
+            connection to the node.
+        Unavailable: If the node doesn't respond.
+        NoEngine: If the local node isn't running.
+        RuntimeError: If you call it from the node's own event loop, such as in an async view.
+
+    Examples:
+        In a cluster where `node-2` replies to the topic `stock`:
+
+        >>> with services.ask("stock", {"item": "tea"}, wait=0.5) as replies:
+        ...     for reply in replies:
+        ...         print(reply.sender, reply.data)
+        node-2 12
+    """
     query = _query(topic, value, to, wait)
     return dispatch.wait("aask", lambda: _blocking(_send_query(query), wait), WriteUnanswered)
 
 
 def is_reply(message: Outgoing) -> bool:
-    """Whether this has the form of a reply. Its topic is random, and known only from the query."""
+    """Return whether a message is addressed like a reply.
+
+    A reply's topic is random, so only a recipient of the query can know it.
+    """
     return message.to is not None and message.topic.startswith(REPLIES)
 
 
 def skip_expired(item: Message | Gap) -> bool:
-    """Whether this is an expired query, which is logged. For readers that take whole batches."""
+    """Return whether the item is an expired query, and log it if so.
+
+    Code that reads whole batches calls this for each item, because a query can expire while earlier
+    items are being handled.
+    """
     return listeners.skip_expired(item)
 
 
 def listener_counts() -> WatchCounts:
-    """Like `watch_counts`, for listeners and open queries."""
+    """Return how many listeners and queries are open, and how many were rejected or dropped.
+
+    This function doesn't wait for the node, so you can call it from any thread or event loop.
+
+    Returns:
+        A `WatchCounts` object, whose `watching` attribute counts both listeners and open queries.
+
+    Raises:
+        NoEngine: If the local node isn't running.
+
+    Examples:
+        >>> with services.listen("cache/"):
+        ...     print(services.listener_counts())
+        WatchCounts(watching=1, refused=0, dropped=0)
+    """
     return serving_port().listener_counts
 
 
 class Query:
-    """A query that has not been sent yet: see `aask`."""
+    """The result of `aask`. It sends the query when you enter it or start iterating over it."""
 
     def __init__(self, query: user_messages.Outgoing, wait: float) -> None:
         self._context: AbstractAsyncContextManager[Subscription[Message]] = _replies(query, wait)
@@ -178,9 +536,10 @@ class Query:
 
 
 class Blocking(Generic[T]):
-    """Messages for a thread: an iterator, and a context manager that closes it.
+    """A synchronous iterator of messages, and a context manager that closes it.
 
-    Create it in the node's event loop, where the subscription is read.
+    `listen` and `ask` return this. It must be created in the node's event loop, because that is
+    where it reads the subscription.
     """
 
     def __init__(self, subscription: Subscription[T], wait: float | None) -> None:
@@ -190,14 +549,16 @@ class Blocking(Generic[T]):
         self._timer = None if wait is None else self._loop.call_later(wait, _finish, subscription)
         self._batch: deque[T] = deque()
         self._next: futures.Future[list[T]] | None = None
-        """The read that is under way. It outlives an interrupt of the thread, so that its messages
-        are not lost."""
+        """The read that is in progress.
+
+        It is kept if the thread is interrupted, so that the messages that it returns aren't lost.
+        """
         self._closed = False
 
     def close(self) -> None:
-        """Stop listening, and end the iteration. For any thread, any number of times."""
+        """Stop listening and end the iteration. You can call this repeatedly, from any thread."""
         self._closed = True
-        # The node's event loop may have ended, and its listeners with it.
+        # If the node's event loop is already closed, its listeners are gone and need no cleanup.
         with suppress(RuntimeError):
             self._loop.call_soon_threadsafe(_finish, self._subscription, self._timer)
 
@@ -266,7 +627,7 @@ def _checked_batch(messages: Iterable[object], to: str | None) -> list[user_mess
 
 
 def _outgoing(message: Any, to: str | None) -> Outgoing:
-    """Return an item of `send_many` with its addressee. Raises `EntryFault`."""
+    """Convert an item of `send_many` to an `Outgoing` with its recipient, or raise `EntryFault`."""
     if hasattr(message, "topic"):
         if to is not None and message.to not in (None, to):
             raise EntryFault("to", "a message has another addressee than `to`")
@@ -282,7 +643,7 @@ def _topics(prefix: str, *, internal: bool = False) -> Topics:
 
 
 def _checked_listenable(topic: str) -> str:
-    """Return this topic or prefix if a listener can get it. Raises `EntryFault`."""
+    """Return the topic or prefix, or raise `EntryFault` if it is reserved for replies."""
     if checked_topic(topic).startswith(REPLIES):
         raise EntryFault("topic", f"topics under {REPLIES} are for replies: no listener gets them")
     return topic
@@ -305,7 +666,7 @@ async def _subscribe(topics: Topics) -> Listener:
 
 
 async def _send_query(query: user_messages.Outgoing) -> Subscription[Message]:
-    """Listen first, because a reply may come before the sender runs again."""
+    """Subscribe to the replies and then send the query, so that no early reply is missed."""
     replies = await _subscribe(Topics(key=query.reply, sender=query.to or None))
     try:
         await asend_checked([query])
@@ -333,7 +694,7 @@ async def _blocking(begin: Coroutine[Any, Any, Subscription[T]], wait: float | N
 
 
 def _finish(subscription: Subscription[T], timer: asyncio.TimerHandle | None = None) -> None:
-    """Take no more messages. The reader still gets those that came in time."""
+    """Stop accepting messages. The reader still receives those that are already queued."""
     if timer is not None:
         timer.cancel()
     subscription.end(WatchEnded("over", "the time is over"))

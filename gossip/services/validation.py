@@ -17,20 +17,44 @@ from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, On
 from gossip.core.replica.entries import MAX_VERSION
 
 LIMITS = Limits()
+"""The size limits that the node enforces, such as `LIMITS.key` and `LIMITS.value` in bytes."""
 LONGEST_TTL = 3_155_760_000
-"""Seconds: a hundred years. A key that stays longer needs no ttl."""
+"""The largest `ttl` that you can pass, in seconds. This is 100 years."""
 _COLLECTIONS = (AbstractSet, list, tuple)
-"""The types that may hold several tags. In a `str`, `in` would find a part of a tag, and an
-iterator can be read only once."""
+"""The types that are accepted as a collection in a condition.
+
+Strings are excluded because `in` would match a substring, and iterators because they can be read
+only once.
+"""
 
 
 def checked_key(key: str) -> str:
-    """Return the key if it has 1 to 512 bytes of UTF-8, else raise `EntryFault("key")`."""
+    """Check that a string is a valid key, without contacting the node.
+
+    Args:
+        key: The string to check.
+
+    Returns:
+        The same string.
+
+    Raises:
+        EntryFault: With the reason `"key"`, if the string is empty, is longer than 512 bytes in
+            UTF-8, or isn't valid Unicode.
+
+    Examples:
+        >>> services.checked_key("flags/sale")
+        'flags/sale'
+        >>> try:
+        ...     services.checked_key("")
+        ... except services.EntryFault as error:
+        ...     print(error.reason)
+        key
+    """
     return _checked_name("key", key)
 
 
 def checked_topic(topic: str) -> str:
-    """Like `checked_key`; raises `EntryFault("topic")`."""
+    """Return the topic, or raise `EntryFault` unless it is 1 to 512 bytes in UTF-8."""
     return _checked_name("topic", topic)
 
 
@@ -45,17 +69,19 @@ def _checked_name(what: str, name: str) -> str:
 
 
 def value_text(value: object) -> bytes:
-    """Return the normalised JSON text of a Python object, or of JSON text as `msgspec.Raw`.
+    """Return a Python object, or JSON wrapped in `msgspec.Raw`, as normalized JSON.
 
-    An integer of a Python object that is rounded causes a `RuntimeWarning`. Callers with JSON text
-    act for a client, and call `losses` themselves.
+    If an integer in a Python object has to be rounded, this issues a `RuntimeWarning`. There is no
+    warning for `msgspec.Raw`, because that JSON comes from a client. The caller uses `losses` to
+    warn the client instead.
     """
     if isinstance(value, msgspec.Raw):
         return normalise(bytes(value), LIMITS)
     given = _json(value)
     text = normalise(given, LIMITS)
     if losses(given, text):
-        # Without the number: Python remembers each text that it has warned with.
+        # Leave the number out of the message. Python remembers every distinct warning message, so
+        # including it would leak memory.
         _warn_caller("an integer beyond 2^53 is rounded: write it as text")
     return text
 
@@ -70,13 +96,13 @@ def lifetime(ttl: float | None) -> int | None:
 
 
 def checked_copies(copies: object) -> Copies | None:
-    """Return a number of nodes, `"all"`, or None, which stands for the default of the node."""
+    """Validate `copies`, which is a number of nodes, `"all"`, or None for the node's default."""
     if copies is None:
         return None
     if copies == "all":
         return "all"
     if isinstance(copies, float) and copies.is_integer():
-        # JSON has one type of number.
+        # JSON doesn't distinguish 2.0 from 2, so accept both.
         copies = int(copies)
     if isinstance(copies, int) and not isinstance(copies, bool) and 1 <= copies <= LIMITS.members:
         return int(copies)
@@ -86,9 +112,10 @@ def checked_copies(copies: object) -> Copies | None:
 def checked_condition(
     only_if: object, if_version: object = None, *, if_absent: bool = False
 ) -> Condition | None:
-    """Return the condition of a write, in either spelling. Raises `EntryFault("condition")`.
+    """Return the condition that `only_if`, `if_version` or `if_absent` describes, if any.
 
-    The node trusts the types in a condition: with others, it would fail or decide wrongly.
+    The node doesn't check the types inside a condition, and would fail or decide wrongly if they
+    were wrong. This function checks them and raises `EntryFault`.
     """
     if if_absent or if_version is not None:
         if only_if is not None:
@@ -125,7 +152,7 @@ def _is_simple(condition: object) -> bool:
 
 
 def _warn_caller(message: str) -> None:
-    """Warn at the first line outside the services."""
+    """Issue a warning that points to the first caller outside `gossip.services`."""
     frame, level = inspect.currentframe(), 1
     while frame is not None and frame.f_globals.get("__package__") == __package__:
         frame, level = frame.f_back, level + 1

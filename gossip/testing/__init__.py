@@ -1,12 +1,23 @@
-"""A node in memory, with entries, for the tests of programs that use `gossip.services`.
+"""Tools for testing code that uses `gossip.services`.
 
-    @override_entries({"flags/dark": True})
-    def test_the_page_is_dark(client):
-        assert b"dark" in client.get("/").content
+Tests don't need a running node. Under `manage.py test` and pytest-django, `gossip.services` uses an
+in-memory node, and each test's writes are undone before the next test. That node applies the same
+rules as a real one, but has no network or database and sends no signals. Its node ID is
+`test-node`, and you can use it from any thread or event loop.
 
-`override_entries` and `memory_node` start a node if a test has none yet; pytest has the fixture
-`gossip`. The node is the real core with the real rules, but without network, disk and database.
-Services find it from any thread and any event loop.
+Use `override_entries` to set keys for a test. To fake other members and their messages, use
+`memory_node`, or the pytest fixture `gossip`, which provides the same `MemoryNode`. The fixture is
+available whenever gossipnode is installed. Otherwise, run `pytest -p gossip.testing_plugin`.
+
+The automatic isolation has these limits:
+
+- With other test runners, it starts only when Django's `setup_test_environment()` is called, which
+  plain `unittest` never does. Until then, reads and writes reach the real node.
+- A subprocess that a test starts reaches the real node.
+- The server of a `ChannelsLiveServerTestCase` has its own in-memory node. It doesn't see the test's
+  writes, and it keeps its own writes until the test class ends.
+- With a custom runner script, writes from pages that Playwright drives persist into the next test.
+- Under gevent, tests can read keys but can't write them.
 """
 
 from gossip.testing.node import MemoryNode, memory_node

@@ -1,4 +1,4 @@
-"""The real core and its real driver, without transports and store."""
+"""Runs the real core and driver for tests, without a network or a database."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
@@ -28,7 +28,7 @@ _KINDS: Mapping[str, NoticeKind] = {
 
 
 class NullJournal(Journal):
-    """Stores nothing. The methods that it inherits do nothing and return at once."""
+    """A journal that stores nothing. Its inherited methods return immediately."""
 
     commit_seconds = Histogram()
     backlog = 0
@@ -84,9 +84,9 @@ def _kind(was: str, is_now: str) -> NoticeKind | None:
 
 
 class MemoryEngine:
-    """Runs a node without transports or store. Implements `gossip.runtime.registry.NodeHandle`.
+    """Runs a node without a network or a database. Implements `registry.NodeHandle`.
 
-    Create it in the event loop that is to run it. It takes the place of
+    Create it in the event loop that will run it. Tests use this class instead of
     `gossip.runtime.engine.Engine`, which would log two lines for each test.
     """
 
@@ -105,14 +105,14 @@ class MemoryEngine:
 
     @classmethod
     async def having(cls, state: SavedState) -> Self:
-        """Return an engine that runs in this event loop, and begins with this state."""
+        """Return an engine that runs in the current event loop and starts with this state."""
         engine = cls()
         if state != SavedState():
             await engine.restore(state)
         return engine
 
     async def list_members(self, members: Mapping[str, MemberView]) -> None:
-        """List these members, by node id, instead of those of the last call."""
+        """Replace the fake members with these, keyed by node ID, and notify watchers."""
         before, self.node.listed = self.node.listed, members
         self._notify_members(before)
 
@@ -121,12 +121,13 @@ class MemoryEngine:
         self._driver.listeners.deliver(items)
 
     async def state(self) -> SavedState:
-        """Entries, members and tags now, for `restore`."""
+        """Return the current entries, members and tags, which `restore` can bring back."""
         return self.node.state
 
     async def restore(self, state: SavedState) -> None:
         """Go back to this state, and notify watchers of the changes."""
-        # Only the core that took a write can reply to it; that takes a cycle or two of the loop.
+        # Let pending writes finish before replacing the core, because only the core that accepted a
+        # write can acknowledge it. That takes one or two iterations of the event loop.
         while self._driver.writes_waiting:  # noqa: ASYNC110
             await asyncio.sleep(0)
         before = self.node.state

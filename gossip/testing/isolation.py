@@ -1,9 +1,12 @@
-"""Isolates the writes of each test, and has the node for tests that have not asked for one.
+"""Undoes each test's writes, and provides a node for tests that don't ask for one.
 
-Each call finds its *scopes*: the running module, class and test, or pytest's nodes. Our plugin for
-pytest reports them. Other runners tell an app nothing, so there we look at the stack. The first
-call in a scope saves the state, and the first call after that scope restores it. A write outside
-all scopes stays, as does the work of a data migration in the test database.
+A *scope* is the running test, its class or its module, or the equivalent pytest node. Our pytest
+plugin reports the current scopes. Other runners don't tell an app which test is running, so we find
+the scopes by inspecting the stack.
+
+The first call to `gossip.services` in a scope saves the state, and the first call after the scope
+has ended restores it. A write outside all scopes is never undone, just like a data migration's
+changes to the test database.
 """
 
 import os
@@ -26,14 +29,14 @@ from gossip.utils.circumstances import suspended_test_frame
 
 class _Scopes(NamedTuple):
     running: list[object]
-    """Outermost first."""
+    """The scopes that are running, outermost first."""
     writing: object
     """The scope whose end undoes a write. It is not always the innermost: a module's fixture is
     set up within a test, but outlasts it."""
 
 
 class ScopedEngine:
-    """A node in memory that undoes the writes of each scope. Implements `NodeHandle`."""
+    """An in-memory node that undoes the writes of each scope. Implements `NodeHandle`."""
 
     reasons: Final = ()
 
@@ -42,12 +45,12 @@ class ScopedEngine:
         self.engine = background.run(MemoryEngine.having(state))
         self.hub = self.engine.hub
         self._saved: list[tuple[object, SavedState]] = []
-        """The scopes that have used the node, in that order, each with the state before."""
+        """The scopes that have used the node, in order, each with the state that preceded it."""
         self._lock = threading.RLock()
 
     @property
     def port(self) -> NodePort:
-        """The port. What changes from now on is undone after the running scope."""
+        """The interface to the node. Later changes are undone when the running scope ends."""
         self.enter()
         return self.engine.port
 
@@ -91,8 +94,9 @@ class ScopedEngine:
     def _without_ended(self, running: list[object], present: SavedState) -> SavedState:
         """Forget the scopes that have ended, and return the state without their writes.
 
-        A scope that lasts may have written after one that has ended: pytest sets up a fixture of
-        the session only when a test first asks for it.
+        Restoring a saved state isn't enough, because a scope that is still running may have written
+        after one that has ended. For example, pytest sets up a session fixture only when a test
+        first requests it.
         """
         saved, self._saved = self._saved, []
         afters = [*(before for _, before in saved[1:]), present]
@@ -108,16 +112,16 @@ class ScopedEngine:
 
 
 class Isolation:
-    """One node in memory, which starts at the first write and runs until the process ends."""
+    """Owns an in-memory node that starts at the first write and runs until the process ends."""
 
     def __init__(self) -> None:
         self._node: ScopedEngine | None = None
         self._starting = threading.Lock()
         self._inherited: ScopedEngine | None = None
-        """The node of the parent that has forked this process. Its thread is gone."""
+        """After a fork, the parent's node. Its thread doesn't exist in this process."""
 
     def reader(self) -> NodePort | None:
-        """Return the port of the node; None while nothing was written, which needs no thread."""
+        """Return the node's interface, or None until the first write has started the node."""
         return self.writer().port if self._node or self._inherited else None
 
     def writer(self) -> ScopedEngine:
@@ -135,7 +139,7 @@ class Isolation:
         return SavedState() if self.reader() is None else self.writer().state()
 
     def after_fork(self) -> None:
-        """Keep the state for a new node: a forked process lacks the thread of the old one."""
+        """Keep the state for a new node, because the old node's thread doesn't survive a fork."""
         self._inherited = self._node or self._inherited
         self._node, self._starting = None, threading.Lock()
 
@@ -150,8 +154,8 @@ def _scopes() -> _Scopes | None:
     plugin = sys.modules.get("gossip.testing_plugin")
     if plugin and (nodes := list(getattr(plugin, "RUNNING", ()))):
         return _Scopes(list(map(plugin.scope_of, nodes[0].listchain())), plugin.scope_of(nodes[-1]))
-    # The main thread comes first. The caller may be a live server, or the event loop of a test,
-    # whose stack lacks the outer scopes.
+    # Check the main thread before the current one. The caller may be a live server or an async
+    # test's event loop, whose stack doesn't contain the outer scopes.
     return (
         _on_stack(suspended_test_frame())
         or _on_stack(_frame_of(threading.main_thread()))
@@ -160,7 +164,8 @@ def _scopes() -> _Scopes | None:
 
 
 def _frame_of(thread: threading.Thread) -> FrameType | None:
-    # No variable may hold its own stack: that cycle would keep the objects of the test alive.
+    # Don't store the frames in a local variable. That would create a reference cycle, which would
+    # keep the test's objects alive.
     return sys._current_frames().get(thread.ident or 0)  # noqa: SLF001  (documented)
 
 
@@ -170,7 +175,7 @@ def _on_stack(innermost: FrameType | None) -> _Scopes | None:
 
 
 def _of_pytest(frames: list[FrameType]) -> _Scopes | None:
-    """Find the arguments of two of pytest's hooks, for a run that has not loaded our plugin."""
+    """Find the scopes in the arguments of pytest's hooks, for a run without our plugin."""
     fixture = None
     for frame in frames:
         if frame.f_code.co_name == "pytest_fixture_setup" and fixture is None:
@@ -182,7 +187,7 @@ def _of_pytest(frames: list[FrameType]) -> _Scopes | None:
 
 
 def _of_unittest(frames: list[FrameType]) -> _Scopes | None:
-    """Find the outermost method of a test or of its class, or the set-up of its module."""
+    """Find the scopes from the outermost `TestCase` method, or module setup or teardown."""
     for frame in reversed(frames):
         code, running = frame.f_code, list[object]()
         if code.co_name in {"setUpModule", "tearDownModule"}:

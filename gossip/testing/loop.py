@@ -1,4 +1,4 @@
-"""The thread in which a node in memory runs."""
+"""The thread in which an in-memory node runs."""
 
 import asyncio
 import threading
@@ -11,7 +11,7 @@ T = TypeVar("T")
 
 
 class _RealTimeLoop(asyncio.SelectorEventLoop):
-    """Keeps the node's clock while a test freezes the time."""
+    """An event loop whose clock keeps running while a test freezes time."""
 
     def time(self) -> float:
         return monotonic()

@@ -19,7 +19,10 @@ class MessageRecorder:
     def __init__(self) -> None:
         self.sent: list[Message] = []
         self.responders: Mapping[tuple[str, str], Responder] = {}
-        """By member and topic. Replaced but never modified, because another thread reads it."""
+        """The functions that reply to queries, keyed by node ID and topic.
+
+        Replace this mapping instead of modifying it, because another thread reads it.
+        """
 
     def replies(
         self, messages: Iterable[user_messages.Outgoing], members: Mapping[str, MemberView]

@@ -1,4 +1,4 @@
-"""The in-memory node of a test: `memory_node` and its controls."""
+"""Defines `memory_node`, and the `MemoryNode` through which a test controls it."""
 
 import os
 import secrets
@@ -24,7 +24,11 @@ from gossip.testing.resettable import NODE_ID
 
 
 class MemoryNode:
-    """Changes the node of a test in ways that services do not offer. `memory_node` returns one."""
+    """Controls the in-memory node of a test, to fake other members and their messages.
+
+    Don't create this class yourself. You get an instance from `memory_node`, `override_entries` or
+    the pytest fixture `gossip`. To read and write keys, use `gossip.services` as usual.
+    """
 
     def __init__(self, engine: ScopedEngine, background: BackgroundLoop) -> None:
         self._scoped = engine
@@ -32,11 +36,27 @@ class MemoryNode:
         self._background = background
 
     def set_member(self, node_id: str, status: str = "active", **record: Any) -> None:
-        """Add another member to the list, or change it there.
+        """Add a fake member to the cluster, or change one.
 
-        `status` is `active`, `suspected`, `inactive` (it left properly) or `lost`. `record` has
-        further fields of `PeerRecord`, such as `api_endpoint` and `tags`; those left out stay as
-        they were.
+        Args:
+            node_id: The member's node ID.
+            status: One of `"active"`, `"suspected"`, `"inactive"` (shut down cleanly) and `"lost"`.
+                If you leave it out, an existing member becomes active.
+            **record: Attributes of the member's `record`, such as `name`, `api_endpoint` and
+                `tags`. Attributes that you leave out keep their values.
+
+        Returns:
+            `None`.
+
+        Raises:
+            ValueError: If `status` is unknown.
+            TypeError: If `record` contains an unknown attribute.
+
+        Examples:
+            >>> with memory_node() as node:
+            ...     node.set_member("till-1", tags={"role": "till"})
+            ...     print([member.node_id for member in services.members(tag="role=till")])
+            ['till-1']
         """
         listed = self._scoped.state().members
         known = listed[node_id].record if node_id in listed else PeerRecord(node_id=node_id)
@@ -50,13 +70,38 @@ class MemoryNode:
 
     @property
     def sent(self) -> list[Message]:
-        """The messages, queries and replies that this node has sent, oldest first."""
+        """A list of every `Message` that your code has sent, oldest first.
+
+        It includes queries and replies.
+
+        Examples:
+            >>> with memory_node() as node:
+            ...     services.send("orders/new", {"id": 7})
+            ...     print([(message.topic, message.data) for message in node.sent])
+            [('orders/new', {'id': 7})]
+        """
         return list(self._engine.recorder.sent)
 
     def deliver(self, sender: str, topic: str, value: object, *, query: bool = False) -> None:
-        """Give listeners a message that another member sent to all; list it as active if it is new.
+        """Deliver a message to your listeners, as if another member had sent it to all members.
 
-        Replies to a `query` show in `sent`. Raises `EntryFault`.
+        Args:
+            sender: The node ID of the sender. An unknown sender is added as an active member.
+            topic: The topic of the message.
+            value: The content, which must be serializable as JSON.
+            query: Deliver the message as a query. Your code's replies then appear in `sent`.
+
+        Returns:
+            `None`.
+
+        Raises:
+            EntryFault: If `topic` or `value` is invalid.
+
+        Examples:
+            >>> with memory_node() as node, services.listen("orders/") as messages:
+            ...     node.deliver("till-1", "orders/new", {"id": 7})
+            ...     print(next(messages).data)
+            {'id': 7}
         """
         reply = REPLIES + secrets.token_hex(8) if query else ""
         message = user_messages.DeliveredMessage(
@@ -66,14 +111,44 @@ class MemoryNode:
         self._background.run(self._engine.deliver(message))
 
     def deliver_gap(self, sender: str) -> None:
-        """Notify listeners that messages of this member were lost."""
+        """Deliver a `Gap` to your listeners, as if messages from another member had been lost.
+
+        Args:
+            sender: The node ID of the member whose messages were lost.
+
+        Returns:
+            `None`.
+
+        Examples:
+            >>> with memory_node() as node, services.listen() as messages:
+            ...     node.deliver_gap("till-1")
+            ...     print(next(messages))
+            Gap(sender='till-1')
+        """
         self._background.run(self._engine.deliver(user_messages.DeliveryGap(sender)))
 
     def answer(self, node_id: str, topic: str, answer: Responder) -> None:
-        """Let a member reply to queries with this topic while it is active; list it if it is new.
+        """Make a fake member reply to the queries with a topic, for as long as it is active.
 
-        `answer` gets the query and returns the value of the reply. It runs in the node's event
-        loop, and the asker gets what it raises.
+        As with a real node, a loop over the replies ends only after `wait` seconds, so pass a short
+        `wait` to `ask` or break out of the loop.
+
+        Args:
+            node_id: The member's node ID. An unknown member is added as an active one.
+            topic: The exact topic of the queries to reply to.
+            answer: A function that receives the query as a `Message` and returns the value of the
+                reply. It runs in the node's event loop, so it must not call `gossip.services`. If
+                it raises an exception, `ask` raises that exception.
+
+        Returns:
+            `None`.
+
+        Examples:
+            >>> with memory_node() as node:
+            ...     node.answer("till-1", "double", lambda query: query.data * 2)
+            ...     with services.ask("double", 21) as replies:
+            ...         print(next(replies).data)
+            42
         """
         self._ensure_member(node_id)
         recorder = self._engine.recorder
@@ -85,7 +160,20 @@ class MemoryNode:
 
     @contextmanager
     def undone(self) -> Iterator[None]:
-        """Restore entries, members, tags, answers and `sent` at the end as they were before."""
+        """Undo the changes that are made inside a `with` block when the block ends.
+
+        This restores the keys, members and tags, the functions passed to `answer`, and `sent`.
+
+        Yields:
+            `None`.
+
+        Examples:
+            >>> with memory_node() as node:
+            ...     with node.undone():
+            ...         entry = services.set("flags/sale", True)
+            ...     print(services.get_value("flags/sale"))
+            None
+        """
         recorder = self._engine.recorder
         sent, responders = self.sent, recorder.responders
         try:
@@ -96,17 +184,33 @@ class MemoryNode:
 
 
 _current: list[MemoryNode] = []
-"""The running node, if any: one for the process, as in `registry`."""
+"""The running in-memory node, if any. As in `registry`, a process has at most one."""
 # A forked process does not have the node's thread.
 os.register_at_fork(after_in_child=_current.clear)
 
 
 @contextmanager
 def memory_node() -> Iterator[MemoryNode]:
-    """Yield the node of this test, and start one if there is none yet.
+    """Provide the in-memory node for a `with` block, and undo all changes afterwards.
 
-    At the end, all changes of its entries, members and tags are undone. Raises `RuntimeError` if
-    this process runs a real node, because no test may write to one.
+    The node is started if it isn't running yet. Inside the block, `gossip.services` uses it from
+    every thread and event loop. When the block ends, its keys, members and tags are restored.
+
+    You can nest this context manager with itself, `override_entries` and the pytest fixture
+    `gossip`. Each level undoes its own changes, and an open `watch` reports the undoing as ordinary
+    changes.
+
+    Yields:
+        The `MemoryNode`, with which you can fake other members and their messages.
+
+    Raises:
+        RuntimeError: If this process runs a real node, which a test must never write to.
+
+    Examples:
+        >>> with memory_node() as node:
+        ...     node.set_member("till-1", "suspected")
+        ...     print([member.node_id for member in services.members("suspected")])
+        ['till-1']
     """
     with ExitStack() as held:
         node = _current[0] if _current else held.enter_context(_started())

@@ -16,17 +16,38 @@ _ENTRIES = "_gossip_entries"
 
 
 class override_entries:  # noqa: N801  (named as those of Django and its packages)
-    """Add these entries, by key, to those that exist; undo all writes at the end.
+    """Set keys for the duration of a test, as Django's `override_settings` does for settings.
 
-        @override_entries({"flags/dark": True})
-        class PageTests(TestCase): ...
+    You can decorate a function, a coroutine function or a `TestCase` class. You can also use it in
+    a `with` or `async with` statement, which provides the `MemoryNode`. The in-memory node is
+    started if it isn't running yet.
 
-        with override_entries({"flags/dark": True}) as node: ...
+    Other keys keep their values. At the end, all writes are undone, including those that the test
+    made itself. On a class, the keys are set before `setUpClass` runs, and each test starts with
+    the data as `setUpClass` left it.
 
-    Decorates functions, coroutine functions and `TestCase` classes, and is a context manager, also
-    with `async with`. Values are Python objects. Starts a node if the test has none; the context
-    returns it, as `memory_node` does. A class has the entries from `setUpClass` on, and each test
-    starts with the state after it. Raises `EntryFault` and `WriteRefused`, as writes do.
+    Args:
+        entries: A dictionary that maps keys to their values. The values must be serializable as
+            JSON.
+
+    Raises:
+        EntryFault: If a key or value is invalid.
+        WriteRefused: If the node rejects one of the writes.
+        TypeError: If you decorate a class that isn't a `TestCase`.
+        RuntimeError: If this process runs a real node.
+
+    Examples:
+        >>> with override_entries({"flags/dark": True}):
+        ...     print(services.get_value("flags/dark"))
+        True
+        >>> print(services.get_value("flags/dark"))
+        None
+
+        As a decorator:
+
+        >>> @override_entries({"flags/dark": True})
+        ... def test_dark_theme(client):
+        ...     assert b"dark" in client.get("/").content
     """
 
     def __init__(self, entries: Mapping[str, object]) -> None:
@@ -45,7 +66,7 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
         self._entered.pop().close()
 
     async def __aenter__(self) -> MemoryNode:
-        # Blocks for a millisecond at most: the node runs in a thread of its own.
+        # The node runs in its own thread, so this blocks the event loop for at most a millisecond.
         return self.__enter__()
 
     async def __aexit__(self, *_: object) -> None:
@@ -58,7 +79,8 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
         return cast("Decorated", self._wrapped(decorated))
 
     def _wrapped(self, test: Callable[..., Any]) -> Callable[..., Any]:
-        # Each call has a context of its own: a function may call itself, or run in several threads.
+        # Create a new context manager for each call, because the function may be recursive or run
+        # in several threads.
         if inspect.iscoroutinefunction(test):
 
             @functools.wraps(test)

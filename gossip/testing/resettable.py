@@ -21,7 +21,8 @@ _CONFIG = Config(
     node_id=NODE_ID,
     public_key="",
     gossip_endpoint=None,
-    # The host of Django's test client: a program that follows this must not find a real node.
+    # Use the host name of Django's test client, so that code that requests this URL can't reach a
+    # real node.
     api_endpoint="http://testserver",
 )
 
@@ -30,14 +31,14 @@ class SavedState(NamedTuple):
     """The state that a test may change."""
 
     entries: Mapping[str, Entry] = {}
-    """By key, tombstones included."""
+    """The entries by key, including tombstones."""
     members: Mapping[str, MemberView] = {}
-    """By node id: the members that a test has set. The core does not know them."""
+    """The fake members that a test has added, by node ID. The core doesn't know about them."""
     tags: Mapping[str, tuple[TagRequested, Instant]] = {}
-    """By name: the latest request for each tag, and its time."""
+    """The latest request for each tag name, with the time of that request."""
 
     def lasting_tags(self, now: Instant) -> Iterator[TagRequested]:
-        """Yield the requests that set the tags again, for the rest of their time."""
+        """Yield requests that restore the unexpired tags with their remaining lifetimes."""
         for request, at in self.tags.values():
             passed = round((now.monotonic - at.monotonic) * 1000)
             if request.lifetime is None:
@@ -64,7 +65,7 @@ class ResettableNode:
         return SavedState(entries, self.listed, self._tags)
 
     def reset(self, state: SavedState, now: Instant) -> Started:
-        """Replace everything by this state. Returns the event that the new core needs next."""
+        """Replace the core with one that has this state. Return the event that starts it."""
         self._core, self.listed, self._tags = _core(), state.members, {}
         self._core.handle(Restored(tuple(state.entries.values())), now)
         return Started(incarnation=now.wall)
@@ -137,7 +138,7 @@ class ResettableNode:
 
 
 def with_member_counts(seen: Overview, members: Iterable[MemberView]) -> Overview:
-    """Return the overview with the numbers of these members."""
+    """Return a copy of the overview whose member counts are computed from `members`."""
     of = Counter(view.status for view in members)
     return msgspec.structs.replace(
         seen,

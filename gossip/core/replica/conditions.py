@@ -13,48 +13,59 @@ from gossip.core.replica.entries import Entry
 
 
 class AtVersion(msgspec.Struct, frozen=True, tag=True):
-    """The key has this version, even if it is deleted."""
+    """A condition that is met if the key has this version, even if that version is a delete.
+
+    Passing `only_if=AtVersion(7)` is the same as passing `if_version=7`.
+    """
 
     version: int
-    """1 … 2^53 - 1."""
+    """The required version, from 1 to 2**53 - 1."""
 
     def holds(self, entry: Entry | None, _wall: int) -> bool:
         return entry is not None and entry.version == self.version
 
 
 class OneOf(msgspec.Struct, frozen=True, tag=True):
-    """The key has a value, and its tag (`Entry.tag`) is one of these."""
+    """A condition that is met if the key exists and its current `Entry.tag` is one of `tags`.
+
+    An entry's tag identifies one write, even if two nodes wrote the key with the same version. It
+    is unrelated to the tags of a member.
+    """
 
     tags: frozenset[str]
+    """The entry tags that are accepted."""
 
     def holds(self, entry: Entry | None, wall: int) -> bool:
         return entry is not None and entry.lasts(wall) and entry.tag in self.tags
 
 
 class Present(msgspec.Struct, frozen=True, tag=True):
-    """The key has a value."""
+    """A condition that is met if the key exists."""
 
     def holds(self, entry: Entry | None, wall: int) -> bool:
         return entry is not None and entry.lasts(wall)
 
 
 class Absent(msgspec.Struct, frozen=True, tag=True):
-    """The key has no value: it was never written, is deleted or has expired."""
+    """A condition that is met if the key was never set, was deleted, or has expired."""
 
     def holds(self, entry: Entry | None, wall: int) -> bool:
         return entry is None or not entry.lasts(wall)
 
 
 Simple: TypeAlias = AtVersion | OneOf | Present | Absent
+"""The type of any condition other than `All`."""
 
 
 class All(msgspec.Struct, frozen=True, tag=True):
-    """Each of these holds."""
+    """A condition that is met if all of several conditions are met."""
 
     parts: tuple[Simple, ...]
+    """The conditions to check. They can't include another `All`."""
 
     def holds(self, entry: Entry | None, wall: int) -> bool:
         return all(part.holds(entry, wall) for part in self.parts)
 
 
 Condition: TypeAlias = Simple | All
+"""The type of the `only_if` argument of a write."""

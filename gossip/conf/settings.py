@@ -47,34 +47,37 @@ class NodeSettings:
     port: int = variable(
         "PORT",
         parsers.integer(1, 65_535),
-        "TCP port for HTTP and `/ws`.",
+        "The TCP port for HTTP requests and for connections from other nodes.",
         default=str(DEFAULT_PORT),
     )
     host: str = variable(
         "HOST",
         parsers.host(),
-        "Address to listen on; `0.0.0.0` or `::` opens the node to other machines.",
+        "The address to listen on. Use `0.0.0.0` or `::` to accept connections from other"
+        " machines.",
         default="127.0.0.1",
     )
     public_url: str = variable(
         "PUBLIC_URL",
         parsers.base_url(),
-        "URL at which others reach the HTTP interface. Include the path if a proxy adds one.",
+        "The URL that clients use to reach this node over HTTP. Include the path if a proxy"
+        " serves the node under one.",
         default="http://localhost:<PORT>",
     )
     """Without a final slash."""
     gossip_public_url: str | None = variable(
         "GOSSIP_PUBLIC_URL",
         parsers.either("none", parsers.endpoint()),
-        "URL at which other nodes connect to this one, or `none` if they cannot reach it.",
+        "The WebSocket URL that other nodes use to reach this node. Set it to `none` if they"
+        " can't reach it, for example because it is behind NAT.",
         default="ws://localhost:<PORT>/ws",
     )
     """None behind NAT."""
     bootstrap_peers: tuple[str, ...] = variable(
         "GOSSIP_BOOTSTRAP_PEERS",
         parsers.list_of(parsers.endpoint()),
-        "URLs of nodes through which this node joins its cluster, separated by commas.",
-        unset="none: others connect to this node",
+        "Comma-separated WebSocket URLs of the nodes to contact in order to join a cluster."
+        " Without any, this node waits for others to connect.",
         engine=True,
     )
     """Without this node's own URL."""
@@ -82,8 +85,8 @@ class NodeSettings:
         "GOSSIP_FOUND_AFTER",
         # The lower bound refuses a number that was meant as seconds.
         parsers.either("never", parsers.integer(1_000, 7 * _DAY)),
-        "How long a new node waits for a silent bootstrap peer before it founds a cluster of its"
-        " own, or `never`.",
+        "How long a new node waits for its bootstrap peers to respond before it starts a new,"
+        " empty cluster. With `never`, it keeps waiting.",
         default="60000",
         unit="ms",
         engine=True,
@@ -91,7 +94,8 @@ class NodeSettings:
     interval: int = variable(
         "GOSSIP_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two rounds in which the node compares its state with peers.",
+        "The time between gossip rounds. In each round, the node compares its data with some of"
+        " its peers and repairs any differences.",
         default="5000",
         unit="ms",
         engine=True,
@@ -99,7 +103,7 @@ class NodeSettings:
     fanout: int = variable(
         "GOSSIP_FANOUT",
         parsers.integer(1, 64),
-        "Number of peers that the node compares its state with in one round.",
+        "The number of peers that the node contacts in each gossip round.",
         default="3",
         unit="peers",
         engine=True,
@@ -107,8 +111,8 @@ class NodeSettings:
     max_ttl: int = variable(
         "GOSSIP_MAX_TTL",
         parsers.auto(5, parsers.integer(1, 255)),
-        "The maximum number of hops that a write or message travels. With `auto`, the limit is at"
-        " least 5 and grows with the cluster.",
+        "The hop limit: how many times a write or message can be passed from one node to the"
+        " next. With `auto`, the limit is at least 5 and grows with the cluster.",
         default=parsers.AUTO,
         unit="hops",
         engine=True,
@@ -116,7 +120,8 @@ class NodeSettings:
     heartbeat_interval: int = variable(
         "GOSSIP_HEARTBEAT_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two heartbeats that the node sends to each peer.",
+        "The time between heartbeats, the messages that the node sends to each peer to show that"
+        " it is running.",
         default="10000",
         unit="ms",
         engine=True,
@@ -124,8 +129,8 @@ class NodeSettings:
     suspicion_timeout: int = variable(
         "GOSSIP_SUSPICION_TIMEOUT",
         parsers.auto(30_000, parsers.integer(_SHORTEST_TIME, _DAY)),
-        "How long a member must be silent before it is suspected. With `auto`, a member is"
-        " suspected after about two seconds, and a silent connection is closed after 30.",
+        "How long a member can be silent before it is marked as `suspected`. With `auto`, this"
+        " takes about two seconds, and a silent connection is closed after 30 seconds.",
         default=parsers.AUTO,
         unit="ms",
         engine=True,
@@ -133,7 +138,8 @@ class NodeSettings:
     cleanup_timeout: int = variable(
         "GOSSIP_CLEANUP_TIMEOUT",
         parsers.integer(_SHORTEST_TIME, 7 * _DAY),
-        "Time before a member that is suspected or has left is removed from lists and totals.",
+        "How long a member stays `suspected` before it becomes `lost`. This is also how long a"
+        " member stays in the member list after a clean shutdown.",
         default="60000",
         unit="ms",
         engine=True,
@@ -141,8 +147,8 @@ class NodeSettings:
     probe_interval: int = variable(
         "GOSSIP_PROBE_INTERVAL",
         parsers.integer(_SHORTEST_TIME, _HOUR),
-        "Time between two pings that check whether silent members are alive. Keep it longer than"
-        " four round trips.",
+        "The time between the pings that check whether silent members are still running. Keep it"
+        " above four times the network's round-trip time.",
         default="1000",
         unit="ms",
         engine=True,
@@ -150,7 +156,7 @@ class NodeSettings:
     max_message_history: int = variable(
         "GOSSIP_MAX_MESSAGE_HISTORY",
         parsers.integer(1, 1_000_000),
-        "How many ids of the protocol's messages the node remembers, to drop duplicates.",
+        "The number of protocol message IDs that the node remembers in order to detect duplicates.",
         default="1000",
         unit="messages",
         engine=True,
@@ -158,8 +164,9 @@ class NodeSettings:
     max_clock_skew: int = variable(
         "GOSSIP_MAX_CLOCK_SKEW",
         parsers.integer(1_000, 365 * _DAY),
-        "A node refuses writes while its clock differs from most peers' by more than this. Health"
-        " names keys whose versions are further in the future.",
+        "The largest clock difference to tolerate. A node with at least two peers rejects writes"
+        " while its clock differs from most of theirs by more than this. The health check also"
+        " reports keys whose version, a timestamp, is further than this in the future.",
         default="86400000",
         unit="ms",
         engine=True,
@@ -167,8 +174,8 @@ class NodeSettings:
     tombstone_grace: int = variable(
         "GOSSIP_TOMBSTONE_GRACE",
         parsers.integer(60_000, 3_650 * _DAY),
-        "How long nodes keep the record of every delete. Of older records they keep the latest"
-        " 90,000 to 100,000.",
+        "The minimum time for which a node keeps each tombstone, which is the record that a key"
+        " was deleted. The default is one day.",
         default="86400000",
         unit="ms",
         engine=True,
@@ -177,16 +184,17 @@ class NodeSettings:
         "GOSSIP_MAX_STATE_BYTES",
         # The lower bound refuses a number that was meant as megabytes.
         parsers.optional(parsers.integer(10_000, 2**50)),
-        "The quota: how much memory the keys and values may take. Beyond it, writes that grow the"
-        " state get 507.",
-        unset="2 GiB, or half of the memory if that is less",
+        "The storage quota: how many bytes of memory the keys and values can use. When the quota"
+        " is full, writes that add data fail with HTTP status 507.",
+        unset="2 GiB or half of the memory, whichever is less",
         engine=True,
     )
     """None: see `default_quota`."""
     legacy_state_bytes: int = variable(
         "GOSSIP_LEGACY_MAX_STATE_BYTES",
         parsers.integer(10_000, 2**50),
-        "Size of the state beyond which legacy nodes get no new keys, since they have no quota.",
+        "Once the data exceeds this size, the node stops sending new keys to legacy nodes. This"
+        " protects legacy nodes, which have no storage quota.",
         default="33554432",
         unit="bytes",
         engine=True,
@@ -194,95 +202,101 @@ class NodeSettings:
     copies: Copies = variable(
         "GOSSIP_COPIES",
         parsers.copies(),
-        "How many nodes, this one included, must store a write or an import before it is"
-        " acknowledged, or `all`. A request may name its own `copies`.",
+        "How many nodes, including this one, must store a write or an import before it is"
+        " reported as successful. Use a number or `all`. A request can override this with its"
+        " `copies` field.",
         default="1",
         engine=True,
     )
     region: str = variable(
         "GOSSIP_REGION",
         parsers.line(Limits().text),
-        "Location of the node, which the status page shows.",
+        "A label for the node's location, shown on the status page.",
         default="local",
         engine=True,
     )
     node_name: str = variable(
         "GOSSIP_NODE_NAME",
         parsers.line(Limits().text),
-        "Name of this node on pages, in health, in alerts and in the log.",
-        unset="its address or id",
+        "A readable name for this node, used on web pages and in health reports, alerts and logs.",
+        unset="the node's address or ID",
         engine=True,
     )
     tags: Mapping[str, str] = variable(
         "GOSSIP_TAGS",
         tags_parser(),
-        "Tags by which others find this node, such as `role=web,zone=a`.",
+        "Labels that clients can use to find this node, such as `role=web,zone=a`.",
         engine=True,
     )
     node_id: str | None = variable(
         "NODE_ID",
         parsers.optional(parsers.line(Limits().node_id)),
-        "Unique id of this node in the cluster.",
-        unset="from `NODE_STATE_FILE` or its own key",
+        "The node's ID, which must be unique in the cluster.",
+        unset="read from `NODE_STATE_FILE`, or derived from the node's key pair",
         engine=True,
     )
     node_state_file: Path | None = variable(
         "NODE_STATE_FILE",
         parsers.optional(parsers.path()),
-        "JSON file with `nodeId` and `publicKey`, as legacy nodes have it.",
-        unset="none: the node makes a key",
+        "A JSON file with the `nodeId` and `publicKey` of a legacy (TypeScript) node whose"
+        " identity this node takes over.",
         engine=True,
     )
     data_dir: Path = variable(
         "GOSSIP_DATA_DIR",
         parsers.path(),
-        "Directory of the database, the node's keys and the lock.",
+        "The data directory. It contains the node's SQLite database, its key pair"
+        " (`identity.pem`) and a lock file.",
         default="data/<PORT>",
     )
     cluster: str = variable(
         "GOSSIP_CLUSTER",
         parsers.optional(parsers.label(), ""),
-        "Name of the cluster; nodes with different names refuse each other.",
+        "The name of the cluster. Nodes with different cluster names refuse to connect to each"
+        " other.",
         engine=True,
     )
     cluster_keys_file: Path | None = variable(
         "GOSSIP_CLUSTER_KEYS_FILE",
         parsers.optional(parsers.path()),
-        "File with the cluster keys; the node reads it again when it changes.",
+        "A file of cluster keys, the shared secrets that nodes use to authenticate each other."
+        " The node reloads the file when it changes.",
         engine=True,
     )
     members_file: Path | None = variable(
         "GOSSIP_MEMBERS_FILE",
         parsers.optional(parsers.path()),
-        "File that lists the only nodes that may join; the node reads it again when it changes.",
-        unset="every node with a cluster key",
+        "A file that lists the only nodes that are allowed to join. The node reloads the file"
+        " when it changes.",
         engine=True,
     )
     admission: Admission = variable(
         "GOSSIP_ADMISSION",
         parsers.optional(parsers.mapping({word: word for word in Admission}), Admission.OFF),
-        "`require` admits only nodes that prove that they belong to the cluster. `accept` admits"
-        " others too. With `off`, no node gives or asks for a proof.",
-        unset="`require` with a file of keys or members, else `off`",
+        "Whether other nodes must authenticate in order to join. With `require`, they must. With"
+        " `accept`, nodes authenticate if they can, but unauthenticated nodes can join too. With"
+        " `off`, this node doesn't use authentication.",
+        unset="`require` if a cluster key file or members file is set, otherwise `off`",
         engine=True,
     )
     redis_url: str | None = variable(
         "GOSSIP_REDIS_URL",
         parsers.optional(parsers.redis_url()),
-        "Redis that connects the processes of this node.",
-        unset="none: processes find each other in the data directory",
+        "The URL of a Redis server that coordinates this node's processes. Without Redis, the"
+        " processes find each other through the data directory.",
         secret=True,
     )
     redis_prefix: str = variable(
         "GOSSIP_REDIS_PREFIX",
         parsers.name(),
-        "Prefix of this node's keys in Redis; each node needs its own.",
+        "The prefix of this node's keys in Redis. Nodes that share a Redis server need different"
+        " prefixes.",
         default="gossip",
     )
     lease_term: int = variable(
         "GOSSIP_LEASE_TERM",
         parsers.integer(1_000, 60_000),
-        "How long the active worker may be silent before the standby takes over.",
+        "How long the active worker can be unresponsive before a standby worker takes over.",
         default="3000",
         unit="ms",
         engine=True,
@@ -290,76 +304,83 @@ class NodeSettings:
     worker_host: str = variable(
         "GOSSIP_WORKER_HOST",
         parsers.optional(parsers.dialable_host(), ""),
-        "Address at which the active worker listens, and which it announces to the web processes.",
-        unset="the address by which it reaches Redis",
+        "The address that the active worker listens on, and that web processes use to reach it.",
+        unset="the local address of the worker's connection to Redis",
     )
     worker_port: int = variable(
         "GOSSIP_WORKER_PORT",
         parsers.integer(0, 65_535),
-        "TCP port on which the active worker serves the web processes; 0 for any free port.",
+        "The TCP port on which the active worker listens for web processes. With `0`, the worker"
+        " picks a free port.",
         default="0",
     )
     drain_time: int = variable(
         "GOSSIP_DRAIN_TIME",
         parsers.integer(0, 60_000),
-        "How long a process keeps serving after a stop signal. `/readyz` answers 503 meanwhile,"
-        " so that a load balancer takes it out.",
+        "How long a process continues to serve requests after it is told to stop. During this"
+        " time, `/readyz` returns 503 so that a load balancer can stop sending it traffic.",
         default="0",
         unit="ms",
     )
     layer_prefixes: tuple[str, ...] | None = variable(
         "GOSSIP_LAYER_PREFIXES",
         parsers.either("none", parsers.list_of(parsers.line(Limits().key))),
-        "Prefixes of the keys whose changes go to the channel layer, separated by commas; `*` for"
-        " all keys. `none` publishes nothing, not even changes of members.",
-        unset="`*`; in a Django project, `none`",
+        "Comma-separated key prefixes. Changes to matching keys are published on the Channels"
+        " channel layer. Use `*` for all keys. With `none`, neither key changes nor membership"
+        " changes are published.",
+        unset="`*`, or `none` in your own Django project",
         engine=True,
     )
     """See `published_prefixes`."""
     layer_topics: tuple[str, ...] | None = variable(
         "GOSSIP_LAYER_TOPICS",
         parsers.either("none", parsers.list_of(parsers.line(Limits().key))),
-        "Prefixes of the topics whose messages go to the channel layer, separated by commas; `*`"
-        " for all. Whoever can read the layer hears them.",
+        "Comma-separated topic prefixes. Messages that clients send to matching topics are"
+        " published on the channel layer. Use `*` for all topics. Anyone with access to the"
+        " channel layer can read these messages.",
         engine=True,
     )
     """See `published_topics`."""
     database: Database | None = variable(
         "DATABASE_URL",
         parsers.optional(postgres()),
-        "PostgreSQL database of this node alone, or after `separate` that of your own tables:"
-        " `postgres://user:password@host/name`.",
+        "A PostgreSQL database for this node, as `postgres://user:password@host/name`. Each node"
+        " needs its own database. If the Django settings call `separate()`, this URL is the"
+        " database for your own tables instead.",
         unset="SQLite in `GOSSIP_DATA_DIR`",
         secret=True,
     )
     local_http: bool = variable(
         "GOSSIP_HTTP_ACCESS",
         parsers.mapping({"open": False, "local": True}),
-        "With `local`, other machines can reach only `/ws` and the health endpoints.",
+        "Which machines can use the HTTP API: `open` or `local`. With `local`, other machines can"
+        " reach only the health endpoints and `/ws`, the endpoint that nodes connect to.",
         default="open",
     )
     api_tokens: frozenset[str] = variable(
         "GOSSIP_API_TOKENS",
         parsers.set_of(parsers.token()),
-        "Bearer tokens for writing, separated by commas.",
-        unset="none: only this machine can write",
+        "Comma-separated bearer tokens that allow reading and writing. If no tokens are"
+        " configured, HTTP writes work only if the API is restricted to this machine.",
         secret=True,
     )
     read_tokens: frozenset[str] = variable(
         "GOSSIP_READ_TOKENS",
         parsers.set_of(parsers.token()),
-        "Tokens that can only read, separated by commas. Use them with `GOSSIP_READ_ACCESS=token`.",
+        "Comma-separated bearer tokens that allow only reading. Use them with"
+        " `GOSSIP_READ_ACCESS=token`.",
         secret=True,
     )
     tokens_file: Path | None = variable(
         "GOSSIP_TOKENS_FILE",
         parsers.optional(parsers.path()),
-        "Token file in TOML, for tokens with a scope; the node reads it again when it changes.",
+        "A TOML file of tokens that each have their own permissions. The node reloads the file"
+        " when it changes.",
     )
     reads_need_token: bool = variable(
         "GOSSIP_READ_ACCESS",
         parsers.mapping({"open": False, "token": True}),
-        "With `token`, reading needs a token too.",
+        "Whether HTTP reads need a token. With `open`, they don't. With `token`, they do.",
         default="open",
         # People put their token in place of the word.
         secret=True,
@@ -367,99 +388,103 @@ class NodeSettings:
     cors_origins: frozenset[str] = variable(
         "GOSSIP_CORS_ORIGINS",
         parsers.set_of(parsers.origin()),
-        "Web origins whose pages may use this node, separated by commas.",
+        "Comma-separated origins, such as `https://app.example`, whose web pages can call this"
+        " node's API from a browser.",
     )
     """As browsers write them."""
     extra_hosts: tuple[str, ...] = variable(
         "GOSSIP_ALLOWED_HOSTS",
         parsers.list_of(parsers.host_header()),
-        "Other host names by which clients reach this node; IP addresses need no entry.",
-        unset="loopback and the hosts of the public URLs",
+        "Comma-separated host names to accept in the `Host` header. The node always accepts IP"
+        " addresses, `localhost` and the hosts in `PUBLIC_URL` and `GOSSIP_PUBLIC_URL`.",
     )
     """See `allowed_hosts`."""
     dial_allow: tuple[HostRule, ...] = variable(
         "GOSSIP_DIAL_ALLOW",
         parsers.list_of(parsers.host_rule()),
-        "The only hosts and networks that the node dials, such as `10.0.0.0/8`.",
-        unset="all",
+        "Comma-separated hosts and networks, such as `10.0.0.0/8`. If this is set, the node opens"
+        " connections only to peers that match.",
         engine=True,
     )
     dial_deny: tuple[HostRule, ...] = variable(
         "GOSSIP_DIAL_DENY",
         parsers.list_of(parsers.host_rule()),
-        "Hosts and networks that the node never dials, even if `GOSSIP_DIAL_ALLOW` has them.",
+        "Comma-separated hosts and networks that the node never opens a peer connection to, even"
+        " if they match `GOSSIP_DIAL_ALLOW`.",
         engine=True,
     )
     tls_cert_file: Path | None = variable(
         "GOSSIP_TLS_CERT_FILE",
         parsers.optional(parsers.path()),
-        "PEM file with the certificate chain by which `rungossip` serves TLS; the default URLs"
-        " are then `https` and `wss`.",
-        unset="none: no TLS",
+        "A PEM file with the certificate chain that `rungossip` uses to serve TLS. Setting it"
+        " changes the default public URLs to `https://` and `wss://`.",
     )
     tls_key_file: Path | None = variable(
         "GOSSIP_TLS_KEY_FILE",
         parsers.optional(parsers.path()),
-        "PEM file with the private key of that certificate.",
-        unset="the certificate's file",
+        "A PEM file with the private key for `GOSSIP_TLS_CERT_FILE`.",
+        unset="the same file as the certificate",
     )
     ca_file: Path | None = variable(
         "GOSSIP_CA_FILE",
         parsers.optional(parsers.path()),
-        "PEM file with further certificate authorities for `wss://` and `https://` peers.",
-        unset="the system's authorities",
+        "A PEM file of certificate authorities (CAs) to trust when connecting to peers, in"
+        " addition to the system's CAs.",
         engine=True,
     )
     client_cert_file: Path | None = variable(
         "GOSSIP_CLIENT_CERT_FILE",
         parsers.optional(parsers.path()),
-        "PEM file with a certificate and its key, to show to peers.",
+        "A PEM file with a client certificate and its private key, which the node presents when"
+        " it connects to peers.",
         engine=True,
     )
     compat_missing_200: bool = variable(
         "GOSSIP_COMPAT_MISSING_200",
         parsers.flag(),
-        "With `true`, a missing key gets 200 instead of 404, as at legacy nodes.",
+        "If `true`, reading a missing key returns HTTP status 200 instead of 404, as it does on"
+        " legacy nodes.",
         default="false",
     )
     compat_no_public_key: bool = variable(
         "GOSSIP_COMPAT_NO_PUBLIC_KEY",
         parsers.flag(),
-        "With `true`, the node announces an empty `publicKey`, so that clients of legacy nodes do"
-        " not ask it for signatures.",
+        "If `true`, the node advertises an empty `publicKey`. This stops clients that were"
+        " written for legacy nodes from asking this node for signatures.",
         default="false",
         engine=True,
     )
     log_level: str = variable(
         "GOSSIP_LOG_LEVEL",
         parsers.choice("debug", "info", "warning", "error"),
-        "The lowest level that is logged: `debug`, `info`, `warning` or `error`.",
+        "The minimum level to log: `debug`, `info`, `warning` or `error`.",
         default="info",
     )
     secret_key: str | None = variable(
         "DJANGO_SECRET_KEY",
         parsers.optional(parsers.secret(50)),
-        "Django's signing key.",
-        unset="made once, in the data directory",
+        "Django's `SECRET_KEY` setting.",
+        unset="generated once and saved in the data directory",
         secret=True,
     )
     """None: see `gossip.conf.secret`."""
     superuser_username: str | None = variable(
         "DJANGO_SUPERUSER_USERNAME",
         parsers.optional(parsers.line(150)),
-        "Admin user that the node creates at start.",
-        unset="none: use `manage.py createsuperuser`",
+        "The name of an admin user to create at startup, as an alternative to running `manage.py"
+        " createsuperuser`.",
     )
     superuser_password: str | None = variable(
         "DJANGO_SUPERUSER_PASSWORD",
         parsers.optional(parsers.secret(8)),
-        "Password of that user; an existing user keeps the old one.",
+        "The password for the new admin user. If the user already exists, the password isn't"
+        " changed.",
         secret=True,
     )
     superuser_email: str | None = variable(
         "DJANGO_SUPERUSER_EMAIL",
         parsers.optional(parsers.line(254)),
-        "Email address of that user; nothing is sent there.",
+        "The email address for the new admin user. The node never sends email.",
     )
 
     host_given: bool = False

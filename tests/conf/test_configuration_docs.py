@@ -1,11 +1,12 @@
 """The manual's tables and `.env.example` agree with the code."""
 
+import ast
 import re
 from pathlib import Path
 
 import pytest
 
-from gossip.conf import load
+from gossip.conf import load, load_given, redis_url
 from gossip.conf.variables import VARIABLES, differing, engine_digests
 
 ROOT = Path(__file__).parents[2]
@@ -14,13 +15,32 @@ EXAMPLE = (ROOT / ".env.example").read_text()
 
 
 def test_the_manual_describes_every_variable_as_the_code_does() -> None:
-    tables = MANUAL.split("| variable | default | meaning |\n|---|---|---|\n")[1:]
+    tables = MANUAL.split("| Variable | Default | Description |\n|---|---|---|\n")[1:]
     rows = [row for table in tables for row in table.split("\n\n")[0].splitlines()]
     expected = [
         f"| `{variable.name}` | {variable.shown_default} | {variable.description} |"
         for variable in VARIABLES
     ]
     assert sorted(rows) == sorted(expected)
+
+
+def test_documented_redis_urls_are_valid() -> None:
+    urls = re.findall(r"[`']((?:rediss?(?:\+sentinel)?|unix)://[^`']+)", MANUAL)
+    assert len(urls) >= 5
+    for url in urls:
+        assert load({"GOSSIP_REDIS_URL": url}, Path("/")).redis_url == url
+
+
+def test_manual_lists_every_redis_url_option() -> None:
+    options = redis_url._OWN_OPTIONS | redis_url._SENTINEL_OPTIONS | redis_url._TLS_OPTIONS
+    assert [option for option in options if f"`{option}`" not in MANUAL] == []
+
+
+def test_documented_gossip_dictionary_loads_without_warnings() -> None:
+    (source,) = re.findall(r"^GOSSIP = (\{.*?^\})", MANUAL, re.MULTILINE | re.DOTALL)
+    node = load_given(ast.literal_eval(source), {}, Path("/site"))
+    assert node.data_dir == Path("/site/gossip-data")
+    assert node.warnings == ()
 
 
 def test_the_example_file_contains_every_variable_with_its_default() -> None:

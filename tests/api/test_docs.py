@@ -95,12 +95,12 @@ async def test_the_page_loads_nothing_from_other_sites(client: httpx.AsyncClient
 def test_the_manual_states_the_limits_of_the_code() -> None:
     manual = text_of("docs/reference/http.md", "docs/reference/limits.md")
     for text in (
-        f"| a value | {LIMITS.value // 1_024} KiB",
-        f"| the body of a single write | {MAX_BODY // 1_024} KiB",
+        f"| A value | {LIMITS.value // 1_024} KiB",
+        f"| The HTTP request body of a single write | {MAX_BODY // 1_024} KiB",
         f"`?limit=` ({HISTORY_DEFAULT_LIMIT} by default, at most {HISTORY_MAX_LIMIT:,})",
-        f"| unread changes of a watcher | {QUEUED // 1_048_576} MiB",
+        f"| Unread changes per watcher | {QUEUED // 1_048_576} MiB",
         f"the latest {RING // 1_048_576} MiB of changes",
         f"After {HEARTBEAT:.0f} seconds without events",
-        f"| watchers of a node | {WATCHERS:,},",
+        f"| Watchers per node | {WATCHERS:,} |",
     ):
         assert text in manual

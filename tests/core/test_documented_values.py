@@ -121,4 +121,4 @@ def test_the_documented_limits_are_the_defaults() -> None:
         f"An answer has {limits.body // mib} MiB at most",
     ):
         assert text in DOCUMENT
-    assert f"they keep up to {limits.tombstones:,};" in text_of("docs/reference/limits.md")
+    assert f"up to {limits.tombstones:,} older tombstones" in text_of("docs/reference/limits.md")

@@ -194,7 +194,7 @@ async def test_the_help_page_explains_every_health_reason(client: httpx.AsyncCli
     answer = await client.get("/help")
     for word in REASONS:
         assert word is OTHER or f'<section id="{word.name}">' in answer.text
-    documented = (PROJECT / "docs/operating/troubleshooting.md").read_text().split("| reason |")[1]
+    documented = (PROJECT / "docs/operating/troubleshooting.md").read_text().split("| Reason |")[1]
     rows = re.findall(r"^\| `([a-z-]+)` \|", documented.split("\n\n")[0], re.MULTILINE)
     assert set(rows) == {word.name for word in REASONS} - {"other"}
 

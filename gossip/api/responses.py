@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import msgspec
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
-from rest_framework.negotiation import BaseContentNegotiation
+from rest_framework.negotiation import DefaultContentNegotiation
 from rest_framework.renderers import BaseRenderer
 from rest_framework.request import Request
 
@@ -201,8 +201,11 @@ class JSONRenderer(BaseRenderer):
         return msgspec.json.encode(data)
 
 
-class FirstRenderer(BaseContentNegotiation):
-    """Ignores `Accept` and `?format=`."""
+class FirstRenderer(DefaultContentNegotiation):
+    """Ignores `Accept` and `?format=`.
+
+    Parsers are selected as usual, because the project's permissions may read `request.data`.
+    """
 
     def select_renderer(
         self,

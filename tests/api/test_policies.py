@@ -48,3 +48,18 @@ async def test_permission_can_read_version_and_renderer(client, settings, monkey
     refused = await client.get("/gossip/data", headers={"X-Refuse": "1"})
     assert refused.status_code == 403
     assert refused.json()["message"] == f"None None json {allowed.headers['Content-Type']}"
+
+
+class OnlyDraftsByData(BasePermission):
+    def has_permission(self, request, view):
+        return request.data["key"].startswith("drafts/")
+
+
+async def test_permission_can_read_parsed_data(client, settings):
+    settings.REST_FRAMEWORK = {
+        "DEFAULT_AUTHENTICATION_CLASSES": [],
+        "DEFAULT_PERMISSION_CLASSES": [f"{__name__}.OnlyDraftsByData"],
+    }
+    allowed = await client.post("/gossip/data", json={"key": "drafts/a", "value": 1})
+    refused = await client.post("/gossip/data", json={"key": "a", "value": 1})
+    assert (allowed.status_code, refused.status_code) == (201, 403)

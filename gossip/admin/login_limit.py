@@ -5,7 +5,7 @@ import time
 from collections import OrderedDict, deque
 from collections.abc import Callable
 from contextlib import suppress
-from ipaddress import ip_address, ip_network
+from ipaddress import IPv6Address, ip_address, ip_network
 from math import ceil
 from typing import Final, NamedTuple
 
@@ -109,4 +109,7 @@ def _network(address: str) -> str:
         parsed = ip_address(address)
     except ValueError:
         return address
-    return address if parsed.version == 4 else str(ip_network((address, 64), strict=False))
+    if not isinstance(parsed, IPv6Address):
+        return address
+    # A socket that listens on `::` reports IPv4 clients as `::ffff:a.b.c.d`, all in the same /64.
+    return str(parsed.ipv4_mapped or ip_network((address, 64), strict=False))

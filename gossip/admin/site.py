@@ -70,7 +70,8 @@ class NodeAdminSite(AdminSite):
             attempt = self.login_limit.count(address, request.META.get("REMOTE_HOST", ""))
         except TooManyAttempts as error:
             text = f"Too many failed logins from {address}: {error}"
-            return HttpResponse(text, status=429, headers={"Retry-After": str(error.retry_after)})
+            headers = {"Retry-After": str(error.retry_after)}
+            return HttpResponse(text, "text/plain; charset=utf-8", status=429, headers=headers)
         response = super().login(request, extra_context)
         # Only a redirect shows that the login succeeded. `request.user` doesn't, because the client
         # may have been logged in already.

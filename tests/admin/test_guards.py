@@ -120,3 +120,12 @@ async def test_other_origins_can_link_to_admin_but_cannot_load_it(web, root):
 async def test_admin_follows_x_frame_options_setting(web, root, settings):
     settings.X_FRAME_OPTIONS = "SAMEORIGIN"
     assert (await web.get(f"{root}login/")).headers["X-Frame-Options"] == "SAMEORIGIN"
+
+
+async def test_refusal_shows_forwarded_address_as_plain_text(web):
+    headers = {"X-Forwarded-For": "<b>client</b>"}
+    for _ in range(ATTEMPTS):
+        await log_in(web, "/admin/", headers=headers)
+    refused = await web.post("/admin/login/", headers=headers)
+    assert "Too many failed logins from <b>client</b>" in refused.text
+    assert refused.headers["Content-Type"] == "text/plain; charset=utf-8"

@@ -81,3 +81,12 @@ def test_oldest_address_is_forgotten_when_table_is_full():
     # A login can succeed after its address has been forgotten.
     limit.take_back(attempts[0])
     assert try_login(limit, "first") == 0
+
+
+def test_ipv4_clients_of_dual_stack_socket_are_counted_separately():
+    limit = LoginLimit(Clock())
+    for _ in range(ATTEMPTS):
+        assert try_login(limit, "::ffff:192.0.2.1") == 0
+    assert try_login(limit, "::ffff:192.0.2.2") == 0
+    assert try_login(limit, "::1") == 0
+    assert try_login(limit, "192.0.2.1") == WINDOW

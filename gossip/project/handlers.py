@@ -10,7 +10,7 @@ from django.http import HttpResponse
 
 from gossip.admin.guards import client_address, cross_origin_refusal, isolate
 from gossip.api import handler
-from gossip.api.middleware import GetResponse, HostCheck, add_cors_headers
+from gossip.api.middleware import GetResponse, add_cors_headers
 from gossip.api.permissions import AROUND_VIEW, guard_of
 from gossip.api.requests import CheckedRequest, bare_request, parse_request
 from gossip.api.uploads import Upload, UploadBudget
@@ -31,18 +31,17 @@ def path_info(scope: Scope) -> str:
 
 
 class ProjectHandler(ASGIHandler):
-    """Serves the owner's views: Django's handler, with a bound on bodies and a check of `Host`."""
+    """Serves the owner's views: Django's handler, with a limit on the size of bodies."""
 
     request_class: type[CheckedRequest] = CheckedRequest
 
-    def __init__(self, respond: GetResponse, budget: UploadBudget) -> None:
-        """All handlers share `respond`, because Django promises to create a middleware once."""
-        self._respond, self._budget = respond, budget
+    def __init__(self, chain: GetResponse, budget: UploadBudget) -> None:
+        """Create a handler that passes each request to `chain`, the middleware and the views."""
+        self._chain, self._budget = chain, budget
         super().__init__()
 
-    def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
-        # The check comes first, whatever `MIDDLEWARE` has.
-        self._chain: GetResponse = HostCheck(self._respond)
+    def load_middleware(self, is_async: bool = False) -> None:
+        """Load nothing. Django creates each middleware only once, so all handlers share them."""
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         """Handle one request. Django stores the body, a large one on the disk."""
@@ -90,8 +89,8 @@ class ProjectHandler(ASGIHandler):
 class _QueuedHandler(ProjectHandler):
     """Lets only so many requests run at once: see `gossip.project.turns`."""
 
-    def __init__(self, respond: GetResponse, budget: UploadBudget, lane: Lane) -> None:
-        super().__init__(respond, budget)
+    def __init__(self, chain: GetResponse, budget: UploadBudget, lane: Lane) -> None:
+        super().__init__(chain, budget)
         self._lane = lane
 
     async def _serve(self, scope: Scope, upload: Upload, send: Send) -> None:
@@ -124,13 +123,10 @@ class NodeHandler(_QueuedHandler):
     """The long path: serves the node's views through the project's middleware."""
 
     def __init__(
-        self, respond: GetResponse, budget: UploadBudget, lane: Lane, short: handler.ApiHandler
+        self, chain: GetResponse, budget: UploadBudget, lane: Lane, short: handler.ApiHandler
     ) -> None:
-        super().__init__(respond, budget, lane)
+        super().__init__(chain, budget, lane)
         self._short = short
-
-    def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
-        self._chain = handler.with_middleware(self._respond)
 
     def _upload(self, scope: Scope, receive: Receive) -> Upload:
         match = self._short.find(path_info(scope))

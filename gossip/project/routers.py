@@ -15,7 +15,7 @@ from django.urls import URLPattern, get_resolver, re_path
 
 from gossip.api import handler
 from gossip.api.batches import MAX_BATCH
-from gossip.api.middleware import PROBES, asked_host, is_allowed_host
+from gossip.api.middleware import PROBES, HostCheck, asked_host, is_allowed_host
 from gossip.api.permissions import guard_of, may_identify_user
 from gossip.api.policies import has_policies
 from gossip.api.requests import bare_request
@@ -99,15 +99,17 @@ def _given(*prefixes: str) -> list[str]:
 def long_path(short: handler.ApiHandler) -> Application:
     """Return the application that chooses a handler by the view of a request."""
     respond, budget = ASGIHandler().get_response_async, UploadBudget(max(BODIES, 3 * max_body()))
-    project = ProjectHandler(respond, budget)
+    # The `Host` header is checked first, whatever `MIDDLEWARE` contains.
+    checked = HostCheck(respond)
+    project = ProjectHandler(checked, budget)
     # Each kind of request has its own queue, so that it can't block the others. In particular,
     # token clients keep working while logged-in users wait for a stalled database.
     clients, users, probes = (
-        NodeHandler(respond, budget, Lane(name, AT_ONCE), short)
+        NodeHandler(handler.with_middleware(respond), budget, Lane(name, AT_ONCE), short)
         for name in ("clients", "users", "probes")
     )
-    admin = AdminHandler(respond, budget, Lane("admin", AT_ONCE))
-    login = AdminHandler(respond, budget, Lane("login", LOGINS_AT_ONCE))
+    admin = AdminHandler(checked, budget, Lane("admin", AT_ONCE))
+    login = AdminHandler(checked, budget, Lane("login", LOGINS_AT_ONCE))
     # Added middleware may find a view for a path that we can't resolve, as `LocaleMiddleware` does.
     may_reroute = not NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE)
 

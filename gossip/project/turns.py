@@ -73,10 +73,8 @@ class Turn:
     async def _take(self, places: asyncio.Semaphore) -> None:
         await places.acquire()
         stall = "request_stalled", "A request has been running for"
-        self._held = (
-            places,
-            asyncio.get_running_loop().call_later(MAX_WAIT, self._lane.warn, *stall),
-        )
+        stall_timer = asyncio.get_running_loop().call_later(MAX_WAIT, self._lane.warn, *stall)
+        self._held = places, stall_timer
         # A view outlives its request if a middleware has shielded it.
         if self._ended:
             self._release()

@@ -176,7 +176,11 @@ def unapplied_migrations(connection: BaseDatabaseWrapper) -> list[tuple[str, str
 def _migration_names(app_label: str) -> list[str]:
     """List the migrations of an app by the same rules as Django's `MigrationLoader`."""
     package, _ = MigrationLoader.migrations_module(app_label)
-    spec = find_spec(package) if package else None
+    try:
+        spec = find_spec(package) if package else None
+    except ModuleNotFoundError:
+        # An app may be a single module, which cannot contain a package of migrations.
+        return []
     # A directory without `__init__.py` has no origin, and Django ignores it.
     if spec is None or spec.origin is None:
         return []

@@ -57,3 +57,11 @@ def test_a_database_locked_by_another_program_is_refused(empty: str, file: Path)
         pytest.raises(ConfigurationError, match=r"gossip\.sqlite3 cannot be used: .*locked"),
     ):
         prepare_database(alias=empty)
+
+
+def test_app_that_is_a_single_module_does_not_prevent_start(empty, tmp_path, monkeypatch, settings):
+    (tmp_path / "single_module_app.py").write_text("")
+    monkeypatch.syspath_prepend(tmp_path)
+    settings.INSTALLED_APPS = [*settings.INSTALLED_APPS, "single_module_app"]
+    prepare_database(alias=empty)
+    assert list(load_entries(alias=empty)) == []

@@ -12,6 +12,10 @@ file open, however. So the file is accepted again only if one of this process's 
 has stayed open. Don't open the file here to keep its inode in use: closing any descriptor of a file
 releases all the locks that SQLite holds on it in this process.
 
+If the directory is there and the file isn't, the loss is final. Whoever moved the file may also have
+removed its `-wal` and `-shm` files. The open connections would keep using the removed ones, so this
+process and others would overwrite each other's commits.
+
 Copying another database onto the file keeps the inode, so that cannot be detected.
 """
 
@@ -36,9 +40,15 @@ class _Pin:
         self._first: os.stat_result | None = None
         self._lost = False
         self.connections = WeakSet[sqlite3.Connection]()
-        """The open connections to the file. No new one can be opened while the file is lost."""
+        """The open connections to the file. It is emptied when the file is lost for good."""
 
     def is_lost(self) -> bool:
+        # Check the file a second time, in case it has just returned together with its directory.
+        if self._check() and os.access(self._path.parent, os.F_OK) and self._check():
+            self.connections.clear()
+        return self._lost
+
+    def _check(self) -> bool:
         try:
             found = self._path.stat()
         except (FileNotFoundError, NotADirectoryError):
@@ -87,5 +97,8 @@ def is_lost(path: Path) -> bool:
 
 
 def connections_to(path: Path) -> WeakSet[sqlite3.Connection]:
-    """Return the set that a connection to this file must be in for as long as it is open."""
+    """Return the set that a connection to this file must be in for as long as it is open.
+
+    A lost file can be accepted again only while this set isn't empty.
+    """
     return pin.connections if (pin := _pinned.get(path)) else WeakSet()

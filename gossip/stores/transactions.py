@@ -5,7 +5,6 @@ whether the commit succeeded: it is *in doubt* until the caller has repeated it.
 that finds its connection broken, perhaps since long ago, is retried at once, on a new connection.
 """
 
-import os
 import sqlite3
 import time
 from collections.abc import Sequence
@@ -21,7 +20,7 @@ from gossip.runtime.ports import DatabaseLost, EpochOver
 from gossip.stores import sqlite
 from gossip.stores.backlog import BacklogBatch
 from gossip.stores.damage import note_dropped, replace_damaged
-from gossip.stores.pinned_file import is_lost, path_of
+from gossip.stores.pinned_file import connections_to, is_lost, path_of
 from gossip.stores.rows import (
     delete_peers,
     delete_tombstones,
@@ -59,8 +58,8 @@ class Transactions:
         """
         if is_lost(self.file):
             # If the whole directory is missing, it may come back, and writes can then resume only
-            # if the connection has stayed open. Check the file again in case it has just returned.
-            if os.access(self.file.parent, os.F_OK) and is_lost(self.file):
+            # if the connection has stayed open.
+            if not connections_to(self.file):
                 self._empty_lost_log()
             raise DatabaseFailure(
                 "the database file was deleted or replaced: save the keys with"

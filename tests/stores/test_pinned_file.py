@@ -1,9 +1,16 @@
 """Detecting that the node's SQLite file was deleted or replaced."""
 
-import pytest
-from django.db import OperationalError, connections
+from contextlib import closing
 
+import pytest
+from django.db import Error, OperationalError, connections
+
+from gossip.core.replica.entries import Entry
+from gossip.stores import sqlite
+from gossip.stores.backlog import Backlog
+from gossip.stores.loading import begin_epoch
 from gossip.stores.pinned_file import is_lost, pinned
+from gossip.stores.transactions import Transactions
 from tests.stores.databases import database_at
 from tests.support.process import migrated
 
@@ -65,3 +72,21 @@ def test_different_file_behind_returned_symlink_is_refused(link, connection):
     link.symlink_to("other")
     (link / "gossip.sqlite3").write_bytes(migrated())
     assert is_lost(link / "gossip.sqlite3")
+
+
+def test_writes_do_not_resume_if_only_the_file_was_moved_away_and_back(alias, file):
+    epoch, nothing = begin_epoch("me", 1_000, alias=alias).epoch, Backlog().take(1, ())
+    with pinned(alias, remember_loss=False), closing(sqlite.Connection(file)) as reader:
+        writer = Transactions(alias, epoch)
+        writer.commit([Entry("before", 1, b"1")], nothing)
+        assert reader.execute("SELECT count(*) FROM gossip_entry").fetchall() == [(1,)]
+        moved = file.rename(file.with_name("moved"))
+        with pytest.raises(Error, match="deleted or replaced"):
+            writer.commit([Entry("during", 1, b"1")], nothing)
+
+        # An owner who begins a restore removes these files, but the reader still has them open.
+        file.with_name(f"{file.name}-wal").unlink()
+        file.with_name(f"{file.name}-shm").unlink()
+        moved.rename(file)
+        with pytest.raises(Error, match="deleted or replaced"):
+            writer.commit([Entry("after", 1, b"1")], nothing)

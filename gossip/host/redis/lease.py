@@ -105,7 +105,7 @@ class Lease:
         self._prefix = prefix
         self._node_id = node_id
         self._value = msgspec.json.encode(LeaseHolder(node_id, owner))
-        self._term = term
+        self.term = term
         self._milliseconds = round(term * 1000)
         self._clock = clock
         self._keys = [_key(prefix, name) for name in ("lease", "epoch", "standby", "place")]
@@ -138,7 +138,7 @@ class Lease:
     @property
     def held(self) -> bool:
         """Whether nobody else can have the lease, unless Redis lost it."""
-        return self.age < self._term
+        return self.age < self.term
 
     async def acquire(self) -> bool:
         """Take or extend the lease, unless another worker has it. Returns whether it is ours.
@@ -156,11 +156,6 @@ class Lease:
             # Redis may lose the lease meanwhile, or let it expire.
             self._free_from, self._vacant = inf, False
             raise
-
-    @property
-    def term(self) -> float:
-        """Seconds for which the lease lasts."""
-        return self._term
 
     async def renew(self, address: bytes, epoch: int) -> bool:
         """Extend the lease, or take it back if Redis lost it, and publish where this worker is.
@@ -190,7 +185,7 @@ class Lease:
         self._sent = sent if outcome == b"taken" else None
         if outcome == b"vacant":
             if not self._vacant:
-                self._free_from, self._vacant = sent + GRACE * self._term, True
+                self._free_from, self._vacant = sent + GRACE * self.term, True
             return False
         self._vacant = False
         if outcome == b"taken":
@@ -199,8 +194,8 @@ class Lease:
         holder, milliseconds = found
         before, self._ends = self._ends, sent + milliseconds / 1000
         # The lease of a worker that was killed is still there for a while, and then ends.
-        self.stood_by = self.stood_by or self._ends - before > RENEWED * self._term
-        self._free_from = self._ends - LEFT * self._term
+        self.stood_by = self.stood_by or self._ends - before > RENEWED * self.term
+        self._free_from = self._ends - LEFT * self.term
         self._check_node(holder)
         return False
 

@@ -179,7 +179,7 @@ class LeaseElection:
             epoch,
             outage=self._outage,
             epoch_holds=lambda: _epoch_holds(epoch, settings.database_alias),
-            announce=self._announce,
+            announce=partial(announcements.announce, self._layer),
         )
         secret = secrets.token_hex(32)
         server = partial(
@@ -227,9 +227,6 @@ class LeaseElection:
         with suppress(RedisUnavailable, TimeoutError):
             async with asyncio.timeout(RELEASE_TIMEOUT):
                 await self._lease.release()
-        await self._announce()
-
-    async def _announce(self) -> None:
         await announcements.announce(self._layer)
 
 
@@ -289,7 +286,5 @@ async def _epoch_holds(epoch: int, alias: str) -> bool:
 
 
 def _stored_epoch(alias: str) -> int | None:
-    try:
+    with closing(connections[alias]):
         return stored_epoch(alias)
-    finally:
-        connections[alias].close()

@@ -10,7 +10,7 @@ import os
 import shutil
 import signal
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
@@ -87,28 +87,17 @@ async def _start(data_dir: Path) -> asyncio.subprocess.Process:
         # Ctrl-C in a terminal must not stop it: we need it for our last messages.
         start_new_session=True,
     )
-    try:
-        async with asyncio.timeout(START_WITHIN):
-            started = await _wait_started(server, data_dir)
-    except TimeoutError:
-        started = False
-    except asyncio.CancelledError:
-        await _stop(server)
-        raise
-    if not started:
-        await _stop(server)
-        raise ConfigurationError(f"the Redis server for {path} did not start")
-    _log.info("redis_started", socket=str(path), pid=server.pid)
-    return server
-
-
-async def _wait_started(server: asyncio.subprocess.Process, data_dir: Path) -> bool:
-    """Return True once the server responds, or False if it has ended."""
-    while server.returncode is None:
-        if await _responds(data_dir):
-            return True
-        await asyncio.sleep(POLL)
-    return False
+    async with AsyncExitStack() as unless_started:
+        unless_started.push_async_callback(_stop, server)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(START_WITHIN):
+                while server.returncode is None:
+                    if await _responds(data_dir):
+                        _log.info("redis_started", socket=str(path), pid=server.pid)
+                        unless_started.pop_all()
+                        return server
+                    await asyncio.sleep(POLL)
+    raise ConfigurationError(f"the Redis server for {path} did not start")
 
 
 async def _stop(server: asyncio.subprocess.Process) -> None:

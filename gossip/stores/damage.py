@@ -11,12 +11,11 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from django.db import DatabaseError, connections
-from django.db import Error as DatabaseFailure
 from django.db.models import Exists, OuterRef, QuerySet
 
 from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
-from gossip.stores.errors import database_error
+from gossip.stores.errors import explaining_errors
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
@@ -124,7 +123,7 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
     It checks either one `key`, or the keys that have this prefix and follow `after`. Raises
     `ConfigurationError`.
     """
-    try:
+    with explaining_errors(alias):
         if not is_complete(alias):
             return _BEHIND
         with connections[alias].cursor() as cursor:
@@ -137,9 +136,6 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
             lacking = list(keys.filter(key=key))
         else:
             lacking = [each for each in keys if each.startswith(prefix) and each > after]
-    except DatabaseFailure as error:
-        connections[alias].close()
-        raise database_error(alias, error) from error
     return _unrepaired(lacking)
 
 
@@ -148,7 +144,7 @@ def export_gap(alias: str) -> str | None:
 
     It also counts what the quota has refused, which hinders no read.
     """
-    try:
+    with explaining_errors(alias):
         # Earlier releases record no gaps.
         if DamagedRow._meta.db_table not in connections[alias].introspection.table_names():  # noqa: SLF001  (documented)
             return None
@@ -156,8 +152,6 @@ def export_gap(alias: str) -> str | None:
         if sync_status.shortfall:
             return "the node is behind: its quota has refused entries of its peers"
         return _unrepaired(list(damaged_keys(alias))) if sync_status.complete else _BEHIND
-    except DatabaseFailure as error:
-        raise database_error(alias, error) from error
 
 
 def _unrepaired(keys: list[str]) -> str | None:

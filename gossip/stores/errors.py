@@ -1,10 +1,13 @@
 """Errors that say in one line why a database cannot be used, and what to do."""
 
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import Error as DatabaseFailure
 
 from gossip.core.errors import ConfigurationError
 from gossip.stores.location import database_name
@@ -20,6 +23,19 @@ _REMEDIES: Final = {
     "42703": "run `python manage.py migrate` first",
 }
 """By the drivers' error codes. Our own statements fail with these for no other reason."""
+
+
+@contextmanager
+def explaining_errors(alias: str) -> Iterator[None]:
+    """Raise `database_error` if the database fails during the block.
+
+    The connection is then closed, because it may be broken. Otherwise it stays open.
+    """
+    try:
+        yield
+    except DatabaseFailure as error:
+        connections[alias].close()
+        raise database_error(alias, error) from error
 
 
 def database_error(alias: str, problem: object) -> ConfigurationError:

@@ -23,7 +23,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
-from gossip.stores.errors import database_error
+from gossip.stores.errors import database_error, explaining_errors
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
@@ -63,24 +63,25 @@ def contents(*, alias: str = "default") -> Contents:
 
     The connection stays open.
     """
-    if lacks_file(alias):
-        # Don't run a query, because connecting would create the file.
-        return Contents()
-    connection = connections[alias]
-    try:
-        with connection.cursor() as cursor:
-            if "gossip_peer" not in connection.introspection.table_names(cursor):
-                return Contents()
+    with explaining_errors(alias):
+        if "gossip_peer" not in table_names(alias):
+            return Contents()
+        with connections[alias].cursor() as cursor:
             # Plain SQL, because each read on a laptop runs it, and the ORM is far slower.
             cursor.execute(
                 "SELECT EXISTS (SELECT 1 FROM gossip_peer), EXISTS (SELECT 1 FROM gossip_entry),"
                 " (SELECT node_id FROM gossip_node), (SELECT incarnation FROM gossip_node)"
             )
             members, entries, *last_start = cursor.fetchone()
-    except DatabaseFailure as error:
-        connection.close()
-        raise database_error(alias, error) from error
     return Contents(bool(members), bool(entries), *last_start)
+
+
+def table_names(alias: str) -> set[str]:
+    """Return the names of a database's tables, without creating a missing SQLite file.
+
+    The connection stays open. Raises `django.db.Error`.
+    """
+    return set() if lacks_file(alias) else set(connections[alias].introspection.table_names())
 
 
 def lacks_file(alias: str) -> bool:
@@ -145,11 +146,8 @@ def load_entries(
 
 def load_entry(key: str, *, alias: str = "default") -> Entry | None:
     """Return the entry of this key, which may be a tombstone. The connection stays open."""
-    try:
+    with explaining_errors(alias):
         return next((_entry(row, alias) for _, row in select_keys(alias, [key])), None)
-    except DatabaseFailure as error:
-        connections[alias].close()
-        raise database_error(alias, error) from error
 
 
 def load_peers(*, alias: str = "default") -> tuple[PeerRecord, ...]:

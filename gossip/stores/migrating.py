@@ -12,7 +12,7 @@ can fail, because they may refer to functions that the modules in this process d
 """
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from importlib.util import find_spec
 from pkgutil import iter_modules
@@ -20,7 +20,6 @@ from pkgutil import iter_modules
 from django.apps import apps
 from django.core.management import call_command
 from django.db import DEFAULT_DB_ALIAS, connections, router, transaction
-from django.db import Error as DatabaseFailure
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.migrations import Migration
 from django.db.migrations.executor import MigrationExecutor
@@ -28,7 +27,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from gossip.core.errors import ConfigurationError
-from gossip.stores.errors import database_error
+from gossip.stores.errors import database_error, explaining_errors
 from gossip.stores.location import SHIPPED_APPS, unsupported
 from gossip.utils.log import get_logger
 
@@ -43,14 +42,10 @@ def prepare_database(*, alias: str = "default") -> None:
     connection = connections[alias]
     if why := unsupported(alias):
         raise ConfigurationError(why)
-    try:
+    with closing(connection), explaining_errors(alias):
         if connection.vendor == "postgresql":
             _check_server(connection)
         _migrate(connection)
-    except DatabaseFailure as error:
-        raise database_error(alias, error) from error
-    finally:
-        connection.close()
 
 
 @contextmanager

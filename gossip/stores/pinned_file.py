@@ -12,9 +12,9 @@ file open, however. So the file is accepted again only if one of this process's 
 has stayed open. Don't open the file here to keep its inode in use: closing any descriptor of a file
 releases all the locks that SQLite holds on it in this process.
 
-If the directory is there and the file isn't, the loss is final. Whoever moved the file may also have
-removed its `-wal` and `-shm` files. The open connections would keep using the removed ones, so this
-process and others would overwrite each other's commits.
+If the directory exists but no longer has the pinned file, the loss is final. Whoever moved the file
+may also have removed its `-wal` and `-shm` files. The open connections would keep using the removed
+ones, so this process and others would overwrite each other's commits.
 
 Copying another database onto the file keeps the inode, so that cannot be detected.
 """

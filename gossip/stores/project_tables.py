@@ -8,7 +8,7 @@ from django.db import connections, router
 from django.db.models import Model, QuerySet
 
 from gossip.core.errors import ConfigurationError
-from gossip.stores.loading import contents, lacks_file
+from gossip.stores.loading import contents, table_names
 from gossip.stores.location import MOVE_GUIDE, database_name, same_place
 
 # ruff: noqa: SLF001  # `_meta` is documented
@@ -40,7 +40,7 @@ def _rows_left_behind(alias: str) -> str | None:
 
 def _created(alias: str) -> object:
     """Return the time of the first migration, which a database shares only with its copies."""
-    if "django_migrations" not in _tables(alias):
+    if "django_migrations" not in table_names(alias):
         return None
     with connections[alias].cursor() as cursor:
         cursor.execute("SELECT min(applied) FROM django_migrations")
@@ -62,13 +62,8 @@ def _state_left_behind(alias: str) -> str | None:
     return f"{found}: end the move as {MOVE_GUIDE} says"
 
 
-def _tables(alias: str) -> set[str]:
-    # A connection would create the file.
-    return set() if lacks_file(alias) else set(connections[alias].introspection.table_names())
-
-
 def _filled(alias: str, *, belonging_in: str) -> set[type[Model]]:
-    tables = _tables(alias) - _MADE_BY_DJANGO
+    tables = table_names(alias) - _MADE_BY_DJANGO
     return {
         model
         for model in apps.get_models()

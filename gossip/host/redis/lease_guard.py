@@ -27,10 +27,6 @@ TRUSTED: Final = 3
 """The lease is trusted without a check for its term divided by this."""
 
 
-async def _no_announcement() -> None:
-    """Do nothing: the other processes find the address at their next poll."""
-
-
 class LeaseGuard:
     """Implements `gossip.runtime.ports.OwnershipGuard`.
 
@@ -45,7 +41,7 @@ class LeaseGuard:
         *,
         outage: Outage,
         epoch_holds: Callable[[], Awaitable[bool]],
-        announce: Callable[[], Awaitable[None]] = _no_announcement,
+        announce: Callable[[], Awaitable[None]],
         clock: Callable[[], float] = monotonic,
     ) -> None:
         self._lease = lease

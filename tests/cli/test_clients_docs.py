@@ -75,9 +75,9 @@ def test_every_program_of_the_clients_page_prints_what_it_shows(installed: dict[
 
 
 def test_the_reference_lists_every_command() -> None:
-    listed = {name for cell in first_column("command") for name in re.findall(r"`([a-z]+)", cell)}
+    listed = {name for cell in first_column("Command") for name in re.findall(r"`([a-z]+)", cell)}
     assert listed == {command.name for command in application().registered_commands}
 
 
 def test_the_reference_lists_every_exit_code() -> None:
-    assert [int(code) for code in first_column("code")] == list(ExitCode)
+    assert [int(code) for code in first_column("Code")] == list(ExitCode)

@@ -35,15 +35,18 @@ class Command(BaseCommand):
     """Runs the node at the address that `gossip.management.running` has put into the settings."""
 
     help = (
-        "Run the node as `rungossip` does, but on port 8000 by default, and reload after an edit."
-        " A port as an argument creates no new node: it serves the data of the other commands. For"
-        " a second node, set the variable: `PORT=8001 manage.py runserver`."
+        "Run a node for development. This is like `rungossip`, but the default port is 8000 and"
+        " the server reloads when you edit the code. A port argument changes only the address: the"
+        " node still uses the same data as the other commands. To start a second node with its own"
+        " data, set PORT instead: `PORT=8001 manage.py runserver`."
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Add the arguments of Django's command that apply here."""
-        parser.add_argument("addrport", nargs="?", help="A port, or address:port.")
-        parser.add_argument("--noreload", action="store_true", help="Do not reload after an edit.")
+        parser.add_argument("addrport", nargs="?", help="The port, or address:port, to listen on.")
+        parser.add_argument(
+            "--noreload", action="store_true", help="Don't reload when the code changes."
+        )
 
     def execute(self, *args: Any, **options: Any) -> None:
         """Run the command. If the project has a mistake, show it and wait for an edit."""

@@ -46,15 +46,15 @@ def members(
         typer.Option(
             "--tag",
             metavar="NAME[=VALUE]",
-            help="List only members with this tag. Repeat it to require several. The exit code is"
-            " 3 if no member matches.",
+            help="List only members with this tag. Repeat the option to require several tags. The"
+            " exit code is 3 if no member matches.",
         ),
     ] = None,
     json: Json = False,
 ) -> None:
     """List the members of the cluster.
 
-    The node that you ask comes first.
+    The node that the command connects to is listed first.
     """
     with node(url, token) as client:
         found = client.members(
@@ -100,21 +100,28 @@ def tag(
     name: Annotated[
         str | None,
         typer.Argument(
-            metavar="NAME", help="Leave it out to print all tags. NAME=VALUE sets a tag."
+            metavar="NAME",
+            help="The name of the tag. If omitted, all tags are printed. NAME=VALUE also sets a"
+            " tag.",
         ),
     ] = None,
     value: Annotated[
-        str | None, typer.Argument(metavar="VALUE", help="Leave it out to print the tag.")
+        str | None,
+        typer.Argument(
+            metavar="VALUE", help="The new value. If omitted, the current value is printed."
+        ),
     ] = None,
     url: Url = None,
     token: Token = None,
     ttl: Annotated[
-        float | None, typer.Option(help="Let the tag expire after this many seconds.")
+        float | None, typer.Option(help="Expire the tag after this many seconds.")
     ] = None,
     delete: Annotated[bool, typer.Option("--delete", help="Remove the tag.")] = False,
     json: Json = False,
 ) -> None:
     """Set, remove or print the tags of a node.
+
+    Tags are labels, such as role=web, that other programs use to find a node.
 
     If you give several URLs, the command uses only the first.
     """
@@ -149,16 +156,19 @@ def _print_tags(tags: dict[str, str], name: str | None, *, whole: bool) -> None:
 def forget(
     named: Annotated[
         list[str] | None,
-        typer.Argument(metavar="[MEMBER]...", help="The id, name or HOST:PORT of a member."),
+        typer.Argument(metavar="[MEMBER]...", help="The ID, name or HOST:PORT of a member."),
     ] = None,
-    lost: Annotated[bool, typer.Option("--lost", help="Forget all members that are lost.")] = False,
+    lost: Annotated[
+        bool, typer.Option("--lost", help="Remove all members whose status is `lost`.")
+    ] = False,
     url: Url = None,
     token: Token = None,
 ) -> None:
-    """Forget members that are gone for good.
+    """Remove members that have left the cluster permanently.
 
-    All nodes remove them from their lists. A member that is alive after all comes back when it
-    joins again.
+    Every node removes them from its member list. No keys are deleted.
+
+    A removed member is listed again if it rejoins the cluster.
     """
     if bool(named) == lost:
         raise Failure("Name the members to forget, or give --lost, but not both", ExitCode.USAGE)
@@ -199,7 +209,7 @@ def _find(named: str, listed: list["Member"]) -> "Member":
 def health(url: Url = None, token: Token = None, json: Json = False) -> None:
     """Print the health of a node.
 
-    The exit code is 4 if the node is not healthy.
+    The exit code is 4 if the node isn't healthy, which includes a node without peers.
     """
     with node(url, token) as client:
         now = client.health()

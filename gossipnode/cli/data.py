@@ -28,7 +28,11 @@ if TYPE_CHECKING:
 
 IfVersion: TypeAlias = Annotated[
     int | None,
-    typer.Option(min=0, help="Act only if the key has this version. 0 means that it has no value."),
+    typer.Option(
+        min=0,
+        help="Change the key only if it has this version. Use 0 to require that the key"
+        " doesn't exist.",
+    ),
 ]
 
 
@@ -37,11 +41,18 @@ def get(
     url: Url = None,
     token: Token = None,
     version: Annotated[
-        bool, typer.Option("--version", help="Print the key's version, as --if-version takes it.")
+        bool,
+        typer.Option(
+            "--version",
+            help="Print the key's version instead of its value, for use with --if-version.",
+        ),
     ] = False,
     as_json: Json = False,
 ) -> None:
-    """Print the value of a key."""
+    """Print the value of a key.
+
+    The exit code is 3 if the key doesn't exist.
+    """
     entry = read_entry(key, url, token)
     if version:
         print_line(str(entry.version))  # A number is JSON too, and scripts rely on it.
@@ -56,16 +67,19 @@ def set_value(
     token: Token = None,
     parse: Parse = False,
     ttl: Annotated[
-        float | None, typer.Option(help="Let the key expire after this many seconds.")
+        float | None, typer.Option(help="Expire the key after this many seconds.")
     ] = None,
     if_absent: Annotated[
-        bool, typer.Option("--if-absent", help="Write only if the key has no value.")
+        bool, typer.Option("--if-absent", help="Write only if the key doesn't exist.")
     ] = False,
     if_version: IfVersion = None,
     copies: CopiesText = None,
     as_json: Json = False,
 ) -> None:
-    """Write a key, and wait until the node has stored it."""
+    """Write a key, and wait until the node has stored it.
+
+    The exit code is 4 if the condition of --if-absent or --if-version isn't met.
+    """
     if if_absent and if_version:
         raise Failure("--if-absent and --if-version exclude each other", ExitCode.USAGE)
     nodes = parsed_copies(copies)
@@ -91,10 +105,17 @@ def delete(
     copies: CopiesText = None,
     prefix: Annotated[
         bool,
-        typer.Option("--prefix", help="Delete all keys that begin with KEY. This is not atomic."),
+        typer.Option(
+            "--prefix",
+            help="Delete all keys that start with KEY. If the command fails, some of the keys may"
+            " already be deleted.",
+        ),
     ] = False,
     dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Only list the keys that --prefix would delete.")
+        bool,
+        typer.Option(
+            "--dry-run", help="List the keys that --prefix would delete, without deleting them."
+        ),
     ] = False,
 ) -> None:
     """Delete a key, or all keys with a prefix, on all nodes."""
@@ -154,7 +175,10 @@ def _keys(count: int) -> str:
 
 def list_entries(
     prefix: Annotated[
-        str, typer.Argument(metavar="PREFIX", help="Leave it out to list all keys.")
+        str,
+        typer.Argument(
+            metavar="PREFIX", help="List only keys that start with PREFIX. The default is all keys."
+        ),
     ] = "",
     url: Url = None,
     token: Token = None,

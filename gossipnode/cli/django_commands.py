@@ -27,13 +27,15 @@ class DjangoCommand(NamedTuple):
 DJANGO_COMMANDS: Final = {
     "run": DjangoCommand(("rungossip",), "Run a node."),
     "backup": DjangoCommand(("gossip", "backup"), "Back up the data directory of a node."),
-    "export": DjangoCommand(("gossip", "export"), "Write the keys of a node to a file."),
-    "import": DjangoCommand(("gossip", "import"), "Load keys from a file or a backup into a node."),
-    "key": DjangoCommand(("gossip", "key"), "Print a new cluster key."),
+    "export": DjangoCommand(
+        ("gossip", "export"), "Export the keys and values of a node to a file."
+    ),
+    "import": DjangoCommand(("gossip", "import"), "Import keys from a file or a backup."),
+    "key": DjangoCommand(("gossip", "key"), "Generate a cluster key."),
     "keys": DjangoCommand(("gossip", "keys"), "Show which cluster keys each member accepts."),
-    "token": DjangoCommand(("gossip", "token"), "Make a token with a scope."),
+    "token": DjangoCommand(("gossip", "token"), "Create an access token with limited permissions."),
     "identity": DjangoCommand(
-        ("gossip", "identity"), "Print the id and the public key of this node."
+        ("gossip", "identity"), "Print the ID and the public key of this node."
     ),
     "simulate": DjangoCommand(("simulategossip",), "Simulate a cluster in virtual time."),
 }
@@ -134,18 +136,20 @@ def _transfer_parser(name: str) -> "ArgumentParser":
 
     from gossip.management.transfer import options
 
-    description, add_options = {
-        "export": (options.EXPORT, options.add_export_options),
-        "import": (options.IMPORT, options.add_import_options),
-    }[name]
-    parser = CommandParser(prog=f"gossipnode {name}", description=description)
+    add_options = {"export": options.add_export_options, "import": options.add_import_options}[name]
+    parser = CommandParser(prog=f"gossipnode {name}")
     add_options(parser)
     parser.add_argument(
         "--url",
-        help="Ask the running node at this URL. Without this option the command uses the local"
-        " database, even if GOSSIP_URL is set.",
+        help="Connect to the running node at this URL. Without this option, the command uses"
+        " the database on this machine, even if GOSSIP_URL is set.",
     )
-    parser.add_argument("--token", help="Send this token instead of GOSSIP_TOKEN.")
+    parser.add_argument("--token", help="The access token. Overrides GOSSIP_TOKEN. Requires --url.")
     if name == "import":
-        parser.add_argument("--copies", metavar="NUMBER|all", help=f"{COPIES} It needs --url.")
+        parser.add_argument(
+            "--copies",
+            metavar="NUMBER|all",
+            help=f"{COPIES} Requires --url. The import stops at the first batch of keys that has"
+            " too few copies. Copies of skipped keys aren't checked.",
+        )
     return parser

@@ -28,7 +28,10 @@ if TYPE_CHECKING:
 
 Topic: TypeAlias = Annotated[str, typer.Argument(metavar="TOPIC")]
 To: TypeAlias = Annotated[
-    str | None, typer.Option(metavar="ID", help="Send to this member instead of to all.")
+    str | None,
+    typer.Option(
+        metavar="ID", help="Send only to the member with this ID. The default is all members."
+    ),
 ]
 
 
@@ -59,14 +62,16 @@ def ask(
     count: Annotated[
         int | None,
         typer.Option(
-            min=1, help="End once this many members have replied, and print one reply of each."
+            min=1,
+            help="Exit when this many members have replied. Only the first reply of each member"
+            " is printed.",
         ),
     ] = None,
     json: Json = False,
 ) -> None:
     """Send a query, and print the replies as they arrive.
 
-    The exit code is 124 if too few members reply.
+    The exit code is 124 if no member replies in time, or if fewer than --count members do.
     """
     if to is not None:
         if count not in {None, 1}:
@@ -93,7 +98,11 @@ def ask(
 
 def listen(
     prefix: Annotated[
-        str, typer.Argument(metavar="PREFIX", help="Leave it out to hear all topics.")
+        str,
+        typer.Argument(
+            metavar="PREFIX",
+            help="Receive only topics that start with PREFIX. The default is all topics.",
+        ),
     ] = "",
     url: Url = None,
     token: Token = None,
@@ -102,18 +111,22 @@ def listen(
         typer.Option(
             "--exec",
             metavar="COMMAND",
-            help="Run this program for each message, without a shell. It gets the value as its"
-            " input and the topic in GOSSIP_MESSAGE_TOPIC. Its output is the reply to a query.",
+            help="Run this program for each message, without a shell. The program receives the"
+            " value on standard input and the topic in GOSSIP_MESSAGE_TOPIC. If the message"
+            " is a query and the program exits with 0, its output is sent as the reply.",
         ),
     ] = None,
     parse: Annotated[
         bool,
-        typer.Option("--parse", help="Read the output of COMMAND as JSON instead of as a text."),
+        typer.Option(
+            "--parse",
+            help="Parse the output of COMMAND as JSON. By default, the reply is a string.",
+        ),
     ] = False,
-    once: Annotated[bool, typer.Option("--once", help="End after the first message.")] = False,
+    once: Annotated[bool, typer.Option("--once", help="Exit after the first message.")] = False,
     json: Json = False,
 ) -> None:
-    """Print messages as they arrive, or run a program for each."""
+    """Print messages as they arrive, or run a program for each message."""
     if parse and command is None:
         raise Failure("--parse needs --exec", ExitCode.USAGE)
     program = None if command is None else Program(command, "GOSSIP_MESSAGE_")

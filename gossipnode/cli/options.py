@@ -19,26 +19,31 @@ Url: TypeAlias = Annotated[
     str | None,
     typer.Option(
         envvar="GOSSIP_URL",
-        help="The URL of the node, or several separated by commas. The default is"
-        " http://localhost:3001.",
+        help="The URL of the node. For failover, give several URLs separated by commas. The"
+        " default is http://localhost:3001.",
     ),
 ]
 Token: TypeAlias = Annotated[
     str | None,
-    typer.Option(envvar="GOSSIP_TOKEN", help="A token that the node accepts."),
+    typer.Option(
+        envvar="GOSSIP_TOKEN",
+        help="The access token, if the node requires one. Prefer the environment variable,"
+        " because other users can see options in `ps`.",
+    ),
 ]
 Json: TypeAlias = Annotated[bool, typer.Option("--json", help="Print one JSON object per line.")]
-COPIES: Final = "Wait until this many nodes, or `all`, have stored the write."
+COPIES: Final = "Wait until this many nodes have stored the write. Use `all` for every node."
 CopiesText: TypeAlias = Annotated[str | None, typer.Option(metavar="NUMBER|all", help=COPIES)]
 Value: TypeAlias = Annotated[
     str | None,
     typer.Argument(
         metavar="VALUE",
-        help="Leave it out to read standard input. If it begins with a dash, put `--` before it.",
+        help="The value. If omitted, it is read from standard input. Put `--` before a value"
+        " that starts with a dash.",
     ),
 ]
 Parse: TypeAlias = Annotated[
-    bool, typer.Option("--parse", help="Read VALUE as JSON instead of as a text.")
+    bool, typer.Option("--parse", help="Parse VALUE as JSON. By default, it is a string.")
 ]
 
 MAX_COMPLETIONS: Final = 50
@@ -85,10 +90,10 @@ def global_options(
     version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False,
     # Without `envvar`: some commands must distinguish the option from the variable.
     url: Annotated[
-        str | None, typer.Option(help="Ask this node instead of the one in GOSSIP_URL.")
+        str | None, typer.Option(help="The URL of the node. Overrides GOSSIP_URL.")
     ] = None,
     token: Annotated[
-        str | None, typer.Option(help="Send this token instead of GOSSIP_TOKEN.")
+        str | None, typer.Option(help="The access token. Overrides GOSSIP_TOKEN.")
     ] = None,
 ) -> None:
     """Run a node, or work with the keys, members and messages of a cluster."""

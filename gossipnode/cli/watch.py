@@ -132,7 +132,11 @@ class Debouncer(Generic[T]):
 
 def watch(
     prefix: Annotated[
-        str, typer.Argument(metavar="PREFIX", help="Leave it out to watch all keys.")
+        str,
+        typer.Argument(
+            metavar="PREFIX",
+            help="Watch only keys that start with PREFIX. The default is all keys.",
+        ),
     ] = "",
     url: Url = None,
     token: Token = None,
@@ -141,14 +145,15 @@ def watch(
         typer.Option(
             "--exec",
             metavar="COMMAND",
-            help="Run this program for each change, without a shell. It gets the value as its"
-            " input and the key in GOSSIP_WATCH_KEY.",
+            help="Run this program for each change, without a shell. The program receives the"
+            " value on standard input and the key in GOSSIP_WATCH_KEY.",
         ),
     ] = None,
     current: Annotated[
-        bool, typer.Option("--current", help="Begin with the current values.")
+        bool,
+        typer.Option("--current", help="Report the current values first, and then the changes."),
     ] = False,
-    once: Annotated[bool, typer.Option("--once", help="End after the first change.")] = False,
+    once: Annotated[bool, typer.Option("--once", help="Exit after the first change.")] = False,
     exact: Annotated[
         bool, typer.Option("--exact", help="Watch only the key that equals PREFIX.")
     ] = False,
@@ -160,16 +165,17 @@ def watch(
         float | None,
         typer.Option(
             metavar="SECONDS",
-            help="Collect changes until there has been none for this long. The program then runs"
-            " once, and its input has a line for each key.",
+            help="Collect changes until nothing has changed for this long, and then report them"
+            " together. The --exec program runs once and receives one line per changed key,"
+            " or the last value with --exact.",
         ),
     ] = None,
     changed_only: Annotated[
-        bool, typer.Option("--changed-only", help="Leave out writes that change no value.")
+        bool, typer.Option("--changed-only", help="Ignore writes that don't change the value.")
     ] = False,
     json: Json = False,
 ) -> None:
-    """Print changes as they happen, or run a program for each."""
+    """Print changes as they happen, or run a program for each change."""
     if members and (prefix or exact):
         raise Failure("--members takes no PREFIX and no --exact", ExitCode.USAGE)
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
@@ -216,7 +222,8 @@ def wait(
     url: Url = None,
     token: Token = None,
     newer_than: Annotated[
-        int, typer.Option(metavar="VERSION", help="Wait for a greater version than this.")
+        int,
+        typer.Option(metavar="VERSION", help="Wait until the key's version is greater than this."),
     ] = 0,
     timeout: Annotated[
         float | None,
@@ -224,7 +231,7 @@ def wait(
     ] = None,
     json: Json = False,
 ) -> None:
-    """Wait until a key has a value, and print it."""
+    """Wait until a key exists, and print its value."""
     with node(url, token) as client, waiting(f"waiting for {key}"):
         entry = client.wait(key, newer_than=newer_than, within=timeout)
     print_entry(entry, whole=json)

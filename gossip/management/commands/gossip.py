@@ -14,8 +14,6 @@ from gossip.management.backup import back_up, left_out
 from gossip.management.cluster_keys import holders
 from gossip.management.tokens import new_token, token_name
 from gossip.management.transfer.options import (
-    EXPORT,
-    IMPORT,
     STDIO,
     Options,
     add_export_options,
@@ -24,23 +22,31 @@ from gossip.management.transfer.options import (
 from gossip.utils.escaping import for_stream
 
 BACKUP = (
-    "Back up the data directory of this node, which may keep running. The copy has the state, the"
-    " node's key and all other tables of the node's database, so only its owner may read it. It has"
-    " no other database. To look into it, use `rungossip --offline`."
+    "Back up the data directory of the node on this machine. The node can keep running. The"
+    " backup contains the node's private key and its whole SQLite database, so only its owner can"
+    " read it. Other databases, settings, cluster keys and uploaded files aren't included. To"
+    " inspect a backup, set GOSSIP_DATA_DIR to it and run `gossipnode run --offline` or `manage.py"
+    " rungossip --offline`."
 )
-KEY = "Print a new cluster key, as a line for the file that GOSSIP_CLUSTER_KEYS_FILE names."
+KEY = (
+    "Generate a cluster key, the shared secret that nodes use to authenticate each other. Add the"
+    " printed line to the file named by GOSSIP_CLUSTER_KEYS_FILE."
+)
 TOKEN = (
-    "Make a token with a scope. Its table goes to standard output, to be appended to the file that"  # noqa: S105
-    " GOSSIP_TOKENS_FILE names. The token itself is the last line on standard error."
+    "Create an access token with limited permissions. The command prints a TOML table on standard"  # noqa: S105
+    " output. Append the table to the file named by GOSSIP_TOKENS_FILE, and list the token's"
+    " permissions in it. The token itself is the last line on standard error. Save it, because the"
+    " table contains only its hash."
 )
 IDENTITY = (
-    "Print the id and the public key of this node, as a line for the file that GOSSIP_MEMBERS_FILE"
-    " names. A node that has never run gets its key now."
+    "Print the ID and the public key of the node on this machine. Add the printed line to the"
+    " file named by GOSSIP_MEMBERS_FILE. If the node has never run, the command generates its key"
+    " pair."
 )
-
 KEYS = (
-    "Show which cluster keys each member accepts, even if it is away. Each line has the names of"
-    " the keys, and the member's status, id and name. The node must be running."
+    "Show which cluster keys each member accepts, including members that are offline. Each line"
+    " has the names of the cluster keys, followed by the member's status, ID and name. The node on"
+    " this machine must be running."
 )
 
 
@@ -48,9 +54,10 @@ class Command(BaseCommand):
     """Writes the state of a node to files and reads it, and prints keys and identities."""
 
     help = (
-        "Back up, export or import the state of a node, and manage its cluster keys and tokens. To"
-        " read or write a value, use the admin, or gossip.services in `manage.py shell`."
-        " To select one of several nodes, set PORT or GOSSIP_DATA_DIR as you did to start it."
+        "Back up, export or import the data of a node, and manage its cluster keys and tokens. To"
+        " read or write a single key, use the admin, or gossip.services in `manage.py shell`. If"
+        " this machine has several nodes, set PORT or GOSSIP_DATA_DIR to the value that the node"
+        " was started with."
     )
     requires_system_checks = ()
 
@@ -58,15 +65,27 @@ class Command(BaseCommand):
         """Add a subcommand for each task."""
         metavar = "backup|export|import|key|keys|token|identity"
         verbs = parser.add_subparsers(dest="verb", metavar=metavar, required=True)
-        backup: ArgumentParser = verbs.add_parser("backup", help=BACKUP, description=BACKUP)
-        backup.add_argument("file", metavar="directory", help="The new directory for the copy.")
-        add_export_options(verbs.add_parser("export", help=EXPORT, description=EXPORT))
-        add_import_options(verbs.add_parser("import", help=IMPORT, description=IMPORT))
-        verbs.add_parser("key", help=KEY, description=KEY)
-        verbs.add_parser("keys", help=KEYS, description=KEYS)
-        token: ArgumentParser = verbs.add_parser("token", help=TOKEN, description=TOKEN)
-        token.add_argument("name", type=token_name, help="The name that logs and refusals show.")
-        verbs.add_parser("identity", help=IDENTITY, description=IDENTITY)
+        backup: ArgumentParser = verbs.add_parser(
+            "backup", help="Back up the data directory of the node.", description=BACKUP
+        )
+        backup.add_argument(
+            "file", metavar="directory", help="The directory to create. It must not exist yet."
+        )
+        add_export_options(verbs.add_parser("export", help="Export keys and values to a file."))
+        add_import_options(verbs.add_parser("import", help="Import keys from a file or a backup."))
+        verbs.add_parser("key", help="Generate a cluster key.", description=KEY)
+        verbs.add_parser(
+            "keys", help="Show which cluster keys each member accepts.", description=KEYS
+        )
+        token: ArgumentParser = verbs.add_parser(
+            "token", help="Create an access token with limited permissions.", description=TOKEN
+        )
+        token.add_argument(
+            "name", type=token_name, help="A name for the token, shown in logs and error messages."
+        )
+        verbs.add_parser(
+            "identity", help="Print the ID and the public key of the node.", description=IDENTITY
+        )
 
     def handle(self, *_args: Any, verb: str, file: str = STDIO, **options: Any) -> None:
         """Run the subcommand. An error is one line on standard error, and exit status 1."""

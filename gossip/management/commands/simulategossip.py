@@ -37,8 +37,8 @@ class Command(BaseCommand):
 
     help = (
         "Simulate a cluster in virtual time, so that you can choose intervals and timeouts before"
-        " you build it. The command prints how long the cluster takes to form, what it sends at"
-        " rest, how writes spread, and how soon it notices failures."
+        " you deploy it. The command reports how long the cluster takes to form, how much traffic"
+        " it sends when idle, how fast writes replicate, and how fast failures are detected."
     )
     requires_system_checks = ()
 
@@ -52,40 +52,52 @@ class Command(BaseCommand):
             help=f"The number of nodes, from 3 to {Limits().members} (default: %(default)s).",
         )
         parser.add_argument(
-            "--seed", type=int, default=plan.seed, help="The seed of all random choices."
+            "--seed",
+            type=int,
+            default=plan.seed,
+            help="The random seed. The same seed and options always give the same results.",
         )
         parser.add_argument(
             "--preset",
             choices=PRESETS,
             default="lan",
-            help="The kind of network (default: %(default)s).",
+            help="The network delays to simulate: local for one machine, lan for one site, or wan"
+            " for several sites (default: %(default)s).",
         )
         parser.add_argument(
-            "--latency", type=float, help="The least delay between two nodes, in ms."
+            "--latency",
+            type=float,
+            help="The minimum network delay between two nodes, in ms. Overrides --preset.",
         )
-        parser.add_argument("--jitter", type=float, help="The most that is added to it, in ms.")
+        parser.add_argument(
+            "--jitter",
+            type=float,
+            help="The maximum random delay added to the latency, in ms. Overrides --preset.",
+        )
         parser.add_argument(
             "--loss",
             type=float,
             default=0.0,
-            help="The share of frames that are lost and sent again, from 0 to 1.",
+            help="The packet loss, as the fraction of frames that are lost and retransmitted. It"
+            " must be at least 0 and less than 1.",
         )
         parser.add_argument(
             "--no-resend",
             action="store_true",
-            help="Never send a lost frame again. This is harsher than TCP, and tests the repair.",
+            help="Don't retransmit lost frames. This is harsher than TCP, and tests how nodes"
+            " repair missed writes.",
         )
         parser.add_argument(
             "--churn",
             type=float,
             default=plan.churn,
-            help="How many nodes crash and return per minute.",
+            help="How many nodes crash and restart per minute.",
         )
         parser.add_argument(
             "--quiet-seconds",
             type=float,
             default=plan.quiet,
-            help="How long to measure the cluster at rest (default: %(default)s).",
+            help="For how many seconds to measure the idle cluster (default: %(default)s).",
         )
         parser.add_argument(
             "--writes",
@@ -96,12 +108,15 @@ class Command(BaseCommand):
         parser.add_argument(
             "--kills",
             type=int,
-            help=f"How many nodes to kill (default: {plan.kills}, or all but two).",
+            help="How many nodes to kill in order to measure failure detection. At least two"
+            f" nodes must remain (default: {plan.kills}, or fewer in a small cluster).",
         )
         for field in SETTINGS:
             unit = "" if field == "fanout" else ", in ms"
             parser.add_argument(_flag(field), help=f"The value of {_variable(field)}{unit}.")
-        parser.add_argument("--picture", type=Path, help="Draw the curves into this SVG file.")
+        parser.add_argument(
+            "--picture", type=Path, help="Save a chart of the results to this SVG file."
+        )
 
     def handle(self, *_args: Any, **options: Any) -> None:
         """Simulate, with progress on standard error and the figures on standard output."""

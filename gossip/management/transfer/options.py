@@ -1,6 +1,6 @@
 """The options of `import` and `export`."""
 
-from argparse import ArgumentParser, ArgumentTypeError
+from argparse import ArgumentParser, ArgumentTypeError, RawDescriptionHelpFormatter
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final, Self
@@ -10,11 +10,67 @@ from gossip.formats.detection import Format
 STDIO: Final = "-"
 """The name that stands for standard input or output instead of a file."""
 
-EXPORT: Final = "Write the state to a file of JSON lines, with its versions, deletes and expiries."
-IMPORT: Final = (
-    "Load keys from a file or a backup, after checking all of it. An export is merged, so each key"
-    " keeps its greater version. Other formats and restores write only keys that have no value."
-)
+# `--help` prints these texts as they are, so they are wrapped to fit 80 columns.
+_EXPORT: Final = """\
+Export the keys and values of a node to a file, as one line of JSON per key.
+The export includes versions, expiry times and tombstones (records of deleted
+keys).
+
+By default, the command reads the node's database on this machine, even while
+the node is running. To export over HTTP, use `gossipnode export --url URL`.
+"""
+_EXPORT_NOTES: Final = """\
+Incomplete data: The export fails if the node hasn't caught up with its
+cluster (Gossip-Stale is `provisional` or `behind`), or if it has corrupt
+keys. The exit code is then 5 with --url, and 1 without it. An existing file
+is left unchanged, but a new file receives the keys that the node has. Export
+from another node instead.
+
+Network partitions: A node that can reach only a minority of its cluster
+exports normally, because it may have the last copy of the data.
+
+Corrupt rows: Without --url, the export stops at a corrupt row that the node
+hasn't detected yet. Make a backup instead, or restart the node and export to
+a new file.
+"""
+_IMPORT: Final = """\
+Import keys from a file or a backup. The whole source is validated before
+anything is written.
+
+An export file is merged: for each key, the higher version wins. An old export
+can bring back a deleted key if the cluster no longer remembers the delete.
+Every other source is imported as new writes, and only for keys that don't
+exist on the node. That includes keys that you have deleted.
+
+By default, the command writes to the node's database on this machine, and the
+node must be stopped. It can't see the rest of the cluster, so its new writes
+later replace the values on other nodes. To import into a running node, use
+`gossipnode import --url URL`.
+"""
+_IMPORT_NOTES: Final = """\
+Input: A file must be JSON, encoded as UTF-8 or UTF-16. The temporary
+directory (TMPDIR) needs free space of twice the file's size. Don't import a
+response of /gossip/data/KEY, because each field of an object value would
+become a separate key.
+
+Consul: Values are imported as strings. Folders and flags are skipped, and a
+binary value is an error.
+
+Keys owned by a node (@NODE_ID/...): With GOSSIP_ADMISSION=require, a merge
+fails if such a key isn't signed by its owner. Other imports skip the keys
+that only another node may write, as well as deleted and expired entries, and
+report how many they skipped.
+
+Corrupt keys: A restore skips corrupt keys, lists them, and exits with 1. If a
+key is corrupt on the node and no other node has a copy, use --overwrite to
+replace it.
+
+Storage quota: The quota is enforced only with --url, and --dry-run doesn't
+check it.
+
+Counts: The reported number of keys can include keys that stay deleted because
+of a newer delete.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -36,7 +92,8 @@ class Options:
 
 
 def add_export_options(parser: ArgumentParser) -> None:
-    """Add the arguments of `export`."""
+    """Add the description and the arguments of `export`."""
+    _describe(parser, _EXPORT, _EXPORT_NOTES)
     parser.add_argument(
         "file",
         help="The file to write, or - for standard output. An existing file is replaced"
@@ -48,33 +105,46 @@ def add_export_options(parser: ArgumentParser) -> None:
 
 
 def add_import_options(parser: ArgumentParser) -> None:
-    """Add the arguments of `import`."""
+    """Add the description and the arguments of `import`."""
+    _describe(parser, _IMPORT, _IMPORT_NOTES)
     parser.add_argument(
         "file",
-        help="The source, or - for standard input. It may be an export, the directory of a backup,"
-        " a plain JSON object, or the output of `list --json`, /gossip/data, /gossip/state or"
-        " `consul kv export`.",
+        help="The file or backup directory to import, or - for standard input. A file can"
+        " contain an export, a plain JSON object, a response of /gossip/data or"
+        " /gossip/state, or the output of `gossipnode list --json` or `consul kv export`.",
     )
     parser.add_argument("--prefix", type=prefix, help="Import only keys with this prefix.")
     parser.add_argument(
         "--restore",
         action="store_true",
-        help="Write the values of an export anew instead of merging it, so that deleted keys come"
-        " back. A backup is always restored.",
+        help="Import the values of an export as new writes instead of merging them. This"
+        " brings back deleted keys. A backup is always imported this way.",
     )
     parser.add_argument(
-        "--overwrite", action="store_true", help="Restore, and also replace keys that have a value."
+        "--overwrite",
+        action="store_true",
+        help="Also replace the values of existing keys. Implies --restore.",
     )
     parser.add_argument(
         "--dry-run",
         action="store_true",
-        help="Print the keys that would change, and write nothing.",
+        help="List the keys that would change, without writing anything. A dry run fails if"
+        " the import would be rejected, except for a full storage quota.",
     )
     parser.add_argument(
         "--format",
         choices=[each.value for each in Format],
-        help="Name the format of a file that fits several.",
+        help="The format of the file. It is detected automatically, so you need this option"
+        " only if the file matches several formats.",
     )
+
+
+def _describe(parser: ArgumentParser, description: str, notes: str) -> None:
+    """Set the paragraphs that `--help` prints before and after the options."""
+    # The default formatter would join the paragraphs into one.
+    parser.formatter_class = RawDescriptionHelpFormatter
+    parser.description = description
+    parser.epilog = notes
 
 
 def prefix(given: str) -> str:

@@ -1,4 +1,5 @@
-# Any process of a node. From the top of the checkout:
+# The image for a standalone node, its workers and its management commands. Build it from the root
+# of the checkout:
 #   docker build -f docs/deployment/Dockerfile -t gossipnode .
 FROM python:3.11-slim-bookworm
 
@@ -13,15 +14,17 @@ RUN python -m compileall -q gossip gossipnode \
     && useradd --uid 10001 --gid 10001 --no-create-home gossipnode \
     && install --directory --owner=gossipnode --group=gossipnode --mode=0700 /data
 
-# Kubernetes can tell only of a number that it is not root.
+# Use numeric IDs, because Kubernetes can't verify `runAsNonRoot` for a user name.
 USER 10001:10001
 ENV PYTHONDONTWRITEBYTECODE=1 HOST=0.0.0.0 PORT=3001 GOSSIP_DATA_DIR=/data
-# Identity and, without DATABASE_URL, the state.
+# The data directory. It contains the node's private key and, unless DATABASE_URL is set, its
+# database.
 VOLUME /data
 EXPOSE 3001
 STOPSIGNAL SIGTERM
-# Not `urlopen`, which would ask the proxy that Docker may put into the environment. The node's
-# certificate does not name 127.0.0.1, so it is not verified.
+# The check uses `http.client`, because `urlopen` would send the request through any HTTP proxy that
+# Docker sets in the environment. It doesn't verify the node's TLS certificate, which isn't issued
+# for 127.0.0.1.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s \
     CMD ["python", "-c", "import http.client as http, os, ssl; tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT); tls.check_hostname = False; tls.verify_mode = ssl.CERT_NONE; at = '127.0.0.1', int(os.environ['PORT']); node = http.HTTPSConnection(*at, timeout=4, context=tls) if os.getenv('GOSSIP_TLS_CERT_FILE', '').strip() else http.HTTPConnection(*at, timeout=4); node.request('GET', '/healthz'); raise SystemExit(node.getresponse().status != 200)"]
 ENTRYPOINT ["python", "manage.py"]

@@ -1,13 +1,19 @@
 #!/bin/sh
-# A private certificate authority in the current directory.
+# Creates a private certificate authority (CA) in the current directory, and issues certificates.
 #
-#   certificate.sh authority                      peers-ca.pem, and its key peers-ca.key
-#   certificate.sh server node.example 10.0.0.5   node.example.pem and node.example.key, valid for
-#                                                 all these names and addresses
-#   certificate.sh client node1                   node1.pem, which also holds its key
+#   certificate.sh authority
+#       Creates the CA's certificate, peers-ca.pem, and its private key, peers-ca.key.
+#   certificate.sh server node.example 10.0.0.5
+#       Creates a server certificate, node.example.pem, and its private key, node.example.key.
+#       The certificate is valid for all the host names and IP addresses that you list.
+#   certificate.sh client node1
+#       Creates node1.pem, which contains a client certificate and its private key.
 #
-# The authority lasts ten years, the others one. To renew one of those, run its command again.
-# From Python 3.13 on, a node refuses a chain without `keyUsage` or the key identifiers.
+# The CA is valid for ten years. Server and client certificates are valid for one year. To renew
+# one, run its command again.
+#
+# Keep the `keyUsage` and key identifier extensions if you edit this script. On Python 3.13 and
+# later, a node rejects a certificate chain without them.
 set -eu
 umask 077
 
@@ -19,17 +25,20 @@ fail() {
 work=$(mktemp -d)
 trap 'rm -r "$work"' EXIT
 
-# issue NAME EXTENSIONS OPTION…: a new key and its certificate, in $work.
+# Usage: issue NAME EXTENSIONS OPTION…
+# Creates a private key and a certificate in $work. The options are passed to `openssl x509`.
 issue() {
     printf '%s\n' subjectKeyIdentifier=hash "$2" > "$work/extensions"
-    # A common name has at most 64 characters. Clients check `subjectAltName` instead.
+    # Truncate the common name to its limit of 64 characters. That is safe, because clients check
+    # `subjectAltName` instead.
     openssl req -new -newkey rsa:3072 -nodes -subj "/CN=$(printf %.64s "$1")" \
         -keyout "$work/key" -out "$work/request"
     shift 2
     openssl x509 -req -in "$work/request" -extfile "$work/extensions" -out "$work/certificate" "$@"
 }
 
-# sign NAME EXTENSIONS: the same, signed by the authority.
+# Usage: sign NAME EXTENSIONS
+# Creates a private key and a certificate in $work, and signs the certificate with the CA.
 sign() {
     [ -e peers-ca.key ] || fail "No peers-ca.key here: first run $0 authority"
     [ "$1" != peers-ca ] || fail "peers-ca is the name of the authority"

@@ -1,43 +1,48 @@
-# A scaled node on one machine: two web processes behind nginx, two workers, Redis, PostgreSQL.
+# Runs one node as several processes on one machine: two web processes behind nginx, two workers,
+# Redis and PostgreSQL. Start it from the root of the checkout:
 #
 #   docker compose -f docs/deployment/docker-compose.yml up --detach
 #
-# In this directory it needs the certificate and its key, node.example.pem and node.example.key, and
-# a file .env, which Compose reads at every command:
+# First, put the TLS certificate (node.example.pem) and its private key (node.example.key) in this
+# directory. Also create a .env file here, with these variables. Compose reads it for every command.
 #
 #   POSTGRES_PASSWORD=…
 #   GOSSIP_API_TOKENS=…
 #
-# It also needs the keys of the cluster in keys/cluster.keys, for the image's user alone. For a new
-# cluster, from the top of the checkout:
+# Put the cluster key in keys/cluster.keys, and make the file readable only by the image's user (UID
+# 10001). To create the key for a new cluster, run these commands from the root of the checkout:
 #
 #   docker build -f docs/deployment/Dockerfile -t gossipnode .
 #   docker run --rm gossipnode gossip key |
 #       sudo install -D -m 0400 -o 10001 /dev/stdin docs/deployment/keys/cluster.keys
 #
-# To upgrade, run the first command with `down` in place of `up --detach`, and start again.
-# The data stays.
+# To upgrade, update the checkout, stop the containers with the command below, and start them again.
+# The volumes keep your data.
+#
+#   docker compose -f docs/deployment/docker-compose.yml down
 
 name: gossipnode
 
 x-node: &node
-  # Built once, by `migrate`, and in no registry.
+  # The `migrate` service builds this image locally, so there is nothing to pull.
   image: gossipnode
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 10s
   volumes:
     - node:/data
-    # The directory, so that the node sees a file that an editor has replaced.
+    # Mount the whole directory. If only the file were mounted, the node wouldn't see the new file
+    # when an editor replaces it.
     - ./keys:/etc/gossipnode:ro
   environment:
-    # Letters and digits only, or with % codes.
+    # The password becomes part of this URL, so use only letters and digits in it.
     DATABASE_URL: postgres://gossip:${POSTGRES_PASSWORD:?set it in .env beside this file}@postgres/gossip
     GOSSIP_REDIS_URL: redis://redis:6379/0
     PUBLIC_URL: https://node.example
     GOSSIP_PUBLIC_URL: wss://node.example/ws
     GOSSIP_CLUSTER_KEYS_FILE: /etc/gossipnode/cluster.keys
-    # `accept` while other nodes have no keys: docs/operating/cluster-keys.md
+    # Set this to `accept` while some nodes don't have a cluster key yet. See
+    # docs/operating/cluster-keys.md.
     GOSSIP_ADMISSION: ${GOSSIP_ADMISSION:-require}
     GOSSIP_API_TOKENS: ${GOSSIP_API_TOKENS:?set it in .env beside this file}
     GOSSIP_READ_ACCESS: ${GOSSIP_READ_ACCESS:-open}
@@ -60,7 +65,8 @@ services:
     volumes:
       - postgres:/var/lib/postgresql/data
     healthcheck:
-      # While it is set up for the first time it listens on its socket alone, and starts again.
+      # Check over TCP. During its first start, PostgreSQL runs a temporary server that listens only
+      # on a Unix socket, and that server must not count as ready.
       test: ["CMD", "pg_isready", "--host=127.0.0.1", "--username=gossip"]
       interval: 5s
       start_period: 60s
@@ -68,7 +74,8 @@ services:
   redis:
     image: redis:7-bookworm
     restart: unless-stopped
-    # It needs no disk: the worker writes its lease and its view again.
+    # Persistence is off. If Redis restarts, the worker writes its lease and the node's status
+    # again.
     command:
       - redis-server
       - --save
@@ -98,7 +105,8 @@ services:
   worker-1: &worker
     <<: *node
     command: ["rungossip", "--no-web"]
-    # It has no HTTP port. The one for the web processes is not encrypted: do not publish it.
+    # A worker has no HTTP port to check. It listens on another port for the web processes. Don't
+    # publish that port, because its traffic isn't encrypted.
     healthcheck:
       disable: true
 

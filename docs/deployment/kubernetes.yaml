@@ -1,8 +1,10 @@
-# A cluster of three nodes, each one process with a volume of its own. It needs your image and the
-# Secret `gossip`: docs/operating/containers.md has the commands. A first start needs all replicas: no pod is
-# ready until they have met.
+# Runs a cluster of three nodes. Each node is one pod with its own persistent volume.
+#
+# Before you apply this file, set `image` and create the Secret `gossip`, as described in
+# docs/operating/containers.md. On the first start, no pod becomes ready until all the pods are
+# running and have connected to each other.
 
-# For clients: http://gossip:3001 leads to a node that is ready.
+# Clients use http://gossip:3001, which forwards to any ready pod.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,14 +16,15 @@ spec:
     - name: http
       port: 3001
 ---
-# Gives each pod a name, such as gossip-0.gossip-peers.
+# This headless Service gives each pod a DNS name, such as gossip-0.gossip-peers.
 apiVersion: v1
 kind: Service
 metadata:
   name: gossip-peers
 spec:
   clusterIP: None
-  # A new node looks for its peers before it is ready, and so do they.
+  # New nodes must connect to each other before they can become ready, so their names have to
+  # resolve before then.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: gossipnode
@@ -46,8 +49,8 @@ metadata:
 spec:
   replicas: 3
   serviceName: gossip-peers
-  # With OrderedReady the first pod would wait for the others, and they for it. Updates still go one
-  # by one.
+  # OrderedReady would deadlock: the first pod isn't ready without the others, which wouldn't start
+  # until it is ready. Rolling updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -57,18 +60,20 @@ spec:
       labels:
         app.kubernetes.io/name: gossipnode
     spec:
-      # A node finds others by their names, and needs no variables for each Service.
+      # Nodes find each other through DNS, so they don't need environment variables for Services.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # GOSSIP_DRAIN_TIME, and ten seconds for the stop.
+      # Allow five seconds for GOSSIP_DRAIN_TIME, plus ten seconds for the node to stop.
       terminationGracePeriodSeconds: 15
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
-        # Volumes belong to root. This group may write the data and read the keys.
+        # Volumes are owned by root. This group lets the node write its data and read the cluster
+        # key.
         fsGroup: 10001
-        # Otherwise each new pod would open the node's private files to the group.
+        # By default, Kubernetes would give the group access to the node's private files every time
+        # a pod starts.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
@@ -86,7 +91,8 @@ spec:
             - name: http
               containerPort: 3001
           env:
-            # $(…) finds only variables that stand above it.
+            # Keep these two first, because $(…) can refer only to variables that are defined
+            # earlier.
             - name: POD
               valueFrom:
                 fieldRef:
@@ -103,16 +109,18 @@ spec:
               value: ws://$(POD).gossip-peers.$(NAMESPACE).svc:3001/ws
             - name: GOSSIP_MAX_STATE_BYTES
               value: "480000000"
-            # A pod with an empty volume must not take silent peers for a new cluster.
+            # A pod with an empty volume must wait for its peers. By default, it would bootstrap a
+            # new, empty cluster if they didn't respond.
             - name: GOSSIP_FOUND_AFTER
               value: never
-            # Every pod: change this list with `replicas`.
+            # List every pod. Update this list when you change `replicas`.
             - name: GOSSIP_BOOTSTRAP_PEERS
               value: >-
                 ws://gossip-0.gossip-peers.$(NAMESPACE).svc:3001/ws,
                 ws://gossip-1.gossip-peers.$(NAMESPACE).svc:3001/ws,
                 ws://gossip-2.gossip-peers.$(NAMESPACE).svc:3001/ws
-            # The names of both Services and of this pod; add that of an Ingress. Probes need none.
+            # The host names of the two Services and of the pods. If you add an Ingress, add its
+            # host name too. The probes work with any host name.
             - name: GOSSIP_ALLOWED_HOSTS
               value: >-
                 gossip,
@@ -123,21 +131,24 @@ spec:
                 .gossip-peers.$(NAMESPACE),
                 .gossip-peers.$(NAMESPACE).svc,
                 .gossip-peers.$(NAMESPACE).svc.cluster.local
-            # The node creates this directory for itself alone; the volume's top is open to others.
+            # Use a subdirectory, which the node creates with private permissions. Other users can
+            # access the root of the volume.
             - name: GOSSIP_DATA_DIR
               value: /data/node
             - name: GOSSIP_CLUSTER_KEYS_FILE
               value: /etc/gossipnode/cluster.keys
-            # Not GOSSIP_HTTP_ACCESS=local in their place: it would refuse the Service's clients.
+            # Clients need one of these tokens to write. Don't use GOSSIP_HTTP_ACCESS=local instead,
+            # because it would reject all clients of the Service.
             - name: GOSSIP_API_TOKENS
               valueFrom:
                 secretKeyRef:
                   name: gossip
                   key: tokens
-            # Requests still arrive for a moment after the signal to stop.
+            # Keep serving for five seconds after SIGTERM, because Kubernetes takes a moment to stop
+            # sending requests to the pod.
             - name: GOSSIP_DRAIN_TIME
               value: "5000"
-          # The port opens once the stored state is loaded.
+          # The node doesn't listen until it has loaded its data, so allow up to five minutes.
           startupProbe:
             httpGet:
               path: /healthz
@@ -145,7 +156,8 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 150
-          # Not /readyz: a new node says 503 there until it has fetched the state.
+          # Don't use /readyz for liveness. It returns 503 while a new node is fetching the data, so
+          # Kubernetes would restart the pod.
           livenessProbe:
             httpGet:
               path: /healthz
@@ -157,9 +169,10 @@ spec:
             httpGet:
               path: /readyz
               port: http
-            # A new pod has a new address, and DNS may give the old one for 30 seconds. In a faster
-            # update the last pod would find nobody. `minReadySeconds` would not do: before
-            # Kubernetes 1.34, Parallel ignores it.
+            # This delay slows down rolling updates. A replaced pod has a new IP address, but DNS
+            # may return the old address for 30 seconds. Without the delay, the last pod to be
+            # replaced couldn't reach any peer. `minReadySeconds` isn't an alternative, because
+            # Kubernetes before 1.34 ignores it when `podManagementPolicy` is Parallel.
             initialDelaySeconds: 30
             periodSeconds: 2
             timeoutSeconds: 2
@@ -168,7 +181,7 @@ spec:
               cpu: 100m
               memory: 1Gi
             limits:
-              # Enough for the GOSSIP_MAX_STATE_BYTES above.
+              # This limit is sized for GOSSIP_MAX_STATE_BYTES above, so raise the two together.
               memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
@@ -178,7 +191,7 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
-            # No subPath: with it, a changed Secret would not reach the pod.
+            # Don't use `subPath`, or the pod won't see changes to the Secret.
             - name: keys
               mountPath: /etc/gossipnode
               readOnly: true
@@ -188,7 +201,7 @@ spec:
         - name: keys
           secret:
             secretName: gossip
-            # The default lets every user read the file, and the node warns of that.
+            # With the default mode, every user can read the file, and the node logs a warning.
             defaultMode: 0440
             items:
               - key: cluster.keys
@@ -196,7 +209,8 @@ spec:
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:
-    # The identity and the state. SQLite needs a disk, not a network file system.
+    # Stores the node's private key and its database. Don't use a network file system, because
+    # SQLite needs a disk.
     - metadata:
         name: data
       spec:

@@ -28,7 +28,7 @@ COMPRESSES = "gzip on; gzip_types *; gzip_proxied any; gzip_min_length 0;\n"
 
 
 def passed_on(text: str) -> str:
-    """Serve the node below a path, as docs/operating/nginx.md says, and compress all answers."""
+    """Serve the node below a path, as docs/reference/servers.md says, and compress all answers."""
     return COMPRESSES + below_a_path(text)
 
 

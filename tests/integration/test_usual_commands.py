@@ -303,17 +303,22 @@ def test_runserver_refuses_a_wrong_address_in_one_line(clone, line, reason):
 @on_default_ports
 def test_the_readme_gives_two_nodes_that_share_a_key(clone):
     program("curl")
+    started = []
     for command in commands("README.md"):
-        if re.search("daphne|rungossip", command.text):
-            clone.start(command.text)
+        line = command.text.partition(" #")[0].strip().replace("make run", RUNGOSSIP)
+        if re.search("daphne|rungossip", line):
+            started.append(clone.start(line))
         elif command.shown:
             eventually(lambda it=command: it.shows(clone.run(f"{it.text} --silent")))
-        elif not command.text.startswith("make "):
-            clone.run(command.text)
-    for port, other in ((3001, 3002), (3002, 3001)):
-        entries, members = clone.admin(port, "Entries", "Members")
-        assert "banner" in entries
-        assert f"localhost:{other}" in members
+        elif line == ". .venv/bin/activate":
+            # The README tells the reader to stop the first node here.
+            started[0].stop()
+        elif line != "make test":
+            clone.run(line)
+    entries, members = clone.admin(3001, "Entries", "Members")
+    assert "banner" in entries
+    assert "localhost:3002" in members
+    assert_reaches(Client(3002), 3001)
     for path in re.findall(r"`GET (\S+)`", text_of("README.md")):
         assert Client(3002).get(path.replace(":key", "banner")).status == 200
 

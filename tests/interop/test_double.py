@@ -1,4 +1,4 @@
-"""The double sends and reads frames as docs/internals/legacy-nodes.md says."""
+"""The fake legacy node sends and reads frames as described in `double.wire`."""
 
 import asyncio
 import re

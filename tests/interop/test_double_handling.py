@@ -1,4 +1,4 @@
-"""The double handles messages as docs/internals/legacy-nodes.md says."""
+"""The fake legacy node handles messages as described in `double.incoming`."""
 
 from contextlib import AsyncExitStack
 from dataclasses import replace

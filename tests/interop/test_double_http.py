@@ -1,4 +1,4 @@
-"""The double answers HTTP requests as docs/internals/legacy-nodes.md says."""
+"""The fake legacy node responds to HTTP requests as described in docs/operating/migration.md."""
 
 from collections.abc import AsyncIterator
 from typing import Any

@@ -1,4 +1,4 @@
-"""The double dials, uses and forgets connections as docs/internals/legacy-nodes.md says."""
+"""The fake legacy node opens, uses and drops connections as described in `double.connections`."""
 
 from dataclasses import replace
 

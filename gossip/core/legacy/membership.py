@@ -8,6 +8,13 @@ data, and `relay` forwards updates and heartbeats.
 A legacy node describes itself in its `join`, which it sends only on links that it dialed. On a link
 that we dialed, we request the same over HTTP.
 
+A TypeScript node sends on only one connection for each endpoint. When a connection that it opened
+closes, it stops sending to that endpoint, even if another connection is open. So we respond to its
+`join` on the first connection, and don't open a second one in return. We leave the connections that
+it opened open until it sends `leave`, and we send on the newest. When it does send `leave`, we
+close all connections to it, including our own, because release 1.13 can hang after SIGTERM while
+any connection remains.
+
 A legacy node may *claim* the id of a native member: that is how an upgrade is rolled back. It
 proves nothing, so it gets the id only once the member is silent or has left. The member may have
 failed a moment ago, so a claim waits while we ping or dial it: a legacy node that is refused may

@@ -1,4 +1,17 @@
-"""The map from gossip endpoints to sockets."""
+"""The map from gossip endpoints to sockets.
+
+A real legacy (TypeScript) node manages its connections as follows:
+
+- It sends on only one connection for each endpoint.
+- When a connection that it opened closes, it removes that endpoint from the map, even if another
+  connection to the same endpoint is still open.
+- One second after an unknown ID joins, it opens a connection of its own to that peer. Every 30
+  seconds, it also connects to each peer that has no connection in the map.
+- If its own connection to a new peer fails, it also stops sending on the connection that the peer
+  opened. A peer behind NAT therefore receives the data once, when it joins, and nothing afterwards.
+
+`gossip.core.legacy.membership` describes how gossipnode works around this behavior.
+"""
 
 from typing import Any, Protocol
 

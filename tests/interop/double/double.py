@@ -1,4 +1,21 @@
-"""The test double of a legacy node, on the running event loop."""
+"""A fake legacy (TypeScript) node for tests, which runs on the current event loop.
+
+The docstrings of `settings`, `wire`, `connections` and `incoming` describe how the real nodes
+behave. docs/operating/migration.md describes their HTTP API. With `Settings.recent`, the fake
+imitates release 1.13, which behaves as follows:
+
+- Each heartbeat has a signature in `data.auth`, as it has since release 1.12. The node sets the
+  timestamp before it signs, so the heartbeats of a slow signer arrive with old timestamps.
+- The node sends `leave` when it shuts down, as it has since release 1.12. It can hang after SIGTERM
+  while it still has open connections.
+- Signers request joint signatures with `cosign-request` and `cosign-response`, which have `ttl` 0.
+- According to the release's source code, an optional auditor proposes a penalty after ten minutes
+  without a signed heartbeat. It verifies five heartbeats per connection every ten seconds.
+
+The fake differs from that release in a few ways. The contents of `data.auth` and of the `cosign`
+messages are invented, and so is everything in the `/health` response except `"status":"ok"`. The
+fake has no auditor, and it never hangs.
+"""
 
 import asyncio
 import json

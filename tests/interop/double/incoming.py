@@ -1,4 +1,21 @@
-"""How a legacy node handles a message: it checks the id, acts by the type, then forwards it."""
+"""How a legacy node handles a message: it checks the ID, acts on the type, then forwards it.
+
+A real legacy (TypeScript) node behaves as follows:
+
+- It forwards every message whose `ttl` is above 0 on up to `fanout` random connections. That
+  includes unknown message types and unknown fields. It puts no upper limit on `ttl`.
+- It stores an entry if the version is greater than the stored one, according to JavaScript's `>`
+  operator. Two nodes with different values of the same version therefore never converge. A write
+  over HTTP replaces the value without comparing versions.
+- It doesn't verify the sender, so it accepts a `join`, `leave` or `heartbeat` in any node's name.
+- Its process crashes on a malformed endpoint in a `peer_discovery` or `peer_announcement`. It also
+  crashes on a value that is nested 100,000 levels deep.
+- It has no quota, never removes a key, and logs every value. With the 224 MB heap of a single-board
+  computer, it runs out of memory at 110 MB of data. It can also run out of memory while it serves a
+  large response to `GET /gossip/state`.
+- It stores strings that contain unpaired surrogates. It serializes integers below 1e21 with all
+  their digits, rather than with an exponent.
+"""
 
 from collections.abc import Callable
 from typing import Any

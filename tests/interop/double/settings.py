@@ -1,4 +1,14 @@
-"""The settings of a double: its identity and its timers."""
+"""The settings of a fake legacy node: its identity and its timers.
+
+A real legacy (TypeScript) node starts as follows:
+
+- It listens on port 3000. By default, it advertises a `ws://localhost…` URL as its endpoint.
+- It reads `.env` and `node_state.json` from its working directory. It ignores the variable
+  `NODE_STATE_FILE`.
+- It saves its known peers in `data/gossip-peers-<id>.json`, and loads them when it restarts.
+- It uses the ID `unknown-node` until it is given an identity. Several nodes in one cluster can have
+  that ID at the same time.
+"""
 
 from dataclasses import astuple, dataclass, field
 from pathlib import Path

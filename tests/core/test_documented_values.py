@@ -70,9 +70,9 @@ def test_a_node_makes_the_test_vector_of_the_handshake() -> None:
     assert handshake.prove(DIALER, NodeKey(SECRETS[1]), key) == first
     assert handshake.prove(ACCEPTOR, NodeKey(SECRETS[2]), key) == second
     sends, receives = handshake.agree(ours, challenge.share, key)
-    assert sends.encrypt(PING) == vector("first frame of the dialer")
-    assert sends.encrypt(PING) == vector("second frame of the dialer")
-    assert receives.decrypt(vector("first frame of the acceptor")) == PING
+    assert sends.encrypt(PING) == vector("First frame of the initiator")
+    assert sends.encrypt(PING) == vector("Second frame of the initiator")
+    assert receives.decrypt(vector("First frame of the acceptor")) == PING
 
 
 def test_the_text_alone_leads_to_the_test_vector_of_the_handshake() -> None:
@@ -80,22 +80,24 @@ def test_the_text_alone_leads_to_the_test_vector_of_the_handshake() -> None:
     texts = [said[name].encode() for name in ("nodeId", "nodeKey", "cluster", "nonce")]
     parts = [b"gossipnode admission 1", b"dialer", *texts, HANDSHAKE[1], share, b""]
     digest = sha256(b"".join(len(part).to_bytes(8) + part for part in parts)).digest()
-    assert digest == vector("exchange hash")
+    assert digest == vector("Exchange hash")
     acceptor = X25519PrivateKey.from_private_bytes(SECRETS[4])
     secret = acceptor.exchange(X25519PublicKey.from_public_bytes(share))
     keys = HKDF(SHA256(), 64, SECRETS[0], b"gossipnode link 1" + digest).derive(secret)
-    for key, name in (keys[:32], "dialer"), (keys[32:], "acceptor"):
+    for key, name in (keys[:32], "initiator"), (keys[32:], "acceptor"):
         sealed = ChaCha20Poly1305(key).encrypt((1).to_bytes(12), PING, None)
-        assert sealed == vector(f"first frame of the {name}")
+        assert sealed == vector(f"First frame of the {name}")
 
 
 def test_entries_are_hashed_as_documented() -> None:
     value = json.dumps(VALUE, ensure_ascii=False).encode()
     entry, tombstone = Entry("a", 1, value), Entry("a", 2, None)
-    assert f"entry hash `{entry.hash:016x}`, element `{element_of(entry):016x}`" in DOCUMENT
+    assert f"entry hash `{entry.hash:016x}` and the element `{element_of(entry):016x}`" in DOCUMENT
     assert f'`{{n: 1, sum: "{entry.hash:x}"}}`' in DOCUMENT
-    assert f"with `expiresAt` 3 the hash is `{Entry('a', 1, value, 3).hash:016x}`" in DOCUMENT
-    assert f"hash `{tombstone.hash:016x}`, element `{element_of(tombstone):016x}`" in DOCUMENT
+    assert f"`expiresAt` of 3, the entry hash is `{Entry('a', 1, value, 3).hash:016x}`" in DOCUMENT
+    assert (
+        f"hash `{tombstone.hash:016x}` and the element `{element_of(tombstone):016x}`" in DOCUMENT
+    )
 
 
 def test_links_are_closed_with_the_documented_codes() -> None:
@@ -110,15 +112,17 @@ def test_the_documented_limits_are_the_defaults() -> None:
     limits = Limits()
     mib = 1_048_576
     for text in (
-        f"| {limits.frame_accepted // mib} MiB; nodes send {limits.frame_sent:,} bytes |",
-        f"| frame from a legacy node | {limits.frame_accepted_plain // mib} MiB |",
-        f"| {limits.key} bytes, {limits.value // 1_024} KiB, {limits.depth} levels |",
-        f"| members | {limits.members:,} |",
-        f"five seconds and {limits.frame_of_stranger:,} bytes for each frame",
-        f"| {limits.faults} invalid frames, ",
-        f"{limits.outbox_entries:,} entries or {limits.outbox_bytes // mib} MiB wait",
+        f"| Frame from a native node | {limits.frame_accepted // mib} MiB, ",
+        f"nodes send at most {limits.frame_sent:,} bytes |",
+        f"| Frame from a legacy node | {limits.frame_accepted_plain // mib} MiB |",
+        f"| Key | {limits.key} bytes |",
+        f"| Value | {limits.value // 1_024} KiB, nested up to {limits.depth} levels deep |",
+        f"| Members | {limits.members:,} |",
+        f"five seconds to authenticate, and limits it to {limits.frame_of_stranger:,} bytes",
+        f"sent {limits.faults} invalid frames, ",
+        f"{limits.outbox_entries:,} entries or {limits.outbox_bytes // mib} MiB are queued",
         f"more than {MOST_AHEAD // 86_400_000:,} days ahead",
-        f"An answer has {limits.body // mib} MiB at most",
+        f"A response can be up to {limits.body // mib} MiB",
     ):
         assert text in DOCUMENT
     assert f"up to {limits.tombstones:,} older tombstones" in text_of("docs/reference/limits.md")

@@ -18,7 +18,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 
-MANUAL = (ROOT / "docs/reference/consul.md").read_text().partition("## Requests")[0]
+MANUAL = (ROOT / "docs/clients/consul.md").read_text().partition("## Requests")[0]
 ODD = ("a%20b", "a%2Fb", "%C3%BC%F0%9F%99%82", "a%3Fb%23c%25", "a+b&c=d", "%22%3C%5C")
 
 IGNORED = (
@@ -52,20 +52,20 @@ SAME = [
 """Method, path below `/v1/kv/`, and body. `NOW` is the `ModifyIndex` of the key."""
 REFUSED = ["GET ", "PUT ", "DELETE ", "DELETE a?recurse&cas=1", "GET a?index=x", "GET a?wait=5"]
 DIFFERENT = [
-    ("PUT d?flags=1 x", 200, 501, "`flags` other than 0"),
-    ("PUT d \udcff", 200, 501, "Other bytes"),
-    ("PUT d " + "x" * 200_000, 200, 413, "more gets 413"),
-    ("PUT " + "k" * 513, 200, 400, "at most 512 bytes"),
-    ("PUT a//b x", 301, 200, "not a redirect"),
+    ("PUT d?flags=1 x", 200, 501, "nonzero `flags`"),
+    ("PUT d \udcff", 200, 501, "binary data fails with 501"),
+    ("PUT d " + "x" * 200_000, 200, 413, "larger value fails with 413"),
+    ("PUT " + "k" * 513, 200, 400, "up to 512 bytes"),
+    ("PUT a//b x", 301, 200, "`a//b` is a valid key"),
     ("PUT a%0Ab x", 400, 200, "any character"),
     ("PUT d?acquire=none x", 500, 501, "`acquire`"),
-    ("PUT d?cas=x x", 500, 400, "the node's statuses"),
-    ("PUT d?cas=1&cas=1 x", 200, 400, "given twice"),
-    ("GET none?unknown", 404, 501, "every path and option"),
+    ("PUT d?cas=x x", 500, 400, "gossipnode's status codes"),
+    ("PUT d?cas=1&cas=1 x", 200, 400, "Repeating an option fails with 400"),
+    ("GET none?unknown", 404, 501, "a path or option isn't listed"),
     ("GET none?token=x", 404, 501, "`?token=`"),
-    ("GET none?dc=other", 500, 501, "another `dc`"),
-    ("GET none?stale&consistent", 400, 404, "accepted and change nothing"),
-    ("DELETE ?recurse", 200, 400, "empty prefix gets 400"),
+    ("GET none?dc=other", 500, 501, "(`dc`) other than `dc1`"),
+    ("GET none?stale&consistent", 400, 404, "ignores consistency options"),
+    ("DELETE ?recurse", 200, 400, "empty prefix fails with 400"),
 ]
 """A request, the status of Consul and of a node, and the words of the manual."""
 

@@ -18,7 +18,6 @@ from tests.benchmarks import (
     cost,
     crowd,
     encryption,
-    failures,
     flooding,
     forwarding,
     halves,
@@ -29,10 +28,8 @@ from tests.benchmarks import (
     messaging,
     mixed,
     report,
-    spreading,
     three_nodes,
     throughput,
-    twenty,
     wsgi_reads,
 )
 from tests.benchmarks.case import Values
@@ -42,27 +39,22 @@ from tests.support.revision import ROOT
 
 KEPT = ROOT / ".benchmarks.jsonl"
 CASES = {
+    **many.CASES,
     "three_nodes": three_nodes.CASE,
-    "spreading": spreading.CASE,
-    "copies": copies.CASE,
-    "failures": failures.CASE,
-    "halves": halves.CASE,
-    "twenty": twenty.CASE,
-    "fifty": many.FIFTY,
-    "hundred": many.HUNDRED,
-    "most": many.MOST,
-    "forwarding": forwarding.CASE,
-    "cold_start": cold_start.CASE,
-    "messaging": messaging.CASE,
     "throughput": throughput.CASE,
-    "flooding": flooding.CASE,
-    "encryption": encryption.CASE,
+    "copies": copies.CASE,
     "cost": cost.CASE,
-    "crowd": crowd.CASE,
     "large": large.CASE,
     "hashes": hashes.CASE,
     "caches": caches.CASE,
     "wsgi_reads": wsgi_reads.CASE,
+    "messaging": messaging.CASE,
+    "halves": halves.CASE,
+    "flooding": flooding.CASE,
+    "encryption": encryption.CASE,
+    "forwarding": forwarding.CASE,
+    "cold_start": cold_start.CASE,
+    "crowd": crowd.CASE,
     "mixed": mixed.CASE,
 }
 
@@ -111,9 +103,7 @@ def write(manual: Path, names: list[str], origin: str) -> list[str]:
             f"{manual} is unchanged. `make bench` measures only what is missing.", file=sys.stderr
         )
         return missing
-    results = record.results()
-    sections = [report.section(case, results[name]) for name, case in CASES.items()]
-    report.refresh(manual, [origin, *sections])
+    report.refresh(manual, [origin, *report.sections(CASES, record.results())])
     return []
 
 

@@ -30,17 +30,25 @@ def _round(site: Site) -> Values:
     }
 
 
-_GETS = f"mean of {CALLS:,} hits"
-_SETS = f"mean of {CALLS // 20} calls"
+_GETS = f"Mean of {CALLS:,} `get()` calls per request."
+_SETS = f"Mean of {CALLS // 20} `set()` calls per request."
 CASE = Case(
-    "Django's cache, in a view of the node's process",
-    "A synchronous view under uvicorn uses one small value. Django's Redis cache has its defaults,"
-    f" and a Valkey on 127.0.0.1 by TCP. Medians of {ROUNDS} requests, to the two caches in turn.",
+    "Django's cache API under ASGI",
+    "This benchmark compares gossipnode's cache backend, [`GossipCache`](reference/cache.md),"
+    " with Django's `RedisCache`. A synchronous view reads and writes one small value. The view"
+    " runs under uvicorn, in the same process as the node. `RedisCache` has its default"
+    " settings, and connects over TCP to Valkey (a Redis-compatible server) on 127.0.0.1."
+    " Requests to the view alternate between the two backends, and each result is the median of"
+    f" {ROUNDS} requests.",
     cache_calls,
     {
-        "gossip_get": Figure("`get` of `GossipCache`", Unit.MICROSECONDS, _GETS),
-        "redis_get": Figure("`get` of Redis", Unit.MICROSECONDS, "likewise"),
-        "gossip_set": Figure("`set` of `GossipCache`, durable", Unit.MICROSECONDS, _SETS),
-        "redis_set": Figure("`set` of Redis, not durable", Unit.MICROSECONDS, "likewise"),
+        "gossip_get": Figure("Cache hit with `GossipCache`", Unit.MICROSECONDS, _GETS),
+        "redis_get": Figure("Cache hit with `RedisCache`", Unit.MICROSECONDS, _GETS),
+        "gossip_set": Figure(
+            "Write with `GossipCache`, which waits for the disk", Unit.MICROSECONDS, _SETS
+        ),
+        "redis_set": Figure(
+            "Write with `RedisCache`, which doesn't wait for the disk", Unit.MICROSECONDS, _SETS
+        ),
     },
 )

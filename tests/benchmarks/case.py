@@ -14,7 +14,7 @@ class Unit(Enum):
     SECONDS = ("s", 1.0)
     MILLISECONDS = ("ms", 1e3)
     MICROSECONDS = ("µs", 1e6)
-    PER_SECOND = ("a second", 1.0)
+    PER_SECOND = ("per second", 1.0)
     COUNT = ("", 1.0)
     MEGABYTES = ("MB", 1e-6)
 
@@ -37,6 +37,6 @@ class Case(NamedTuple):
 
     title: str
     setup: str
-    """What holds for all its figures."""
+    """The paragraph above the table, which describes what all its figures have in common."""
     measure: Callable[[], Values]
     figures: Mapping[str, Figure]

@@ -37,16 +37,17 @@ def measure() -> Values:
 
 
 _FIGURES = {
-    "bytes": Figure("what it sends and gets", Unit.MEGABYTES, f"in {COUNTED} s"),
-    "links": Figure("its connections", Unit.COUNT, "maximum"),
+    "bytes": Figure("Network traffic", Unit.MEGABYTES, "Total sent and received."),
+    "links": Figure("Open connections", Unit.COUNT, "Highest number at any one time."),
 }
 CASE = Case(
-    "The bootstrap peer of a simulated cluster",
-    f"All nodes start within {WITHIN} s, and know only this peer.",
+    "Load on the bootstrap peer of a simulated cluster",
+    f"All the simulated nodes start within {WITHIN} s and join through the same bootstrap peer."
+    f" The figures describe that peer during the first {COUNTED} s.",
     measure,
     {
-        f"{name} {size}": figure._replace(what=f"{size:,} nodes: {figure.what}")
-        for size in SIZES
+        f"{name} {size}": figure._replace(what=f"{figure.what}, with {size:,} nodes")
         for name, figure in _FIGURES.items()
+        for size in SIZES
     },
 )

@@ -9,8 +9,10 @@ from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.http import Connection, post
 from tests.benchmarks.load import percentile
 from tests.benchmarks.nodes import cluster
-from tests.benchmarks.spreading import PAUSE, WRITES
 
+WRITES = 300
+PAUSE = 0.02
+"""Seconds between writes, so that the node replicates each one separately."""
 OPTIONS = {"plain": {}, "three": {"copies": 3}}
 
 
@@ -36,12 +38,21 @@ async def _medians(port: int) -> Values:
 
 
 CASE = Case(
-    "A write with copies",
-    f"Three nodes that share a disk; {WRITES} writes of each kind in turn, one at a time. Each time"
-    " runs from sending the `POST` until its answer.",
+    "Writes that wait for replication",
+    "A write with the `copies` option waits until that many nodes have stored it. In this"
+    " benchmark, three nodes share one disk. A client alternates between ordinary writes and"
+    " writes with `copies`, and sends one request at a time.",
     copies,
     {
-        "plain": Figure("a plain write is acknowledged", Unit.MILLISECONDS, "median"),
-        "three": Figure("a write with `copies` 3 is acknowledged", Unit.MILLISECONDS, "median"),
+        "plain": Figure(
+            "Response time of an ordinary write",
+            Unit.MILLISECONDS,
+            f"Median of {WRITES} `POST` requests.",
+        ),
+        "three": Figure(
+            "Response time of a write with `copies` set to 3",
+            Unit.MILLISECONDS,
+            f"Median of {WRITES} `POST` requests.",
+        ),
     },
 )

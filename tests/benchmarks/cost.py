@@ -29,19 +29,24 @@ def cost() -> Values:
 
 CASE = Case(
     "An idle node",
-    "The nodes have no keys and no clients.",
+    "These nodes have no keys and no clients.",
     cost,
     {
-        "memory": Figure("memory", Unit.MEGABYTES, "resident; median of a cluster of five"),
+        "memory": Figure(
+            "Memory per node",
+            Unit.MEGABYTES,
+            "Resident memory. Median of the nodes in a five-node cluster.",
+        ),
         "cpu": Figure(
-            "CPU time in a minute",
+            "CPU time per node per minute",
             Unit.SECONDS,
-            f"scaled from {IDLE_SECONDS} s; median of a cluster of five",
+            f"Measured for {IDLE_SECONDS} s and scaled to a minute. Median of the nodes in a"
+            " five-node cluster.",
         ),
         "start": Figure(
-            "restart",
+            "Restarting a node that has no peers",
             Unit.SECONDS,
-            f"from the launch of a node without peers until `/readyz` says 200; median of {STARTS}",
+            f"Time from starting the process until the node is ready. Median of {STARTS} restarts.",
         ),
     },
 )

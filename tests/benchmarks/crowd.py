@@ -135,29 +135,35 @@ def _tick() -> float:
 
 
 CASE = Case(
-    "Thousands of members",
-    "One node learns of the members from its only peer, and dials none of them. The last"
-    " figure is of the core alone, without sockets.",
+    "A node that tracks thousands of members",
+    "Every node keeps a list of the cluster's nodes, which are called members. This benchmark"
+    " measures the CPU time that a long list costs. One real node receives a list of fake"
+    " members from its only peer, and doesn't connect to any of them.",
     crowd,
     {
         "change": Figure(
-            f"CPU time of one tag change among {WATCHED:,} members",
+            "CPU time to process a change to one member's [tags](clients/discovery.md), with"
+            f" {WATCHED:,} members",
             Unit.MILLISECONDS,
-            f"blocking queries follow {SERVICES} Consul services, and one of them changes;"
-            f" median of {CHANGES}",
+            f"Clients of the [Consul API](clients/consul.md) wait for changes to {SERVICES}"
+            " services, using blocking queries. The change affects one service. Median of"
+            f" {CHANGES} changes.",
         ),
         "few": Figure(
-            f"CPU time in a second, idle with {FEW} members",
+            f"CPU time per idle second, with {FEW} members",
             Unit.MILLISECONDS,
-            f"mean of {IDLE_SECONDS} s",
+            f"Mean over {IDLE_SECONDS} s.",
         ),
         "many": Figure(
-            f"the same with {MANY:,} members", Unit.MILLISECONDS, f"mean of {IDLE_SECONDS} s"
+            f"CPU time per idle second, with {MANY:,} members",
+            Unit.MILLISECONDS,
+            f"Mean over {IDLE_SECONDS} s.",
         ),
         "tick": Figure(
-            f"a tick with {LOST:,} lost members",
+            f"CPU time per second for periodic tasks, with {LOST:,} lost members",
             Unit.MILLISECONDS,
-            f"all timers of one second; median of {TICKS}",
+            f"Only the protocol code runs, without a server or sockets. Median of {TICKS}"
+            " simulated seconds.",
         ),
     },
 )

@@ -22,7 +22,13 @@ def encryption() -> Values:
 
 CASE = Case(
     "Encryption",
-    "This is the cipher alone, because at a running node it costs less than the noise.",
+    "Nodes that have a [cluster key](operating/cluster-keys.md) encrypt the traffic between"
+    " them. On a running node, the cost is smaller than the variation between runs, so this"
+    " benchmark measures the cipher by itself.",
     encryption,
-    {"large": Figure(f"encrypt a frame of {SIZE:,} bytes", Unit.MICROSECONDS, "mean CPU time")},
+    {
+        "large": Figure(
+            f"Encrypting {SIZE:,} bytes", Unit.MICROSECONDS, f"Mean CPU time of {FRAMES} calls."
+        ),
+    },
 )

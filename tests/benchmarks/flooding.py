@@ -57,18 +57,22 @@ def _while_running(work: Callable[[], None]) -> Iterator[None]:
 
 
 CASE = Case(
-    "A node that peers flood",
-    "Peers send prepared frames of one update each, as fast as the node reads them. Meanwhile a"
-    f" client asks for `/gossip/health` every few milliseconds. Medians of {ROUNDS} floods.",
+    "Response time under heavy replication traffic",
+    "Peers send updates to one node as fast as the node can read them. Each update is a"
+    " separate WebSocket message, which is encoded in advance. Meanwhile, a client requests"
+    " `/gossip/health` every few milliseconds.",
     flooding,
     {
         "one": Figure(
-            "slowest HTTP response while one peer floods", Unit.MILLISECONDS, f"{FRAMES:,} frames"
+            "Slowest HTTP response while one peer sends updates",
+            Unit.MILLISECONDS,
+            f"The peer sends {FRAMES:,} updates. Median of {ROUNDS} runs.",
         ),
         "eight": Figure(
-            "slowest HTTP response while eight peers flood",
+            "Slowest HTTP response while eight peers send updates",
             Unit.MILLISECONDS,
-            f"{FRAMES // 8:,} frames from each, all at once",
+            f"Each peer sends {FRAMES // 8:,} updates, all at the same time. Median of {ROUNDS}"
+            " runs.",
         ),
     },
 )

@@ -56,17 +56,23 @@ def measure() -> Values:
 
 
 _FIGURES = {
-    "frames": Figure("frames that a node gets for a write", Unit.COUNT, "mean"),
-    "time": Figure("a write is on all", Unit.MILLISECONDS, "median, in virtual time"),
+    "frames": Figure(
+        "Times that each node receives a write", Unit.COUNT, f"Mean of {WRITES} writes."
+    ),
+    "time": Figure(
+        "Replicating a write to all nodes", Unit.MILLISECONDS, "Median, in simulated time."
+    ),
 }
 CASE = Case(
-    "A write in large simulated clusters",
-    f"These nodes run in the simulator, on a calm network, with one seed. {WRITES} of them write"
-    " in turn.",
+    "Replication in large simulated clusters",
+    "These nodes run in gossipnode's [simulator](../CONTRIBUTING.md), which runs the real"
+    " protocol code with a simulated network and clock. The network loses no packets. Each"
+    f" cluster is simulated once, with a fixed random seed. {WRITES} different nodes each write"
+    " one key, one after another. A node can receive the same write from several peers.",
     measure,
     {
-        f"{name} {size}": figure._replace(what=f"{size:,} nodes: {figure.what}")
-        for size in SIZES
+        f"{name} {size}": figure._replace(what=f"{figure.what}, with {size:,} nodes")
         for name, figure in _FIGURES.items()
+        for size in SIZES
     },
 )

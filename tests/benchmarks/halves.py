@@ -80,15 +80,17 @@ def _assert_apart(half: Half, other: Half) -> None:
 
 
 CASE = Case(
-    "A partition",
-    f"Proxies drop all traffic between two halves of {NODES} nodes for {APART} s. The halves take"
-    f" {4 * ROUNDS} writes meanwhile, half of them to the same keys.",
+    "Recovery from a network partition",
+    f"Proxies split a cluster of {NODES} nodes into two halves, and drop all traffic between the"
+    f" halves for {APART} s. During that time, the cluster accepts {4 * ROUNDS} writes. Half of"
+    " these writes conflict, because both sides write the same keys.",
     halves,
     {
         "equal": Figure(
-            "the cluster is whole and equal again",
+            "Recovering after the partition ends",
             Unit.SECONDS,
-            "from the end of the partition until all list each other and have equal entries; once",
+            "Time until every node lists all the others as active and all nodes have the same"
+            " data. Measured once.",
         ),
     },
 )

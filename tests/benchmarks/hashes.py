@@ -43,12 +43,21 @@ def _restarts(node: NodeProcess) -> Values:
 
 
 CASE = Case(
-    "A million remembered deletes",
-    f"One node without keys, before and after its database gets {HASHES:,} random hashes of"
-    f" dropped tombstones. Medians of {STARTS} restarts.",
+    "A million deleted keys",
+    "Long after a key is deleted, a node still [keeps a hash of the key](reference/limits.md),"
+    " so that an outdated peer can't bring the key back. This benchmark compares an empty node"
+    f" before and after {HASHES:,} random hashes are added to its database.",
     hashes,
     {
-        "memory": Figure("the hashes add to the memory", Unit.MEGABYTES, "resident"),
-        "start": Figure("they add to a restart", Unit.SECONDS, "until `/readyz` says 200"),
+        "memory": Figure(
+            "Additional memory",
+            Unit.MEGABYTES,
+            f"Increase in resident memory. Median of {STARTS} restarts.",
+        ),
+        "start": Figure(
+            "Additional time to restart",
+            Unit.SECONDS,
+            f"Increase in the time until the node is ready. Median of {STARTS} restarts.",
+        ),
     },
 )

@@ -3,6 +3,8 @@
 import asyncio
 from typing import NamedTuple, Self
 
+import msgspec
+
 
 class Response(NamedTuple):
     """The parts of an answer that benchmarks need."""
@@ -47,3 +49,9 @@ class Connection:
     def close(self) -> None:
         """Close the socket."""
         self._writer.close()
+
+
+async def write_once(connection: Connection, key: str, value: object) -> None:
+    """Write a key, and check that the node accepted it."""
+    response = await connection.ask(post(msgspec.json.encode({"key": key, "value": value})))
+    assert response.status == 201, response

@@ -120,34 +120,50 @@ def _key(number: int) -> str:
 
 
 def _at_both_sizes(name: str, what: str, method: str) -> dict[str, Figure]:
+    method = f"{method} Median of {ROUNDS} requests."
     return {
-        f"{name}_few": Figure(f"{what}, among {FEW:,}", Unit.MILLISECONDS, method),
-        f"{name}_many": Figure(f"among {KEYS:,}", Unit.MILLISECONDS, "likewise"),
+        f"{name}_{size}": Figure(f"{what}, with {keys:,} keys stored", Unit.MILLISECONDS, method)
+        for size, keys in (("few", FEW), ("many", KEYS))
     }
 
 
 CASE = Case(
     "A million keys",
-    f"One node has {KEYS:,} keys of 11 bytes with values of 200 bytes; a second has {FEW:,}, for"
-    f" comparison. Each listing follows the write of a new key, and is a median of {ROUNDS}. The"
-    " other figures are measured once.",
+    f"One node stores {KEYS:,} keys. Each key is 11 bytes long and has a value of 200 bytes. For"
+    f" comparison, a separate node stores {FEW:,} keys. The benchmark writes a new key before"
+    " each request that lists or watches keys.",
     large,
     {
-        "memory": Figure("memory", Unit.MEGABYTES, "resident, after a restart"),
-        "database": Figure("database", Unit.MEGABYTES, "the SQLite file of the node that joined"),
-        "start": Figure("restart", Unit.SECONDS, "from the launch until `/readyz` says 200"),
-        "join": Figure(
-            "an empty node joins",
+        "memory": Figure(
+            "Memory", Unit.MEGABYTES, "Resident memory after a restart. Measured once."
+        ),
+        "start": Figure(
+            "Restarting the node",
             Unit.SECONDS,
-            "from its launch until it is ready and has all keys",
+            "Time from starting the process until the node is ready. Measured once.",
+        ),
+        "join": Figure(
+            "Adding an empty node",
+            Unit.SECONDS,
+            "Time from starting the new node until it is ready and has all the keys. Measured"
+            " once.",
+        ),
+        "database": Figure(
+            "Database size", Unit.MEGABYTES, "Size of the new node's SQLite file. Measured once."
         ),
         "written": Figure(
-            "what it writes to its disk", Unit.MEGABYTES, "as Linux counts it, from launch to stop"
+            "Data that the new node writes to disk",
+            Unit.MEGABYTES,
+            "Total from its start until it stops, as reported by Linux. Measured once.",
         ),
-        **_at_both_sizes("prefix", "list ten keys by prefix", "`GET /gossip/data?prefix=`"),
-        **_at_both_sizes("page", "list a late page of 100 keys", "`GET /gossip/data?after=`"),
+        **_at_both_sizes("prefix", "Listing ten keys by prefix", "`GET /gossip/data?prefix=`."),
         **_at_both_sizes(
-            "watch", "start to watch ten keys", "`Client.watch`, until the first current value"
+            "page", "Listing a page of 100 keys near the end", "`GET /gossip/data?after=`."
+        ),
+        **_at_both_sizes(
+            "watch",
+            "Starting to watch ten keys",
+            "Time until `Client.watch()` returns the first existing value.",
         ),
     },
 )

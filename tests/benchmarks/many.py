@@ -1,6 +1,7 @@
-"""Fifty to 150 real nodes, judged by what a watcher at each of them hears."""
+"""The same measurements on clusters of 5 to 150 real nodes, timed by a watcher on each node."""
 
 import asyncio
+import itertools
 import os
 import random
 import signal
@@ -12,26 +13,54 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from statistics import median
+from typing import NamedTuple
 
 import msgspec
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection
+from tests.benchmarks.http import Connection, write_once
+from tests.benchmarks.load import percentile
 from tests.benchmarks.nodes import PATIENCE, REST, cpu
-from tests.benchmarks.spreading import write_once
 from tests.benchmarks.streams import following
 from tests.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster, with_key
 from tests.support.process import NodeProcess
 
 WRITES = 20
+PAUSE = 0.5
+"""Seconds between single writes, so that replicating one doesn't delay the next."""
+PERCENTILE_WRITES = 300
+PERCENTILE_PAUSE = 0.1
 IN_A_ROW = 500
 VICTIMS = 3
 RESTARTS = 10
-CALM = 300
-"""Seconds for which the largest cluster rests."""
-PAUSE = 0.5
-"""Seconds between single writes, so that the copies of one do not delay the next."""
+IDLE = 60
+"""Seconds over which the idle CPU time is measured."""
+LONG_IDLE = 300
+"""Seconds over which false suspicions in an idle cluster are counted."""
+
+
+class Size(NamedTuple):
+    """How to start the cluster for one column of the table, and which rows to leave out."""
+
+    nodes: int
+    at_once: int
+    skipped: Collection[str]
+    keyed: bool = False
+    warm: bool = False
+
+
+# `p99` and `false_idle` take minutes, so each is measured at only one size.
+SIZES = (
+    Size(5, at_once=5, skipped={"false_idle", "tenth"}),
+    Size(20, at_once=20, skipped={"p99", "false_idle"}),
+    Size(50, at_once=50, skipped={"p99", "false_idle"}),
+    # If 100 nodes start together, they overload two cores and suspect each other for minutes.
+    Size(100, at_once=10, skipped={"p99", "false_idle"}),
+    # Two cores can run 220 nodes, but only while their shared host is quiet. Consecutive writes
+    # already overload them with 100 nodes.
+    Size(150, at_once=3, skipped={"p99", "row", "cpu"}, keyed=True, warm=True),
+)
 
 
 class Watchers:
@@ -40,8 +69,10 @@ class Watchers:
     def __init__(self) -> None:
         self.heard: dict[tuple[str, str], dict[int, float]] = {}
         """By the kind of the event and its key or member: the time at each port."""
-        self.crashed: set[str] = set()
-        """The ids of the nodes that `crash` has killed."""
+        self.stopped: set[str] = set()
+        """The IDs of the nodes that the benchmark has stopped, frozen or killed."""
+        self.lost = 0
+        """How often a watcher was told that any other node was lost."""
         self._news = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -60,6 +91,8 @@ class Watchers:
                         said = msgspec.json.decode(data)
                         event = kind.decode(), said.get("key") or said.get("nodeId")
                         self.heard.setdefault(event, {})[port] = time.perf_counter()
+                        if kind == b"peer_removed" and event[1] not in self.stopped:
+                            self.lost += 1
                     self._news.set()
 
     def count(self, kind: str) -> int:
@@ -76,10 +109,10 @@ class Watchers:
         return max(times.values())
 
 
-def many(size: int, at_once: int, checkout: Path | None = None) -> Values:
-    """Start the nodes of this checkout or of another, write, and let some of them fail."""
-    with started(size, at_once, checkout) as (nodes, seconds):
-        return {"start": seconds} | asyncio.run(_measure(nodes))
+def measure(size: Size) -> Values:
+    """Start a cluster, leave it idle, write to it, and then make some of its nodes fail."""
+    with started(size.nodes, size.at_once, keyed=size.keyed, warm=size.warm) as (nodes, seconds):
+        return {"start": seconds} | asyncio.run(_measure(nodes, size.skipped))
 
 
 @contextmanager
@@ -120,23 +153,42 @@ def started(
             nodes.kill()
 
 
-async def _measure(cluster: Cluster) -> Values:
-    watchers, nodes = Watchers(), cluster.nodes
+async def _measure(cluster: Cluster, skipped: Collection[str]) -> Values:
+    watchers, nodes, turns = Watchers(), cluster.nodes, itertools.count()
     for node in nodes:
         await watchers.watch(node)
-    singles = [await write(watchers, nodes, turn) for turn in range(WRITES)]
-    values = {"write": median(cost.elapsed for cost in singles)}
-    values["row"], values["cpu"] = await write(watchers, nodes, WRITES, IN_A_ROW)
+
+    async def single_writes(writes: int, pause: float) -> list[float]:
+        costs = [await write(watchers, nodes, next(turns), pause=pause) for _ in range(writes)]
+        return [cost.elapsed for cost in costs]
+
+    before = sum(map(cpu, nodes))
+    await asyncio.sleep(IDLE)
+    values = {"idle": (sum(map(cpu, nodes)) - before) * 60 / IDLE}
+    if "false_idle" not in skipped:
+        await asyncio.sleep(LONG_IDLE - IDLE)
+        values["false_idle"] = watchers.count("peer_suspected")
+    values["write"] = median(await single_writes(WRITES, PAUSE))
+    if "p99" not in skipped:
+        values["p99"] = percentile(await single_writes(PERCENTILE_WRITES, PERCENTILE_PAUSE), 0.99)
+    if "row" not in skipped:
+        values["row"], values["cpu"] = await write(watchers, nodes, next(turns), IN_A_ROW)
     await asyncio.to_thread(cluster.wait_whole, PATIENCE)
-    values["false"] = await _restart(watchers, cluster)
+    values["false_restart"] = await _restart(watchers, cluster)
     for name, fail in ("frozen", NodeProcess.pause), ("killed", NodeProcess.kill):
-        values[name] = median([await _fail(watchers, cluster, fail) for _ in range(VICTIMS)])
-    return values
+        times = [await _fail(watchers, cluster, victim, fail) for victim in nodes[-VICTIMS:]]
+        values[name] = median(times)
+    if "tenth" not in skipped:
+        await asyncio.sleep(10)
+        values["tenth"] = (await crash(watchers, nodes, len(nodes) // 10)).elapsed
+    return values | {"lost": watchers.lost}
 
 
-async def write(watchers: Watchers, nodes: list[NodeProcess], turn: int, count: int = 1) -> Cost:
-    """Measure from the first of so many writes at one node until all watchers have them all."""
-    await asyncio.sleep(PAUSE)
+async def write(
+    watchers: Watchers, nodes: list[NodeProcess], turn: int, count: int = 1, pause: float = PAUSE
+) -> Cost:
+    """Write `count` keys to one node, and measure until every watcher has received them all."""
+    await asyncio.sleep(pause)
     keys = [f"{turn}/{number}" for number in range(count)]
     writer = await Connection.open(nodes[turn % len(nodes)].port)
     before, began = sum(map(cpu, nodes)), time.perf_counter()
@@ -148,35 +200,45 @@ async def write(watchers: Watchers, nodes: list[NodeProcess], turn: int, count: 
 
 
 async def _restart(watchers: Watchers, nodes: Cluster) -> int:
-    """Restart some nodes in turn, the seed first; return how many suspicions the watchers heard."""
+    """Restart nodes one by one, starting with the bootstrap peer, and count the suspicions."""
     watchers.heard.clear()
     for node in nodes.nodes[:RESTARTS]:
+        watchers.stopped.add(node.client.node_id())
         await asyncio.to_thread(node.stop)
         await asyncio.to_thread(node.bring_up)
         await watchers.watch(node)
     await asyncio.to_thread(nodes.wait_whole)
+    watchers.stopped.clear()
     return watchers.count("peer_suspected")
 
 
-async def _fail(watchers: Watchers, nodes: Cluster, fail: Callable[[NodeProcess], None]) -> float:
-    """Seconds until the watchers of all other nodes hear that a node is suspected."""
+async def _fail(
+    watchers: Watchers, nodes: Cluster, victim: NodeProcess, fail: Callable[[NodeProcess], None]
+) -> float:
+    """Make a node fail, and return the seconds until all the others suspect it.
+
+    The node is restarted afterwards, so that the cluster keeps its size.
+    """
     # Without a pause, each failure would begin at the same point of the probes' period.
     await asyncio.sleep(3 + random.random())
-    victim = nodes.nodes.pop()
-    try:
-        victim_id = victim.client.node_id()
-        watchers.heard.clear()
-        began = time.perf_counter()
-        fail(victim)
-        return await watchers.all_heard("peer_suspected", victim_id, nodes.nodes) - began
-    finally:
-        victim.kill()
+    victim_id, others = victim.client.node_id(), [node for node in nodes if node is not victim]
+    watchers.stopped.add(victim_id)
+    watchers.heard.clear()
+    began = time.perf_counter()
+    fail(victim)
+    seconds = await watchers.all_heard("peer_suspected", victim_id, others) - began
+    await asyncio.to_thread(victim.kill)
+    await asyncio.to_thread(victim.bring_up)
+    await watchers.watch(victim)
+    await asyncio.to_thread(nodes.wait_whole, PATIENCE)
+    watchers.stopped.remove(victim_id)
+    return seconds
 
 
 async def crash(watchers: Watchers, nodes: list[NodeProcess], count: int) -> Cost:
     """Kill and remove so many nodes at once; measure until all watchers suspect them all."""
     ids = [each.client.node_id() for each in nodes[-count:]]
-    watchers.crashed.update(ids)
+    watchers.stopped.update(ids)
     for each in ids:
         watchers.heard.pop(("peer_suspected", each), None)
     victims = [nodes.pop() for _ in ids]
@@ -190,81 +252,99 @@ async def crash(watchers: Watchers, nodes: list[NodeProcess], count: int) -> Cos
     return Cost(max(heard) - began, sum(map(cpu, nodes)) - before)
 
 
-def most(size: int) -> Values:
-    """Let as many nodes as two cores can carry rest, take a write, and crash."""
-    with started(size, 3, keyed=True, warm=True) as (nodes, seconds):
-        return {"start": seconds} | asyncio.run(_rest_and_crash(nodes))
-
-
-async def _rest_and_crash(cluster: Cluster) -> Values:
-    watchers, nodes = Watchers(), cluster.nodes
-    for node in nodes:
-        await watchers.watch(node)
-    before = sum(map(cpu, nodes))
-    await asyncio.sleep(CALM)
-    values = {"idle": (sum(map(cpu, nodes)) - before) * 60 / CALM}
-    values["false"] = watchers.count("peer_suspected")
-    values["write"] = (await write(watchers, nodes, 1)).elapsed
-    for name, count in ("killed", 1), ("tenth", len(nodes) // 10):
-        await asyncio.sleep(10)
-        values[name] = (await crash(watchers, nodes, count)).elapsed
-    lost = (
-        at
-        for (kind, it), at in watchers.heard.items()
-        if kind == "peer_removed" and it not in watchers.crashed
-    )
-    return values | {"lost": sum(map(len, lost))}
-
-
-def _case(size: int, at_once: int, words: str, links: str) -> Case:
-    launched = "all others at once" if at_once == size else f"the others, {at_once} at a time,"
-    return Case(
-        f"{words} nodes",
-        f"They share the cores, and {links}. Each has a watcher, and a time ends when the last"
-        " watcher has the event. The writes begin a minute after the start.",
-        partial(many, size, at_once),
-        {
-            "start": Figure(
-                "all start through one bootstrap peer",
-                Unit.SECONDS,
-                f"from the launch of {launched} until each is ready and lists all; once",
-            ),
-            "write": Figure("a write is on all", Unit.MILLISECONDS, f"median of {WRITES}"),
-            "row": Figure(
-                f"{IN_A_ROW} writes in a row are on all",
-                Unit.SECONDS,
-                "one client awaits each response; once",
-            ),
-            "cpu": Figure("their CPU time", Unit.SECONDS, "of all nodes together"),
-            "killed": Figure("all suspect a crashed node", Unit.SECONDS, f"median of {VICTIMS}"),
-            "frozen": Figure("all suspect a frozen node", Unit.SECONDS, "likewise"),
-            "false": Figure(
-                "false suspicions in a rolling restart",
-                Unit.COUNT,
-                f"at all watchers, while {RESTARTS} nodes restart in turn, that peer first",
-            ),
-        },
-    )
-
-
-FIFTY = _case(50, 50, "Fifty", "all are linked to all")
-# If a hundred nodes start at once, they overload two cores and suspect each other for minutes.
-HUNDRED = _case(100, 10, "A hundred", "each is linked to a dozen or more")
-# Two cores of a shared host carry 220 nodes only until that host gets busy.
-MOST = Case(
-    "150 nodes",
-    "They have a cluster key, share the cores, and are forks of a process that has the tools for"
-    " development. Each has a watcher, and a time ends when the last watcher has the event.",
-    partial(most, 150),
-    {
-        "start": Figure(
-            "all start through one bootstrap peer", Unit.SECONDS, "three at a time; once"
-        ),
-        "idle": Figure("CPU time in an idle minute", Unit.SECONDS, "of all nodes together"),
-        "false": Figure("false suspicions at rest", Unit.COUNT, f"at all watchers, in {CALM} s"),
-        "write": Figure("a write is on all", Unit.MILLISECONDS, "once"),
-        "killed": Figure("all suspect a crashed node", Unit.SECONDS, "once"),
-        "tenth": Figure("all suspect a tenth that has crashed", Unit.SECONDS, "once"),
-        "lost": Figure("running members listed as lost", Unit.COUNT, "at all watchers"),
-    },
+TITLE = "Clusters of 5 to 150 nodes"
+SETUP = (
+    "This table shows how replication and failure detection change as a cluster grows. All the"
+    " nodes share the machine's cores, so the times for 20 or more nodes mostly show how long"
+    " the nodes wait for a core. Up to 64 nodes, every node connects to every other. In a"
+    " [larger cluster](operating/large-clusters.md), each node connects to a dozen or more of"
+    " the others."
 )
+METHOD = (
+    "After starting a cluster, the benchmark waits for a minute and then connects a watcher to"
+    " every node. A write or a failure is timed until the last watcher receives the event. The"
+    " 150-node cluster differs from the others in two ways. Its nodes have a cluster key, and"
+    " they are forked from a process that has already imported the code, which makes them start"
+    " faster."
+)
+FIGURES = {
+    "write": Figure(
+        "Replicating a write (median)",
+        Unit.MILLISECONDS,
+        f"A client sends {WRITES} writes, {PAUSE} s apart, to one node after another. Each"
+        " write is timed from sending the request.",
+    ),
+    "p99": Figure(
+        "Replicating a write (99th percentile)",
+        Unit.MILLISECONDS,
+        f"The client sends another {PERCENTILE_WRITES} writes in the same way,"
+        f" {PERCENTILE_PAUSE} s apart.",
+    ),
+    "row": Figure(
+        f"Replicating {IN_A_ROW} consecutive writes",
+        Unit.SECONDS,
+        "One client waits for each response before it sends the next write. The time starts"
+        " with the first request. Measured once.",
+    ),
+    "cpu": Figure(
+        f"CPU time for {IN_A_ROW} consecutive writes", Unit.SECONDS, "The total for all nodes."
+    ),
+    "killed": Figure(
+        "Detecting a crashed node",
+        Unit.MILLISECONDS,
+        "The benchmark kills a node with `SIGKILL`, which closes its connections. The time"
+        f" ends when all other nodes suspect it. Median of {VICTIMS} crashes.",
+    ),
+    "frozen": Figure(
+        "Detecting a frozen node",
+        Unit.SECONDS,
+        "The benchmark pauses a node with `SIGSTOP`, which leaves its connections open. The"
+        f" time ends when all other nodes suspect it. Median of {VICTIMS} pauses.",
+    ),
+    "tenth": Figure(
+        "Detecting a crash of 10% of the nodes",
+        Unit.SECONDS,
+        "The benchmark kills these nodes at the same moment. The time ends when all"
+        " remaining nodes suspect all of them. Measured once.",
+    ),
+    "start": Figure(
+        "Starting the cluster",
+        Unit.SECONDS,
+        "One node is already running, and is the bootstrap peer for the others. The time"
+        " ends when every node is ready and lists all the others. Up to 50 nodes, the"
+        " others start together. They start ten at a time in the 100-node cluster, and"
+        " three at a time in the 150-node cluster. Measured once.",
+    ),
+    "idle": Figure(
+        "CPU time per idle minute",
+        Unit.SECONDS,
+        f"The total for all nodes, during {IDLE} s without requests.",
+    ),
+    "false_idle": Figure(
+        "False suspicions while idle",
+        Unit.COUNT,
+        f"The number of times that a node suspects another during {LONG_IDLE} s without requests.",
+    ),
+    "false_restart": Figure(
+        "False suspicions in a rolling restart",
+        Unit.COUNT,
+        f"The number of times that a node suspects another while up to {RESTARTS} nodes"
+        " restart, one after another. The bootstrap peer restarts first.",
+    ),
+    "lost": Figure(
+        "Running nodes reported as lost",
+        Unit.COUNT,
+        "The number of times that a node reports a running node as lost, during all the"
+        " measurements.",
+    ),
+}
+CASES = {
+    f"nodes_{size.nodes}": Case(
+        f"{size.nodes} nodes",
+        METHOD,
+        partial(measure, size),
+        {name: figure for name, figure in FIGURES.items() if name not in size.skipped},
+    )
+    for size in SIZES
+}
+"""One case for each column, so that an interrupted run keeps the sizes that it has finished."""

@@ -103,27 +103,31 @@ async def _reply(listener: Stream, connection: Connection) -> None:
 
 CASE = Case(
     "Messages and queries",
-    "Five nodes, each with one client on an event stream. Each time runs from sending the request.",
+    "Applications can send [messages](clients/messages.md) through the cluster without storing"
+    " them. A query is a message that asks for replies. In this benchmark, each of five nodes"
+    " has one client that listens for messages. Each time is measured from sending the request.",
     messaging,
     {
         "message": Figure(
-            "a message is at all five listeners", Unit.MILLISECONDS, f"median of {ROUNDS}"
+            "Delivering a message to all five clients",
+            Unit.MILLISECONDS,
+            f"Median of {ROUNDS} messages.",
         ),
         "write": Figure(
-            "a write is at all five watchers",
+            "Delivering a write to a watcher on each node, for comparison",
             Unit.MILLISECONDS,
-            f"median of {ROUNDS}, in turn with the messages",
+            f"Median of {ROUNDS} writes, which alternate with the messages.",
         ),
         "query": Figure(
-            "a query has the replies of all five",
+            "Collecting the replies to a query from all five clients",
             Unit.MILLISECONDS,
-            f"each listener replies at once by HTTP; median of {ROUNDS}",
+            f"Each client replies immediately over HTTP. Median of {ROUNDS} queries.",
         ),
         "burst": Figure(
-            f"{BURST:,} messages are at all five listeners",
+            f"Delivering {BURST:,} messages to all five clients",
             Unit.SECONDS,
-            "100 bytes each, 1,000 in a request; all must arrive, and in order;"
-            f" median of {BURSTS}",
+            "Each request contains 1,000 messages of 100 bytes. Every message must arrive, in"
+            f" the right order. Median of {BURSTS} runs.",
         ),
     },
 )

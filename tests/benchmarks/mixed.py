@@ -10,14 +10,15 @@ from contextlib import AsyncExitStack
 from statistics import median
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.http import Connection
+from tests.benchmarks.http import Connection, write_once
 from tests.benchmarks.nodes import PATIENCE, TICK, cluster, key_count
-from tests.benchmarks.spreading import PAUSE, write_once
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings
 from tests.support.cluster import Cluster
 
 WRITES = 50
+PAUSE = 0.02
+"""Seconds between writes, so that the node replicates each one separately."""
 KEYS = 1_000
 ROUNDS = 3
 
@@ -70,19 +71,22 @@ async def _until(condition: Callable[[], bool]) -> None:
 
 
 CASE = Case(
-    "Beside doubles of legacy nodes",
-    "Three of our nodes, and three test doubles with the protocol and timers of legacy nodes.",
+    "A cluster that includes legacy nodes",
+    "Legacy nodes run the earlier TypeScript implementation, and can share a cluster with"
+    " gossipnode during a [migration](operating/migration.md). This benchmark uses three"
+    " gossipnode nodes and three fake legacy nodes. The fakes are written in Python, and have"
+    " the same protocol and timers as real legacy nodes.",
     mixed,
     {
         "to": Figure(
-            "a write at one of ours is on all three doubles",
+            "Replicating a write from a gossipnode node to all three fakes",
             Unit.MILLISECONDS,
-            f"from sending the `POST`; median of {WRITES}",
+            f"Measured from sending the write. Median of {WRITES} writes.",
         ),
         "from": Figure(
-            f"{KEYS:,} keys written at a double are on all of ours",
+            f"Replicating {KEYS:,} keys from a fake to all three gossipnode nodes",
             Unit.SECONDS,
-            f"from the last write; median of {ROUNDS} in a row",
+            f"Measured from the last write. Median of {ROUNDS} consecutive runs.",
         ),
     },
 )

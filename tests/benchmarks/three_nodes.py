@@ -202,44 +202,62 @@ def _client(nodes: Cluster) -> Client:
     return Client(_url(nodes))
 
 
-_MANY = f"{CONNECTIONS} connections for {SECONDS} s; median of {ROUNDS}"
 CASE = Case(
-    "Three nodes",
-    f"The clients use one of three nodes. The batches come first, and write {KEYS:,} keys with"
-    " values of 100 bytes.",
+    "Reads and writes in a three-node cluster",
+    f"The benchmark first fills the cluster with {KEYS:,} keys, each with a value of 100 bytes."
+    " All clients connect to the same node. `Client` is the [Python client](clients/keys.md).",
     three_nodes,
     {
-        "reads": Figure("reads", Unit.PER_SECOND, f"`GET /gossip/data/:key` on {_MANY}"),
-        "writes": Figure("durable writes", Unit.PER_SECOND, f"`POST /gossip/data` on {_MANY}"),
-        "single_writes": Figure(
-            "durable writes of one client",
+        "reads": Figure(
+            "Reads",
             Unit.PER_SECOND,
-            f"{SINGLE_KEYS} keys by `Client.set`, one after another; median of {ROUNDS}",
+            f"{CONNECTIONS} connections send `GET /gossip/data/:key` for {SECONDS} s. Median of"
+            f" {ROUNDS} runs.",
+        ),
+        "writes": Figure(
+            "Durable writes",
+            Unit.PER_SECOND,
+            f"{CONNECTIONS} connections send `POST /gossip/data` for {SECONDS} s. Median of"
+            f" {ROUNDS} runs.",
+        ),
+        "single_writes": Figure(
+            "Durable writes from a single client",
+            Unit.PER_SECOND,
+            f"The client calls `Client.set()` for {SINGLE_KEYS} keys, one after another. Median"
+            f" of {ROUNDS} runs.",
         ),
         "watchers": Figure(
-            f"a change is at {WATCHERS:,} watchers",
+            f"Notifying {WATCHERS:,} watchers of a write",
             Unit.MILLISECONDS,
-            f"from sending the `POST` until the last event stream has it; median of {ROUNDS}"
-            f" times {CHANGES}",
+            "Time from sending the write until the last watcher receives the event. Median of"
+            f" {ROUNDS} runs of {CHANGES} writes each.",
         ),
         "batches": Figure(
-            "keys written in batches",
+            "Keys written in batches",
             Unit.PER_SECOND,
-            "by `Client.batch`, 1,000 in a request, until all three have all; once",
+            "`Client.batch()` sends 1,000 keys per request. The run ends when all three nodes"
+            f" have all {KEYS:,} keys. Measured once.",
         ),
         "memory": Figure(
-            f"memory with {KEYS:,} keys", Unit.MEGABYTES, "resident, after the batches; median node"
+            f"Memory per node with {KEYS:,} keys",
+            Unit.MEGABYTES,
+            "Resident memory after the keys are written. Median of the three nodes.",
         ),
         "restart": Figure(
-            "a restart with them", Unit.SECONDS, "from the launch until `/readyz` says 200; once"
+            f"Restarting a node with {KEYS:,} keys",
+            Unit.SECONDS,
+            "Time from starting the process until the node is ready. Measured once.",
         ),
         "join": Figure(
-            "an empty node joins",
+            "Adding an empty node",
             Unit.SECONDS,
-            "from its launch until it is ready and has all keys; once",
+            "Time from starting the process until the node is ready and has all the keys."
+            " Measured once.",
         ),
         "command": Figure(
-            "`gossipnode get`", Unit.MILLISECONDS, f"from launch to exit; median of {ROUNDS}"
+            "Running the `gossipnode get` command",
+            Unit.MILLISECONDS,
+            f"Time from starting the command until it exits. Median of {ROUNDS} runs.",
         ),
     },
 )

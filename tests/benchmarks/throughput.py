@@ -55,22 +55,27 @@ def write(number: int) -> bytes:
     return post(_encode({"key": f"key-{number}", "value": number}))
 
 
-_READS = "`GET /gossip/data/:key` of one small value"
-_WRITES = "`POST /gossip/data`, durable"
+_READS = "`GET /gossip/data/:key` for one small value."
+_WRITES = "`POST /gossip/data`."
 CASE = Case(
     "Servers",
-    f"One node without peers, and {CONNECTIONS} connections with one request at a time on each."
-    f" Medians of {ROUNDS} loads of {SECONDS} s, at the servers in turn.",
+    "This benchmark compares the web server that is built into `rungossip` with Daphne, on a"
+    f" node that has no peers. A client opens {CONNECTIONS} connections and sends one request at"
+    f" a time on each. Each result is the median of {ROUNDS} runs of {SECONDS} s, and the runs"
+    " alternate between the servers. By default, API requests skip Django's middleware. [Some"
+    " Django settings](reference/project.md) send them through the middleware, which is much"
+    " slower.",
     throughput,
     {
-        "rungossip_reads": Figure("reads under `rungossip`", Unit.PER_SECOND, _READS),
-        "daphne_reads": Figure("reads under Daphne", Unit.PER_SECOND, "likewise"),
+        "rungossip_reads": Figure("Reads with `rungossip`", Unit.PER_SECOND, _READS),
+        "daphne_reads": Figure("Reads with Daphne", Unit.PER_SECOND, _READS),
         "long_path_reads": Figure(
-            "reads on the long path",
+            "Reads with `rungossip`, through Django's middleware",
             Unit.PER_SECOND,
-            "likewise, under `rungossip` with a permission class that allows all",
+            f"{_READS} Django REST framework's default permission class is set to `AllowAny`,"
+            " which is one of those settings.",
         ),
-        "rungossip_writes": Figure("writes under `rungossip`", Unit.PER_SECOND, _WRITES),
-        "daphne_writes": Figure("writes under Daphne", Unit.PER_SECOND, "likewise"),
+        "rungossip_writes": Figure("Durable writes with `rungossip`", Unit.PER_SECOND, _WRITES),
+        "daphne_writes": Figure("Durable writes with Daphne", Unit.PER_SECOND, _WRITES),
     },
 )

@@ -65,16 +65,18 @@ def _round(site: NodeProcess) -> Values:
 
 
 _APPLICATION = "django.core.wsgi:get_wsgi_application()"
-_HITS = f"mean of {CALLS:,} hits, the first after a write"
-_MISSES = f"mean of {CALLS:,} misses"
+_HITS = f"Mean of {CALLS:,} `get()` calls per request, starting right after a write."
+_MISSES = f"Mean of {CALLS:,} `get()` calls per request."
 CASE = Case(
-    "Django's cache, in a process of gunicorn",
-    f"As above, in a WSGI process beside `rungossip`. Medians of {ROUNDS} requests.",
+    "Django's cache API under WSGI",
+    "This benchmark uses the same view and backends as the ASGI benchmark. Here, the view runs"
+    " in a Gunicorn worker, and the node runs in a separate `rungossip` process. Each result is"
+    f" the median of {ROUNDS} requests.",
     wsgi_reads,
     {
-        "gossip_get": Figure("`get` of `GossipCache`", Unit.MICROSECONDS, _HITS),
-        "redis_get": Figure("`get` of Redis", Unit.MICROSECONDS, "likewise"),
-        "gossip_miss": Figure("a miss of `GossipCache`", Unit.MICROSECONDS, _MISSES),
-        "redis_miss": Figure("a miss of Redis", Unit.MICROSECONDS, "likewise"),
+        "gossip_get": Figure("Cache hit with `GossipCache`", Unit.MICROSECONDS, _HITS),
+        "redis_get": Figure("Cache hit with `RedisCache`", Unit.MICROSECONDS, _HITS),
+        "gossip_miss": Figure("Cache miss with `GossipCache`", Unit.MICROSECONDS, _MISSES),
+        "redis_miss": Figure("Cache miss with `RedisCache`", Unit.MICROSECONDS, _MISSES),
     },
 )

@@ -1,6 +1,5 @@
 """The code of `docs/clients/nodejs.md`, with the packages that it names and real nodes."""
 
-import json
 import os
 import re
 import subprocess
@@ -107,10 +106,8 @@ def test_a_generated_client_compiles_without_casts_and_runs(tmp_path: Path) -> N
     ) as node:
         url = f"http://127.0.0.1:{node.port}"
         node.client.set("prices/tea", 3)
-        [generate] = re.findall(r"^npx (.*)$", PAGE, re.MULTILINE)
+        generate, compile_client = re.findall(r"^npx (.*)$", PAGE, re.MULTILINE)
         run(tmp_path, "npx", *generate.replace("http://localhost:3001", url).split())
         (tmp_path / "client.ts").write_text(code("ts", url) + MISTAKES)
-        options = {"strict": True, "module": "nodenext", "target": "es2022", "types": []}
-        (tmp_path / "tsconfig.json").write_text(json.dumps({"compilerOptions": options}))
-        run(tmp_path, "npx", "tsc")
+        run(tmp_path, "npx", *compile_client.split())
         assert run(tmp_path, "node", "client.js") == "3 [ 'pricing' ] 1\n"

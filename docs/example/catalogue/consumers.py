@@ -14,7 +14,7 @@ class Prices(AsyncWebsocketConsumer):
     """Sends the prices whenever a sale begins or ends, at any instance."""
 
     async def connect(self):
-        """Join the group first and read then, so that no change falls in between."""
+        """Join the group before reading the prices, so that no change is missed."""
         try:
             group = await layer.entries_group()
         except (services.NoEngine, services.Unavailable):

@@ -1,11 +1,14 @@
 """Runs the commands of docs/operating/processes.md and docs/operating/admin.md."""
 
+import re
+import socket
 from contextlib import closing
 
 import pytest
 
 from tests.support.admin_browser import Browser
-from tests.support.manual import Command
+from tests.support.manual import Command, text_of
+from tests.support.scaled import ScaledNode
 from tests.support.stage import Stage
 from tests.support.system import program
 
@@ -23,3 +26,16 @@ def test_daphne_serves_a_worker_and_the_first_user_opens_the_admin(stage: Stage)
     with closing(Browser(stage.nodes[0])) as browser:
         browser.log_in()
         assert "flags/dark" in browser.get("/admin/gossip/entryrow/")
+
+
+def test_worker_info_example_shows_active_worker_of_node_with_redis(stage: Stage) -> None:
+    program("curl")
+    # Only a node with Redis has this metric, and the page's console blocks start no such node.
+    example = re.search(
+        r"```shell\n(curl .*gossip_worker_info.*)\n```\n\n```text\n(.*)\n```",
+        text_of("docs/operating/processes.md"),
+    )
+    with ScaledNode(stage.directory / "scaled", web=1, workers=2) as scaled:
+        command = example[1].replace("3001", str(scaled.web[0].port))
+        process = f"{socket.gethostname()}:{scaled.active.pid}"
+        stage.perform(Command(command, re.sub(r"…:\d+", process, example[2])))

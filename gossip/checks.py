@@ -3,20 +3,20 @@
 | id | what |
 |---|---|
 | `gossip.E002` | the `Host` header is not checked |
-| `gossip.E003` | sessions are kept in the replicated state |
-| `gossip.E004` | pages or their fragments are cached in the replicated state |
+| `gossip.E003` | sessions are stored in `GossipCache` |
+| `gossip.E004` | pages or their fragments are cached in `GossipCache` |
 | `gossip.E005` | django-constance is too old for our backend |
 | `gossip.E006` | the node's database is neither SQLite nor PostgreSQL |
 | `gossip.I001` | the node ignores a variable of the host project; only with `check --deploy` |
 | `gossip.W001` | a variable has a value that probably does not do what was intended |
-| `gossip.W002` | SQLite may lose acknowledged writes, or fail beside another writer |
+| `gossip.W002` | SQLite may lose acknowledged writes, or fail when another connection is writing |
 | `gossip.W003` | SQLite may damage the database when two connections write |
 | `gossip.W004` | any node can join the cluster; only with `check --deploy` |
 | `gossip.W005` | `runserver` starts no node |
-| `gossip.W006` | the default cache is the replicated state |
-| `gossip.W007` | django-waffle or django-constance caches its objects in the replicated state |
-| `gossip.W008` | consumers on `RedisChannelLayer` fail after some quiet seconds |
-| `gossip.W009` | django-cachalot or django-dbbackup takes the node's database for the site's |
+| `gossip.W006` | the default cache is `GossipCache` |
+| `gossip.W007` | django-waffle or django-constance caches its objects in `GossipCache` |
+| `gossip.W008` | consumers on `RedisChannelLayer` fail after a few seconds without a message |
+| `gossip.W009` | django-cachalot or django-dbbackup also uses the node's database |
 | `gossip.W010` | a setting of a standalone project does not have the effect that it suggests |
 | `gossip.W011` | the tables of a standalone project are in the node's database |
 | `gossip.W012` | a standalone project with an added app keeps its sessions in cookies |
@@ -61,7 +61,9 @@ _CACHED_PAGES = (
 )
 _LOGIN_REQUIRED = "django.contrib.auth.middleware.LoginRequiredMiddleware"
 _MODEL_PERMISSIONS = "rest_framework.permissions.DjangoModelPermissions"
-_SET_REDIS = "Set GOSSIP_REDIS_URL instead: it configures the layer and the node's cache."
+_SET_REDIS = (
+    "Set GOSSIP_REDIS_URL instead. It configures both the channel layer and the node's cache."
+)
 _CONSTANCE_DATABASE = "constance.backends.database.DatabaseBackend"
 _OUR_BACKEND = "gossip.constance.GossipBackend"
 _OLDEST_CONSTANCE = (4, 1, 3)
@@ -78,9 +80,13 @@ def node_settings(**_: Any) -> list[CheckMessage]:
 
 def ignored_variables(**_: Any) -> list[CheckMessage]:
     """Return I001 for each variable that the node leaves to the host project."""
-    hint = "To give the node a value of its own, set it in the dict GOSSIP."
+    hint = "To give the node its own value, set the variable in the GOSSIP dictionary."
     return [
-        Info(f"The node ignores {name}: it cannot use the value.", hint=hint, id="gossip.I001")
+        Info(
+            f"The node ignores the environment variable {name}, because its value is invalid.",
+            hint=hint,
+            id="gossip.I001",
+        )
         for name in settings.GOSSIP.ignored
     ]
 
@@ -93,8 +99,8 @@ def host_header(**_: Any) -> list[CheckMessage]:
     """
     if HOST_CHECK in settings.MIDDLEWARE or settings.GOSSIP.embedded:
         return []
-    hint = f'Add "{HOST_CHECK}" to MIDDLEWARE, before what answers requests.'
-    return [Error("Requests are answered whatever their Host.", hint=hint, id="gossip.E002")]
+    hint = f'Add "{HOST_CHECK}" to MIDDLEWARE, before any middleware that returns responses.'
+    return [Error("The Host header of requests isn't validated.", hint=hint, id="gossip.E002")]
 
 
 def project_settings(**_: Any) -> list[CheckMessage]:
@@ -105,24 +111,30 @@ def project_settings(**_: Any) -> list[CheckMessage]:
 
 def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
     if settings.CACHES.get(NODE_CACHE, cache := node_cache_of(node)) != cache:
-        yield f'The node does not use CACHES["{NODE_CACHE}"] as you set it.', _SET_REDIS
+        yield f'The node ignores your changes to CACHES["{NODE_CACHE}"].', _SET_REDIS
     layer = getattr(settings, "CHANNEL_LAYERS", {}).get("default", {})
     if node.redis_url is None and "redis" in layer.get("BACKEND", "").lower():
-        text = "The processes of the node do not find each other by the Redis of CHANNEL_LAYERS."
+        text = "The node's processes don't use the Redis server in CHANNEL_LAYERS to communicate."
         yield text, _SET_REDIS
     classes = getattr(settings, "REST_FRAMEWORK", {}).get("DEFAULT_PERMISSION_CLASSES", ())
     if _LOGIN_REQUIRED in settings.MIDDLEWARE and not classes:
         yield (
-            "LoginRequiredMiddleware leaves the node's API open, as every view of REST framework.",
+            (
+                "LoginRequiredMiddleware doesn't protect the node's API, because REST framework"
+                " views are exempt from it."
+            ),
             'Set "DEFAULT_PERMISSION_CLASSES" in REST_FRAMEWORK.',
         )
     if any(_extends(each, [_MODEL_PERMISSIONS]) for each in classes):
         yield (
-            "The node's views have no model, so they fail under DjangoModelPermissions.",
-            "Give that class to your own views, and choose another default.",
+            "The node's views have no model, so they fail with DjangoModelPermissions.",
+            "Set that permission class on your own views, and choose a different default.",
         )
     for route in _hidden_routes(get_resolver().url_patterns):
-        yield f"The node answers at /{route} before your view.", "Put yours first in `urlpatterns`."
+        yield (
+            f"Your view at /{route} is hidden by one of the node's URL patterns.",
+            "Move your pattern before the node's patterns in `urlpatterns`.",
+        )
 
 
 def _hidden_routes(patterns: Iterable[Any], start: str = "") -> Iterator[str]:
@@ -145,14 +157,15 @@ def shared_database(**_: Any) -> list[CheckMessage]:
     if node.embedded or is_tested() or not _shares_database(node):
         return []
     text = (
-        "Your tables are in the node's database. They are lost when you replace that, `loaddata`"
-        " and `flush` change the node's keys, your transactions and the node's hinder each other,"
-        " and no second node can use that database."
+        "Your tables are in the node's database, so they are lost if you replace that database. In"
+        " addition, `loaddata` and `flush` change the node's keys, your transactions and the"
+        " node's can block each other, and you can't share the database with a second node."
     )
     hint = (
-        f"Move the data as {MOVE_GUIDE} says, with `GOSSIP, DATABASES = separate(GOSSIP, DATABASES,"
-        ' BASE_DIR / "db.sqlite3")` from gossip.conf.backends in the settings. A node on several'
-        " machines must stay on PostgreSQL: add `node_url=` with a database of its own."
+        f"Follow {MOVE_GUIDE} to move the data. In your settings, import `separate` from"
+        " gossip.conf.backends and add `GOSSIP, DATABASES = separate(GOSSIP, DATABASES, BASE_DIR /"
+        ' "db.sqlite3")`. If the node\'s processes run on several machines, also pass `node_url=`'
+        " with a separate PostgreSQL database for the node."
     )
     return [CheckWarning(text, hint=hint, id="gossip.W011")]
 
@@ -177,8 +190,9 @@ def cookie_sessions(**_: Any) -> list[CheckMessage]:
     if settings.SESSION_ENGINE != _COOKIE_SESSIONS or not has_added_app():
         return []
     text = (
-        "Sessions are signed cookies. A client can read what your apps put there, such as a mailed"
-        " login code, and a copied cookie stays valid after the logout."
+        "Sessions are stored in signed cookies. Users can read anything that your apps store in"
+        " the session, such as an emailed login code, and a stolen cookie stays valid after"
+        " logout."
     )
     lines = '`SESSION_ENGINE = "django.contrib.sessions.backends.db"`'
     if not apps.is_installed("django.contrib.sessions"):
@@ -194,8 +208,9 @@ def wildcard_host(**_: Any) -> list[CheckMessage]:
     if "*" not in settings.ALLOWED_HOSTS or not (has_added_app() or _validates_origins()):
         return []
     text = (
-        'Only the node takes "*" in ALLOWED_HOSTS for its own hosts. Other packages take it for'
-        " every host: Channels' AllowedHostsOriginValidator admits the pages of any site."
+        'ALLOWED_HOSTS contains "*". The node still accepts only its own host names, but other'
+        " packages accept every host. For example, Channels' AllowedHostsOriginValidator allows"
+        " WebSocket connections from any website."
     )
     hint = (
         "Set `ALLOWED_HOSTS = [*GOSSIP.allowed_hosts]`, and add any other name or IP address by"
@@ -232,7 +247,10 @@ def durable_sqlite(**_: Any) -> list[CheckMessage]:
         'Set OPTIONS to {"transaction_mode": "IMMEDIATE", "init_command":'
         ' "PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL;"}.'
     )
-    text = "SQLite may lose acknowledged writes, or fail beside another writer."
+    text = (
+        "With the current SQLite options, the node may lose acknowledged writes, or fail when"
+        " another connection is writing."
+    )
     return [CheckWarning(text, hint=hint, id="gossip.W002")]
 
 
@@ -247,8 +265,10 @@ def sound_sqlite(
     avoided = "factory" in database.get("OPTIONS", {})
     if sound or avoided or not database["ENGINE"].endswith("sqlite3"):
         return []
+    release = ".".join(map(str, version))
     text = (
-        f"SQLite {'.'.join(map(str, version))} may damage the database where two connections write."
+        f"SQLite {release} has a bug that can corrupt the database when two connections write to"
+        " it."
     )
     hint = (
         'Use SQLite 3.51.3 or newer, or add "factory": gossip.stores.sqlite.Connection to OPTIONS.'
@@ -260,8 +280,8 @@ def admission(**_: Any) -> list[CheckMessage]:
     """Return W004 if other machines reach the node and any node may join."""
     if not settings.GOSSIP.admits_strangers:
         return []
-    text = "Whoever reaches this node can take part in the cluster and write."
-    hint = "Set GOSSIP_CLUSTER_KEYS_FILE, and see docs/operating/cluster-keys.md."
+    text = "Anyone who can reach this node can join the cluster and write data."
+    hint = "Set GOSSIP_CLUSTER_KEYS_FILE. See docs/operating/cluster-keys.md."
     return [CheckWarning(text, hint=hint, id="gossip.W004")]
 
 
@@ -273,8 +293,10 @@ def runserver(*, arguments: Sequence[str] = sys.argv, **_: Any) -> list[CheckMes
     is_asgi = settings.GOSSIP.embedded and getattr(settings, "ASGI_APPLICATION", None)
     if not is_asgi or apps.is_installed("daphne") or launch(arguments).command != "runserver":
         return []
-    hint = 'Put "daphne" into INSTALLED_APPS, before "django.contrib.staticfiles".'
-    return [CheckWarning("`runserver` starts no node.", hint=hint, id="gossip.W005")]
+    hint = 'Add "daphne" to INSTALLED_APPS, before "django.contrib.staticfiles".'
+    return [
+        CheckWarning("`runserver` won't start a node without Daphne.", hint=hint, id="gossip.W005")
+    ]
 
 
 def cached_sessions(**_: Any) -> list[CheckMessage]:
@@ -282,7 +304,10 @@ def cached_sessions(**_: Any) -> list[CheckMessage]:
     store = f"{settings.SESSION_ENGINE}.SessionStore"
     if not (_is_replicated(settings.SESSION_CACHE_ALIAS) and _extends(store, _CACHED_SESSIONS)):
         return []
-    text = "Sessions are kept in the replicated state, which peers and HTTP clients read and write."
+    text = (
+        "Sessions are stored in GossipCache, where other nodes and HTTP clients can read and"
+        " change them."
+    )
     hint = "Set SESSION_CACHE_ALIAS to a cache with another backend."
     return [Error(text, hint=hint, id="gossip.E003")]
 
@@ -296,7 +321,10 @@ def cached_pages(**_: Any) -> list[CheckMessage]:
         hints.append("Set CACHE_MIDDLEWARE_ALIAS to a cache with another backend.")
     if _is_replicated("template_fragments"):
         hints.append('Give the cache "template_fragments" another backend.')
-    text = "Pages are cached in the replicated state, which peers and HTTP clients read and write."
+    text = (
+        "Pages are cached in GossipCache, where other nodes and HTTP clients can read and change"
+        " them."
+    )
     return [Error(text, hint=hint, id="gossip.E004") for hint in hints]
 
 
@@ -305,9 +333,10 @@ def default_cache(**_: Any) -> list[CheckMessage]:
     if not _is_replicated("default"):
         return []
     text = (
-        "The default cache is the replicated state: `cache_page` and other apps will write to it."
+        "The default cache is GossipCache, so anything that `cache_page` or another app caches is"
+        " replicated to all nodes."
     )
-    hint = 'Give GossipCache an alias of its own, such as "gossip".'
+    hint = 'Give GossipCache its own alias in CACHES, such as "gossip".'
     return [CheckWarning(text, hint=hint, id="gossip.W006")]
 
 
@@ -328,7 +357,7 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
             "Set CONSTANCE_DATABASE_CACHE_BACKEND to a cache with another backend, or set"
             ' CONSTANCE_BACKEND to "gossip.constance.GossipBackend".'
         )
-    text = "{} caches Python objects, and GossipCache stores only JSON."
+    text = "{} caches Python objects, but GossipCache can store only JSON."
     return [
         CheckWarning(text.format(app), hint=hint, id="gossip.W007") for app, hint in hints.items()
     ]
@@ -337,8 +366,8 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
 def all_databases(**_: Any) -> list[CheckMessage]:
     """Return W009 for each known app that works on all databases, and so on the node's."""
     harms = {
-        "cachalot": "caches queries of the node's database, so pages show old or foreign values",
-        "dbbackup": "copies the node's database too, and fails where no node has run",
+        "cachalot": "caches the node's queries, so pages may show stale values or another node's",
+        "dbbackup": "also backs up the node's database, and fails where no node has run",
     }
     alias, messages = settings.GOSSIP.database_alias, list[CheckMessage]()
     others = [each for each in settings.DATABASES if each != alias]
@@ -361,7 +390,10 @@ def old_constance(**_: Any) -> list[CheckMessage]:
     # Compare the name, because the backend cannot be imported with the oldest versions.
     if not too_old or getattr(settings, "CONSTANCE_BACKEND", "") != _OUR_BACKEND:
         return []
-    text = f"django-constance {installed} is too old for {_OUR_BACKEND}: it fails, or loses values."
+    text = (
+        f"django-constance {installed} is too old for {_OUR_BACKEND}, and may raise errors or lose"
+        " values."
+    )
     hint = f"Install django-constance {'.'.join(map(str, _OLDEST_CONSTANCE))} or newer."
     return [Error(text, hint=hint, id="gossip.E005")]
 
@@ -384,8 +416,8 @@ def layer_timeouts(**_: Any) -> list[CheckMessage]:
             if isinstance(timeout, int | float) and timeout <= blocks:
                 # Name the host by its index, because its address may contain a password.
                 text = (
-                    f"Consumers on the channel layer {alias!r} fail after {timeout:g} quiet"
-                    f" seconds: the socket of hosts[{index}] times out while the layer waits."
+                    f"Consumers on the channel layer {alias!r} fail after {timeout:g} seconds"
+                    f" without a message, because the socket of hosts[{index}] times out."
                 )
                 messages.append(CheckWarning(text, hint=hint, id="gossip.W008"))
     return messages

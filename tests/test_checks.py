@@ -62,7 +62,7 @@ def test_only_the_checks_for_deployment_name_an_ignored_variable(settings: Setti
     [message] = run_checks(tags=["gossip"], include_deployment_checks=True)
     assert (message.id, message.msg) == (
         "gossip.I001",
-        "The node ignores PUBLIC_URL: it cannot use the value.",
+        "The node ignores the environment variable PUBLIC_URL, because its value is invalid.",
     )
 
 

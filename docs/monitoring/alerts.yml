@@ -8,17 +8,17 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.member }} has not answered since {{ $value | humanizeTimestamp }}"
-          action: Look at its machine, its process and its log, and start it again. If it will not return, forget it in the admin.
+          summary: "{{ $labels.member }} has not responded since {{ $value | humanizeTimestamp }}"
+          action: Check the member's machine, process and log, and start the member again. If it is gone for good, remove it with `gossipnode forget` or in the admin.
 
-      # A member that stops in order is no longer a target, and health does not name it.
+      # A member that shuts down gracefully is no longer scraped, and isn't a health problem.
       - alert: GossipMemberAbsent
         expr: max by (job) (gossip_members{status="absent"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Members that stopped and have not returned: {{ $value }}"
-          action: "`gossipnode members --status absent` names them. Start them again, or forget those that will not return."
+          summary: "Members that shut down and have not returned: {{ $value }}"
+          action: List them with `gossipnode members --status absent`. Start them again, or remove those that are gone for good with `gossipnode forget`.
 
       - alert: GossipNodeDown
         expr: up{job="gossipnode"} == 0
@@ -26,32 +26,32 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
-          action: Look whether the process runs, and whether Prometheus reaches it. If the node is gone for good, forget it, or remove its static target.
+          action: Check that the node is running and that Prometheus can reach it. If the node is gone for good, remove it with `gossipnode forget`, or delete its static target.
 
       - alert: GossipStoreFailing
         expr: gossip_journal_failing == 1
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot store anything and refuses writes"
-          action: Make room on its disk, or look at its database server. The node goes on by itself.
+          summary: "{{ $labels.instance }} cannot write to its database and is rejecting writes"
+          action: Free space on the node's disk, or check its database server. Writes then resume automatically.
 
       - alert: GossipStateNearQuota
         expr: gossip_quota_used_ratio >= 0.8
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its quota"
-          action: Stop the writer that fills it and delete keys, or raise GOSSIP_MAX_STATE_BYTES on all nodes.
+          summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its storage quota"
+          action: Stop the client that is filling the quota and delete keys that you no longer need, or raise GOSSIP_MAX_STATE_BYTES on all nodes.
 
-      # A node refuses the write that would cross the quota, so its state stays a little below.
+      # A node rejects any write that would exceed the quota, so usage stays just below 100%.
       - alert: GossipStateFull
         expr: gossip_quota_used_ratio >= 0.97
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses writes that grow its state, or soon will"
-          action: Stop the writer that fills it and delete keys, or raise GOSSIP_MAX_STATE_BYTES on all nodes.
+          summary: "{{ $labels.instance }} has almost no storage quota left, so writes that add data may fail"
+          action: Stop the client that is filling the quota and delete keys that you no longer need, or raise GOSSIP_MAX_STATE_BYTES on all nodes.
 
       - alert: GossipKeysDamaged
         expr: gossip_damaged_keys > 0
@@ -59,44 +59,44 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Damaged keys on {{ $labels.instance }}: {{ $value }}"
-          action: Check its disk. Its health names the keys; write or delete those that no peer supplies.
+          action: Check the node's disk. `gossipnode health` lists the damaged keys. If no peer has a key, write it again or delete it.
 
       - alert: GossipNodeIncomplete
         expr: gossip_complete == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} still lacks data of its cluster"
-          action: Its health says whether it is fetching, has lost its source, or lacks room. Keep the other nodes running.
+          summary: "{{ $labels.instance }} is still missing some of the cluster's data"
+          action: Keep the other nodes running. Run `gossipnode health` to see whether the node is still fetching data, has lost the peer that had the data, or has reached its quota.
 
       - alert: GossipClockOff
         expr: gossip_health_reason{kind="clock"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.instance }} differs from those of the others"
-          action: Synchronise the clocks, with NTP for example.
+          summary: "The clock of {{ $labels.instance }} differs from the other members' clocks"
+          action: Synchronize the clocks of all machines, for example with NTP.
 
       - alert: GossipStandbyLost
         expr: gossip_health_reason{kind="standby"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has lost its standby"
-          action: Start another worker. Until then the node stops with the one that runs it.
+          summary: "{{ $labels.instance }} has lost its standby worker"
+          action: Start another worker. Until you do, the node will stop if its active worker stops.
 
       - alert: GossipOpenToStrangers
         expr: gossip_admits_strangers == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Whoever reaches {{ $labels.instance }} can take part in the cluster"
-          action: Give the nodes keys (docs/operating/cluster-keys.md), or keep the port to a network that you trust.
+          summary: "Anyone who can reach {{ $labels.instance }} can join the cluster"
+          action: Give all nodes a cluster key (see docs/operating/cluster-keys.md), or allow access to the port only from a trusted network.
 
       - alert: GossipTrouble
         expr: gossip_health_reason{kind!~"catching-up|clock|damaged|journal|lost|offline|quota|standby|starting|stopping"} == 1
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} reports trouble: {{ $labels.kind }}"
-          action: The node's status page and /gossip/health say more.
+          summary: "{{ $labels.instance }} reports a health problem: {{ $labels.kind }}"
+          action: Open the node's status page, which explains the problem and what to do. The details are also in /gossip/health.

@@ -11,8 +11,8 @@ from django.template.loader import render_to_string
 from gossip.utils.log import get_logger
 
 NO_COOKIE = (
-    "The browser sent no cookie. Where PUBLIC_URL begins with https://, cookies travel over TLS"
-    " alone: open the page below PUBLIC_URL."
+    "The browser sent no cookie. If PUBLIC_URL starts with https://, cookies are sent only over"
+    " HTTPS, so open the admin at that URL."
 )
 
 _log = get_logger()
@@ -54,8 +54,9 @@ def form_refused(request: HttpRequest, reason: str = "") -> HttpResponseForbidde
     origin = request.headers.get("Origin")
     if origin not in {None, f"{request.scheme}://{request.get_host()}"}:
         text = (
-            f"The form came from {origin}, and reached this node as {request.get_host()}. A proxy"
-            " has to pass `Host` on as it is, or PUBLIC_URL to name the origin of the form."
+            f"The form came from {origin}, but the request reached this node as"
+            f" {request.get_host()}. Configure your proxy to pass the Host header on unchanged, or"
+            " set PUBLIC_URL to the form's origin."
         )
     return HttpResponseForbidden(
         f"The CSRF check failed. {text}\n", content_type="text/plain; charset=utf-8"

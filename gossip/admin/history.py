@@ -1,8 +1,10 @@
 """The History page of the admin."""
 
 from collections.abc import Iterable
-from typing import ClassVar
+from copy import copy
+from typing import Any, ClassVar, cast
 
+from django.contrib.admin.views.main import ChangeList
 from django.db.models import Model
 from django.http import HttpRequest
 
@@ -18,6 +20,18 @@ class HistoryAdmin(MemoryListAdmin):
     list_display_links = None
     search_help_text = "Search by member name, event or date."
     filters: ClassVar = {"trouble": lambda line: line.trouble}
+    change_list_template = "gossip/admin/history_list.html"
+
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        """Add a copy of the list for the footer, so that it reads "5 events" and not "5 history".
+
+        The model keeps its names, because the sidebar, breadcrumbs and permissions use them too.
+        """
+        page: Any = super().get_changelist_instance(request)
+        page.footer = footer = copy(page)
+        footer.opts = copy(page.opts)
+        footer.opts.verbose_name, footer.opts.verbose_name_plural = "event", "events"
+        return cast("ChangeList", page)
 
     def items(self) -> list[summaries.HistoryLine]:
         """Return all events."""

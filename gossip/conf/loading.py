@@ -93,7 +93,10 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
             with suppress(ConfigurationError):
                 if _meaning(variable, environ, port) == _meaning(variable, given, port):
                     continue
-            yield f"{name} of the environment is not read, because the dict GOSSIP sets it too"
+            yield (
+                f"the environment variable {name} is ignored, because the GOSSIP dictionary also"
+                " sets it"
+            )
 
 
 def _meaning(variable: Variable[Any], texts: Mapping[str, str], port: int) -> object:
@@ -271,7 +274,7 @@ def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
 def _deprecated_names(environ: Mapping[str, str]) -> Iterator[str]:
     if text_of(environ, "P2P_BOOTSTRAP_PEERS"):
         if text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
-            yield "P2P_BOOTSTRAP_PEERS is not read, because GOSSIP_BOOTSTRAP_PEERS is set"
+            yield "P2P_BOOTSTRAP_PEERS is ignored, because GOSSIP_BOOTSTRAP_PEERS is set"
         else:
             yield "P2P_BOOTSTRAP_PEERS is an old name: use GOSSIP_BOOTSTRAP_PEERS"
     if text_of(environ, "P2P_PORT"):
@@ -290,8 +293,8 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
     if node.redis_url and borrows_directory and not text_of(environ, "GOSSIP_PUBLIC_URL"):
         # Without Redis, the election compares the URLs that the processes really have.
         yield (
-            f"this process listens on port {node.port}, and a worker announces {DEFAULT_PORT} by"
-            " default: give all processes the same PUBLIC_URL and GOSSIP_PUBLIC_URL"
+            f"this process listens on port {node.port}, but a worker announces port {DEFAULT_PORT}"
+            " by default: give all processes the same PUBLIC_URL and GOSSIP_PUBLIC_URL"
         )
     if node.tls_cert_file and (node.gossip_public_url or "").startswith("ws://"):
         yield (
@@ -305,27 +308,30 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
         urls["PUBLIC_URL"] = node.public_url
     for name, url in urls.items():
         if url and names_loopback(url):
-            says = "names" if text_of(environ, name) else "is not set and names"
+            says = "points to" if text_of(environ, name) else "is not set and defaults to"
             yield (
-                f"{name} {says} localhost, while HOST is"
-                " open to other machines: peers there cannot reach this node by it"
+                f"{name} {says} localhost, although HOST accepts connections from other machines:"
+                " set it to an address that those machines can reach"
             )
 
 
 def _exposure_warnings(node: NodeSettings) -> Iterator[str]:
     if node.local_http and not (node.has_tokens or names_loopback(node.public_url)):
         yield (
-            "GOSSIP_HTTP_ACCESS=local without tokens: a proxy on this machine for PUBLIC_URL must"
-            " add X-Forwarded-For, or everybody can read and write"
+            "GOSSIP_HTTP_ACCESS=local is set without tokens: if a proxy on this machine serves"
+            " PUBLIC_URL, it must add X-Forwarded-For, or anyone can read and write"
         )
     if node.bound_to_loopback or node.local_http:
         return
     if not node.has_tokens:
-        yield "no GOSSIP_API_TOKENS, and the node is not on loopback alone: writes are refused"
+        yield (
+            "HTTP writes are rejected, because the node may be reachable from other machines and"
+            " has no tokens: set GOSSIP_API_TOKENS"
+        )
     if node.cluster_keys_file and not node.reads_need_token:
         yield (
-            "cluster keys protect only the links, and other machines can read all data over HTTP:"
-            " set GOSSIP_HTTP_ACCESS=local or GOSSIP_READ_ACCESS=token"
+            "cluster keys protect only the connections between nodes, so other machines can still"
+            " read all data over HTTP: set GOSSIP_HTTP_ACCESS=local or GOSSIP_READ_ACCESS=token"
         )
 
 
@@ -333,15 +339,24 @@ def _token_warnings(node: NodeSettings) -> Iterator[str]:
     lists = {"GOSSIP_API_TOKENS": node.api_tokens, "GOSSIP_READ_TOKENS": node.read_tokens}
     for name, tokens in lists.items():
         if any(len(token) < _SHORT_TOKEN for token in tokens):
-            yield f"{name} has a token of less than {_SHORT_TOKEN} characters: easy to guess"
+            yield (
+                f"{name} has a token shorter than {_SHORT_TOKEN} characters, which is easy to guess"
+            )
         if tokens & _PLACEHOLDERS:
             yield (
-                f"{name} has the placeholder of an example, which everybody can look up:"
-                " replace it by the output of `openssl rand -hex 24`"
+                f"{name} contains a publicly known example token: replace it with the output of"
+                " `openssl rand -hex 24`"
             )
     if node.read_tokens and not node.reads_need_token:
-        yield "GOSSIP_READ_TOKENS limits no reads: reading is open without GOSSIP_READ_ACCESS=token"
+        yield (
+            "GOSSIP_READ_TOKENS doesn't restrict reads unless you also set GOSSIP_READ_ACCESS=token"
+        )
     if node.read_tokens and not (node.api_tokens or node.tokens_file):
-        yield "there are only GOSSIP_READ_TOKENS: writes are refused without GOSSIP_API_TOKENS"
+        yield (
+            "HTTP writes are rejected, because only GOSSIP_READ_TOKENS is set: set"
+            " GOSSIP_API_TOKENS too"
+        )
     if node.tokens_file and not node.reads_need_token:
-        yield "GOSSIP_TOKENS_FILE limits no reads: reading is open without GOSSIP_READ_ACCESS=token"
+        yield (
+            "GOSSIP_TOKENS_FILE doesn't restrict reads unless you also set GOSSIP_READ_ACCESS=token"
+        )

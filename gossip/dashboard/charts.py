@@ -28,10 +28,10 @@ class Series(NamedTuple):
 
 
 SERIES: Final = (
-    Series("writes", "Writes here", "/s"),
+    Series("writes", "Local writes", "/s"),
     Series("frames", "Frames received", "/s"),
-    Series("commit", "Slowest writes durable within", "ms"),
-    Series("lag", "Timers late by", "ms"),
+    Series("commit", "Commit time (p99)", "ms"),
+    Series("lag", "Event loop lag (p99)", "ms"),
     Series("members", "Other members"),
     Series("keys", "Entries"),
 )

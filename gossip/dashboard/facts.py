@@ -95,7 +95,7 @@ def counters(now: Overview, watching: int) -> dict[str, list[CounterRow]]:
     for group, name, text, value in (
         ("Data", "watchers", "Watchers now", watching),
         ("Connections", "links", "Connections open now", now.links),
-        ("Failure detection", "selfDoubt", "Local health, 0 (good) to 8", now.self_doubt),
+        ("Failure detection", "selfDoubt", "Local health score, 0 (best) to 8", now.self_doubt),
         ("Failure detection", "answerTimeout", "Probe timeout, ms", now.answer_timeout * 1000),
     ):
         groups[group].append(CounterRow(name, text, f"{value:,.0f}"))

@@ -23,7 +23,7 @@ STATUS_TEXTS = {"active": "active", "suspected": "suspected", "lost": "lost", "i
 """What the pages call each status of a member."""
 _LAST = 253_402_300_799_000
 """The last second of the year 9999, in milliseconds; Python has no later dates."""
-_DATA = {None: "", True: "same as here", False: "differs"}
+_DATA = {None: "", True: "in sync", False: "differs"}
 _LINK = {None: "", "keys": "encrypted", "tls": "TLS", "none": "not encrypted"}
 
 
@@ -115,7 +115,7 @@ def entry_row(entry: Entry, now: int) -> EntryTableRow:
         key=visible(entry.key),
         preview=preview(text, PREVIEW),
         value=in_text(shown.decode(errors="ignore")),
-        rest="" if whole else f"The first {SHOWN:,} of {len(text):,} bytes.",
+        rest="" if whole else f"Showing the first {SHOWN:,} of {len(text):,} bytes.",
         href=path_of(entry.key),
         tag=entry.tag,
         ttl=0 if entry.expires_at is None else max(1, (entry.expires_at - now) // 1000),

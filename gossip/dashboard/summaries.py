@@ -34,10 +34,10 @@ MEMBER_EVENTS: Final = {
     "peer_left": "left",
     "peer_removed": "is lost",
     "peer_updated": "changed its tags",
-    "not_admitted": "was not admitted, or did not admit this node",
+    "not_admitted": "and this node could not authenticate each other",
     "link_faulted": "sent invalid input and was disconnected",
-    "fetch_failed": "did not return its state",
-    "id_taken": "has this node's id",
+    "fetch_failed": "did not return its data",
+    "id_taken": "has the same ID as this node",
 }
 """What follows the name or the address of a member in a line."""
 PROBLEM_KINDS: Final = {
@@ -45,13 +45,13 @@ PROBLEM_KINDS: Final = {
     "fetch_failed", "id_taken", "link_faulted", "not_admitted",
 }  # fmt: skip
 _NODE_EVENTS: Final[dict[str, Callable[[Record], tuple[str, str]]]] = {
-    "started": lambda it: (f"This node started, with gossipnode {it.subject}", it.detail),
+    "started": lambda it: (f"This node started with gossipnode {it.subject}", it.detail),
     "stopped": lambda _: ("This node stopped", ""),
     "paused": lambda it: (f"This process was paused for {duration(int(it.detail))}", ""),
-    "met": lambda it: (f"This node met {_counted(it, 'other')}", ""),
+    "met": lambda it: (f"This node found {_counted(it, 'other member')}", ""),
     "trouble": lambda it: (explain_reason(it.subject).title, it.detail),
     "trouble_over": lambda it: (f"Resolved: {explain_reason(it.subject).title}", ""),
-    "writes_refused": lambda it: (f"Refused: {_counted(it, 'write')}", it.subject),
+    "writes_refused": lambda it: (f"This node rejected {_counted(it, 'write')}", it.subject),
 }
 
 

@@ -28,104 +28,107 @@ STATUSES = (
     Explanation(
         "healthy",
         "Healthy",
-        "This node is connected to others and does its work.",
+        "This node is connected to other members and is working normally.",
     ),
     Explanation(
         "degraded",
         "Degraded",
-        "This node works, but not all is well.",
-        "Each thing that is wrong is named here, with what to do.",
+        "This node is running, but it has a problem.",
+        "This page lists each problem and what to do about it.",
     ),
     Explanation(
         "isolated",
-        "Alone",
-        "No other node is connected. Reads and writes work here, and reach nobody else.",
-        "If this node is meant to be the only one, all is well. Otherwise name a node that runs in"
-        " GOSSIP_BOOTSTRAP_PEERS, or start one that names this node.",
+        "Isolated",
+        "No other node is connected. Reads and writes work, but writes aren't replicated.",
+        "This is normal if you run only one node. Otherwise, add a running node to this node's"
+        " GOSSIP_BOOTSTRAP_PEERS, or start another node with this one as its bootstrap peer.",
     ),
 )
 
 SUSPECTED = Explanation(
     "suspected",
     "Members are suspected",
-    "A suspected member has stopped responding. It is lost unless it refutes that in time.",
-    "If you did not restart it, look at its machine, its process and its network.",
+    "A suspected member has stopped responding. If it doesn't respond again soon, it is marked as"
+    " lost.",
+    "Unless you are restarting the member, check its machine, its process and the network.",
 )
 LOST = Explanation(
     "lost",
     "Members are lost",
-    "A lost member fell silent and did not come back. It may have stopped, or it may be cut off and"
-    " hold writes that this node lacks.",
+    "A lost member stopped responding and hasn't returned. It may be down, or it may be"
+    " unreachable and have writes that this node is missing.",
     with_code(
-        "Look at its machine, and start it again. If it will not return, forget it with"
-        " `gossipnode forget`, or under Members in the admin."
+        "Check the member's machine, and start the member again. If it is gone for good, remove it"
+        " with `gossipnode forget` or on the Members page of the admin."
     ),
 )
 OTHER = Explanation(
     "other",
-    "Something else",
-    "This node reports something that this page has no words for.",
-    "The log of the node says more.",
+    "Unknown problem",
+    "This node reports a problem that this page can't explain.",
+    "Check the node's log for details.",
 )
 REASONS = (
     Explanation(
         "admission",
         "Some members are not authenticated",
-        "With GOSSIP_ADMISSION=accept, nodes take part that have not proved that they belong here.",
-        "Give each of them the cluster's keys. Once nobody is named here any more, leave"
-        " GOSSIP_ADMISSION out, and only members get in.",
+        "The listed members joined without authenticating, which GOSSIP_ADMISSION=accept allows.",
+        "Give each of these members the cluster key. When none is listed any more, unset"
+        " GOSSIP_ADMISSION so that only authenticated nodes can join.",
     ),
     Explanation(
         "admission-files",
-        "An admission file has a mistake",
-        "The file of the cluster's keys or of its members is wrong. If a line is joined to a"
-        " comment, only that line does not count. Otherwise what the file held before stays in"
-        " force until the next start, which would fail.",
-        "Fix the file that is named here. This node reads it again by itself.",
+        "The cluster key file or members file has an error",
+        "The cluster key file or the file of allowed members is invalid. If a line was"
+        " accidentally appended to a comment, only that line is ignored. After any other error,"
+        " the node keeps using the file's previous contents, but its next start would fail.",
+        "Correct the listed file. The node reloads it automatically.",
     ),
     Explanation(
         "behind",
         "This node could not catch up",
-        "This node could not fetch all of the cluster's data. It serves what it has and keeps"
-        " trying. A key that is missing here may exist elsewhere, so the node is not ready.",
-        "Bring back or repair the peer that has the data. If that peer is gone for good, restart"
-        " this node.",
+        "This node could not fetch all of the cluster's data. It serves the keys that it has, and"
+        " keeps trying. A key that is missing here may exist on another node, so this node is not"
+        " ready.",
+        "Start or repair the peer that has the data. If that peer is gone for good, restart this"
+        " node to continue without it. Any data that only that peer had is then lost.",
     ),
     Explanation(
         "bootstrap",
-        "Nobody to join",
-        "None of the nodes in GOSSIP_BOOTSTRAP_PEERS lets this one join.",
-        "Check that they run and that their addresses are right. This node goes on trying.",
+        "No bootstrap peer is available",
+        "This node can't join any of the nodes in GOSSIP_BOOTSTRAP_PEERS.",
+        "Check that those nodes are running and that their URLs are correct. This node keeps"
+        " retrying.",
     ),
     Explanation(
         "catching-up",
         "This node is catching up",
-        "This node fetches the cluster's data, because it is new or was away for long. It takes"
-        " plain writes and serves the keys that it has. Other keys, conditions, listings, watches"
-        " and /readyz get 503.",
-        "Wait until /readyz answers 200, and keep the other nodes running until then.",
+        "This node is fetching the cluster's data, because it is new or was offline for a long"
+        " time. It accepts unconditional writes and serves the keys that it already has. Reads of"
+        " other keys, conditional writes, listings, watches and /readyz fail with HTTP 503.",
+        "Keep the other nodes running until this node's /readyz returns 200.",
     ),
     Explanation(
         "certificate",
         "A certificate needs attention",
-        "A TLS certificate of this node, or the certificate authority in GOSSIP_CA_FILE, expires"
-        " soon or has expired. Or the files have changed and cannot be used, in which case the node"
-        " keeps using the certificate that it has.",
-        "Renew the certificate, or correct the file that is named here. This node reads the files"
-        " again by itself.",
+        "This node's TLS certificate, or the CA certificate in GOSSIP_CA_FILE, has expired or"
+        " expires soon. This problem is also reported if new certificate files are unusable. In"
+        " that case, the node keeps using its previous certificate.",
+        "Renew the certificate, or correct the listed file. The node reloads the files"
+        " automatically.",
     ),
     Explanation(
         "clock",
         "Clocks differ",
-        "The clock of this node differs from those of the others. If it is far off, the node"
-        " refuses writes.",
-        "Synchronise the clocks of the machines, with NTP for example.",
+        "This node's clock differs from its peers' clocks. If the difference is large, the node"
+        " rejects writes.",
+        "Synchronize the clocks of all machines, for example with NTP.",
     ),
     Explanation(
         "damaged",
         "Stored keys are damaged",
-        "The stored rows of these keys failed their check. Each answers 503 here until a peer"
-        " supplies it, or somebody writes or deletes it.",
+        "The stored copies of the listed keys failed their checksums. Reading such a key from this"
+        " node fails with HTTP 503 until a peer supplies the key, or until you write or delete it.",
         with_code(
             "Check the disk. If no peer has a key, write it again with `gossipnode set`, or delete"
             " it with `gossipnode delete`."
@@ -133,211 +136,224 @@ REASONS = (
     ),
     Explanation(
         "differs",
-        "The data differs from that of peers",
-        "The data of this node has differed from that of the named peers for minutes, so clients"
-        " may read different values there.",
-        "Look at the refused input under Counters, here and at those peers, and at their health.",
+        "The data differs between nodes",
+        "This node's data has differed from the listed peers' data for several minutes. Clients"
+        " may read different values from different nodes.",
+        "Check the health of those peers. Also check “Refused input” on the Counters page of this"
+        " node and of each listed peer.",
     ),
     Explanation(
         "fetch",
-        "The state of a peer cannot be fetched",
-        "A deployed TypeScript node holds data that this node cannot read. Writes at that node"
+        "A legacy node's data can't be fetched",
+        "This node can't download the data of a legacy (TypeScript) node. Writes made on that node"
         " may be missing here.",
-        "Look whether this machine reaches the HTTP address of that node, whether that node"
-        " announces one that works from here, and how large its state is.",
+        "Check that the HTTP URL that the legacy node announces is reachable from this machine,"
+        " and that the legacy node's data isn't too large to download.",
     ),
     Explanation(
         "future",
-        "Versions from the future",
-        "The versions of these keys are more than GOSSIP_MAX_CLOCK_SKEW ahead of this node's clock."
-        " Writes still replace them, but those of legacy nodes do not, and after a split of the"
-        " network the side with more writes wins.",
-        "Set the clock that was wrong. Then delete each key and use another name for it.",
+        "Some keys have versions in the future",
+        "The listed keys have versions (timestamps) that are more than GOSSIP_MAX_CLOCK_SKEW ahead"
+        " of this node's clock. You can still overwrite these keys, except from a legacy node."
+        " After a network partition, the side that wrote such a key more often wins, even if its"
+        " value is older.",
+        "Correct the clock that was fast. Then copy the values to new key names, and delete the"
+        " old keys.",
     ),
     Explanation(
         "identity",
-        "Another node has this id",
-        "Another node claims to be this one, perhaps from a copied data directory.",
-        "Stop one of the two, and give it a data directory and a NODE_ID of its own. Keep the old"
-        " directory: it may have the admin's users and your own tables.",
+        "Another node has the same ID",
+        "Another node is using this node's ID, for example because a data directory was copied.",
+        "Stop one of the two nodes, and give it a new, empty data directory. If you set NODE_ID,"
+        " change that too. Keep the old directory, because it may contain admin users and your own"
+        " tables.",
     ),
     Explanation(
         "journal",
-        "The store takes no writes",
-        "Writes cannot be made durable, so they are refused. Reads go on.",
-        "Look for a full, broken or frozen disk, or for missing permissions, where GOSSIP_DATA_DIR"
-        " is; with DATABASE_URL, look whether the database server answers.",
+        "This node cannot write to its database",
+        "Writes are rejected because they can't be saved to disk. Reads continue to work.",
+        "Check whether the disk that contains GOSSIP_DATA_DIR is full, faulty or frozen, and"
+        " whether the node has permission to write there. If you use DATABASE_URL, check that the"
+        " database server responds.",
     ),
     Explanation(
         "legacy-state",
-        "The state is too large for legacy nodes",
-        "The state takes more than GOSSIP_LEGACY_MAX_STATE_BYTES. A legacy node has no quota and"
-        " could die of it, so the named ones get only updates and deletes of the keys that they"
-        " hold. They cannot take over from this node.",
+        "The data is too large for legacy nodes",
+        "The data is larger than GOSSIP_LEGACY_MAX_STATE_BYTES. Legacy (TypeScript) nodes have no"
+        " quota and could run out of memory, so the listed nodes receive no new keys. They receive"
+        " only updates and deletions of the keys that they already have, so they can't replace"
+        " this node.",
         "Delete large values, or raise GOSSIP_LEGACY_MAX_STATE_BYTES on all nodes if the legacy"
-        " nodes have the memory. They then get the keys that they lack. Deleted and expired keys"
-        " count too, since a legacy node forgets none.",
+        " nodes have enough memory. They then receive the missing keys. Deleted and expired keys"
+        " count towards the limit too, because legacy nodes never discard them.",
     ),
     LOST,
     Explanation(
         "offline",
-        "This node shows a backup",
-        "The node was started with --offline: it shows what a directory holds, takes no writes and"
-        " speaks to no other node.",
+        "This node is serving a backup",
+        "This node was started with --offline. It serves the contents of a directory, rejects"
+        " writes and doesn't connect to other nodes.",
     ),
     Explanation(
         "provisional",
-        "This node is provisional",
-        "This node is new, and a bootstrap peer that may have the data is silent. It serves its"
-        " keys and takes plain writes, but a key that is missing here may exist. Conditions,"
-        " exports and /readyz get 503. It starts a new cluster after GOSSIP_FOUND_AFTER.",
-        "Start the named nodes. To begin a new cluster here, start this node without"
+        "This node is waiting for its cluster",
+        "This node is new, and a bootstrap peer that may have the cluster's data doesn't respond."
+        " This node serves the keys that it has and accepts unconditional writes, but a key that"
+        " is missing here may exist on another node. Conditional writes, exports and /readyz fail"
+        " with HTTP 503. After the time in GOSSIP_FOUND_AFTER, this node starts a new cluster.",
+        "Start the listed nodes. If this is the first node of a new cluster, start it without"
         " GOSSIP_BOOTSTRAP_PEERS.",
     ),
     Explanation(
         "quota",
-        "The state is near or at its quota",
-        "The state takes 80 % of GOSSIP_MAX_STATE_BYTES or more. At the quota, writes that grow the"
-        " state get 507; reads and deletes go on. At one and a half times the quota, this node also"
-        " refuses the entries of its peers.",
-        "Stop the writer that fills the state and delete what you do not need, or raise"
-        " GOSSIP_MAX_STATE_BYTES on all nodes if they have the memory. Remembered deletes have"
-        " half of the quota beside it, and go after GOSSIP_TOMBSTONE_GRACE.",
+        "The storage quota is full or nearly full",
+        "The data uses at least 80% of the quota, GOSSIP_MAX_STATE_BYTES. At 100%, writes that add"
+        " data fail with HTTP 507, but reads and deletes continue to work. At 150%, this node also"
+        " rejects updates from its peers.",
+        "Stop the client that is filling the quota and delete keys that you no longer need, or"
+        " raise GOSSIP_MAX_STATE_BYTES on all nodes if they have enough memory. Tombstones"
+        " (records of deleted keys) have a separate allowance of half the quota, and are removed"
+        " after GOSSIP_TOMBSTONE_GRACE.",
     ),
     Explanation(
         "refused",
         "This node cannot join its cluster",
-        "This node is new, and a bootstrap peer has answered, but the two can't connect. Either"
-        " they refuse each other, or the peer redirects to a URL that doesn't work from here. This"
-        " node doesn't start a second cluster, and is not ready.",
-        "Give this node the cluster keys and the name of that cluster, and an ID of its own. If a"
-        " redirect failed, correct GOSSIP_PUBLIC_URL on the peer. The logs show the cause.",
+        "This node is new, and a bootstrap peer responds, but the two can't connect. Either one"
+        " rejects the other, or the peer redirects to a URL that doesn't work from here. This node"
+        " is not ready, and doesn't start a second cluster.",
+        "Check that this node has the same cluster key and cluster name as the peer, and that its"
+        " ID is unique. If a redirect failed, correct GOSSIP_PUBLIC_URL on the peer. The logs of"
+        " the two nodes show the cause.",
     ),
     Explanation(
         "slow",
-        "Members take messages too slowly",
-        "The named members do not take messages as fast as this node sends them. They get them"
-        " late, or get gaps, and a message to one of them may be refused. Others are not held up.",
-        "Look at their network and their load, or at those of this node if all peers are named. Or"
-        " send less to all members.",
+        "Some members receive messages too slowly",
+        "The listed members receive application messages more slowly than this node sends them."
+        " They may receive messages late or miss some, and a message addressed to one of them may"
+        " be rejected. Other members aren't delayed.",
+        "Check the network and load of those members. If all peers are listed, check this node's"
+        " network and load instead. You can also broadcast fewer messages.",
     ),
     Explanation(
         "settings",
-        "Settings differ",
-        "This node is several processes, and they have different values for the named variables."
-        " Only those of the process that runs the node apply.",
-        "Give all the same values, and restart those that have old ones.",
+        "This node's processes have different settings",
+        "This node's processes have different values for the listed variables. Only the values of"
+        " the worker, which is the process that runs the node, take effect.",
+        "Give all processes the same values, and restart those that had old values.",
     ),
     Explanation(
         "standby",
-        "No standby",
-        "This node is several processes, and the one that stood by to go on with it is gone.",
-        "Start another worker. Until then the node stops with the one that runs it.",
+        "The standby worker is gone",
+        "This node had a standby worker, which would take over if the active worker failed. The"
+        " standby worker is no longer running.",
+        "Start another worker. Until you do, the node will stop if its active worker stops.",
     ),
     Explanation(
         "starting",
         "The node is starting",
-        "It connects to the members that it knows, for two seconds at most.",
-        "Wait.",
+        "This node is connecting to the members that it knows.",
+        "Wait. This takes at most two seconds.",
     ),
     Explanation(
         "stopping",
         "The node is stopping",
-        "It notifies the other members and takes no more writes.",
-        "Nothing to do, if somebody meant it to stop.",
+        "This node is telling the other members that it is leaving, and no longer accepts writes.",
+        "Nothing, if you meant to stop the node.",
     ),
     SUSPECTED,
     Explanation(
         "tokens-file",
-        "The file of tokens cannot be read",
-        "The file of tokens has changed and cannot be used. What it held before stays in force"
-        " until the next start, which would fail.",
-        "Fix the line that is named here. This node reads the file again by itself.",
+        "The token file is invalid",
+        "The token file has changed and can't be used. The previous tokens still apply, but the"
+        " node's next start would fail.",
+        "Correct the listed line. The node reloads the file automatically.",
     ),
     Explanation(
         "unencrypted",
-        "Some links are not encrypted",
-        "Whoever is on the way to these members can read and change what this node exchanges with"
-        " them. Its other links are encrypted.",
-        "Upgrade these members and give them the cluster's keys, or connect them by TLS.",
+        "Some connections are not encrypted",
+        "Anyone on the network between this node and the listed members can read and modify their"
+        " traffic. This node's other connections are encrypted.",
+        "Upgrade those members and give them the cluster key, or connect to them with TLS.",
     ),
     Explanation(
         "unreachable",
-        "Members out of reach",
-        "Others are connected to members that this node cannot connect to.",
-        "Look for a firewall between them and this machine, and whether each announces an address"
-        " of its own in GOSSIP_PUBLIC_URL.",
+        "Some members are unreachable",
+        "This node can't connect to the listed members, although other nodes are connected to"
+        " them.",
+        "Check for a firewall between this machine and those members. Also check that each"
+        " member's GOSSIP_PUBLIC_URL is its own address.",
     ),
     Explanation(
         "worker",
-        "No worker runs the node",
-        "This node is several processes, and the one that runs it is silent. Writes are refused,"
-        " and what is read may be old.",
-        "A second worker takes over by itself within seconds. Look whether one runs, and Redis.",
+        "The worker isn't responding",
+        "The worker, which is the process that runs this node, doesn't respond. Writes fail, and"
+        " reads may return old values.",
+        "If you run a standby worker, it takes over within seconds. Otherwise, start a worker. If"
+        " you use Redis, check that it is running.",
     ),
     OTHER,
 )
 
 STALE = {
-    "worker": "No worker responds, so this process shows its database or its last view.",
-    "provisional": "This node is new and has met no node that has the cluster's data.",
+    "worker": "The worker doesn't respond, so this page shows stored or cached information.",
+    "provisional": "This node is new and hasn't reached a node that has the cluster's data.",
     "behind": "This node does not have all of the cluster's data yet.",
-    "minority": "At least half of the cluster is silent, or this node has no peer left.",
+    "minority": "This node can't reach at least half of the cluster, or has no peers left.",
     "partial": "Listings may omit keys, because some are damaged.",
 }
 """The values of `Gossip-Stale`."""
 
 ADMISSION = {
     "off": "any node",
-    "accept": "any node, with or without a key",
-    "require": "members only",
+    "accept": "any node, with or without a cluster key",
+    "require": "authenticated nodes only",
 }
 
 REFUSED = {
-    "admission": "Connections of nodes that did not prove membership",
-    "answer-blocked": "Requests for data on a blocked connection",
-    "answer-late": "Answers that came too late to matter",
+    "admission": "Connections from nodes that failed to authenticate",
+    "answer-blocked": "Sync requests from a peer that has stopped reading",
+    "answer-late": "Sync responses that arrived too late",
     "data": "Messages with invalid content",
-    "decryption": "Encrypted frames that were changed, dropped or repeated on their way",
-    "deleted-value": "Deletions that carry a value",
+    "decryption": "Encrypted frames that were modified, dropped or replayed in transit",
+    "deleted-value": "Deletions that include a value",
     "depth": "Values nested too deeply",
     "entry": "Invalid updates",
     "envelope": "Invalid messages",
-    "exchange": "Unknown kinds of exchange",
-    "expiry": "Updates with an impossible expiry",
-    "fetch": "Answers over HTTP that could not be used",
-    "floor": "Old deletions, and values that they had deleted",
-    "heartbeat": "Heartbeats that were too many, too large or unsafe to forward",
-    "id-taken": "Connections of legacy nodes with the id of a living member",
+    "exchange": "Unexpected requests or responses",
+    "expiry": "Updates with an invalid expiry time",
+    "fetch": "Unusable HTTP responses from legacy nodes",
+    "floor": "Expired tombstones, and values that were already deleted",
+    "heartbeat": "Heartbeats that were too frequent, too large or unsafe to forward",
+    "id-taken": "Connections from legacy nodes that use the ID of a live member",
     "json": "Frames that are not JSON",
-    "keep-overloaded": "Requests for copies while too many were being stored",
+    "keep-overloaded": "Requests to store a copy while too many were pending",
     "key": "Keys that are too long or empty",
     "links": "Connections over the limit",
     "loopback-endpoint": "Members with a loopback address",
     "members-full": "Members over the limit",
-    "not-admitted": "Messages of strangers, where only members may take part",
-    "not-joined": "Messages before a join",
+    "not-admitted": "Messages from unauthenticated nodes",
+    "not-joined": "Messages from nodes that hadn't joined yet",
     "not-listed": "Members that are not in the members file",
-    "owner": "Updates of keys that belong to a node, not signed by it",
-    "peer-record": "Invalid entries in lists of members",
-    "plain-peers": "Lists of peers over HTTP that could not be used",
-    "plain-state": "States over HTTP that could not be used",
-    "post": "Invalid frames of users' messages",
-    "post-blocked": "Users' messages for a peer that does not read",
-    "post-origin": "Users' messages whose sender is unknown or not proven",
-    "post-stale": "Users' messages that are too old, or from a clock that is off",
-    "post-unreachable": "Users' messages for a member that cannot get them",
-    "pull-endless": "Answers without an end",
-    "pull-timeout": "Answers that did not come in time",
-    "quota": "Updates of peers for which the state had no room",
-    "record": "Invalid or unsigned member records",
+    "owner": "Updates to a node's own keys without that node's signature",
+    "peer-record": "Invalid entries in member lists",
+    "plain-peers": "Unusable peer lists from legacy nodes",
+    "plain-state": "Unusable data downloads from legacy nodes",
+    "post": "Invalid application message frames",
+    "post-blocked": "Application messages for a peer that has stopped reading",
+    "post-origin": "Application messages from an unknown or unauthenticated sender",
+    "post-stale": "Application messages that are too old, or whose timestamp is wrong",
+    "post-unreachable": "Application messages for an unreachable member",
+    "pull-endless": "Syncs that were stopped because they made no progress",
+    "pull-timeout": "Sync requests that timed out",
+    "quota": "Updates from peers that exceeded the storage quota",
+    "record": "Invalid or unsigned member descriptors",
     "size": "Frames that are too large",
     "tag": "Invalid tags",
-    "type": "Unknown types of messages",
-    "unsafe-endpoint": "Addresses that were not passed on, since they would kill a legacy node",
+    "type": "Messages of an unknown type",
+    "unsafe-endpoint": "Addresses that were withheld because they would crash a legacy node",
     "value-json": "Values that are not JSON",
     "value-size": "Values that are too large",
-    "version": "Versions that are no versions",
+    "version": "Invalid versions",
 }
 """The texts for reasons of refusals; any other reason is shown by its name."""
 

@@ -39,9 +39,10 @@ def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
     if not (is_named_so and "gossip.api.middleware.HostCheck" in settings.MIDDLEWARE):
         return
     text = (
-        "the dict GOSSIP is for a site of your own. With it the node ignores DATABASE_URL, and"
-        " REST_FRAMEWORK does not guard it: set the variables in the environment instead. A node"
-        f" that has run with the dict has PORT={node.port} and GOSSIP_DATA_DIR={node.data_dir}"
+        "the GOSSIP dictionary is only for a node inside your own site. With the dictionary, the"
+        " node ignores DATABASE_URL, and the permissions in REST_FRAMEWORK don't protect it. Use"
+        " environment variables instead. If the node has already run with the dictionary, keep its"
+        f" port and data by setting PORT={node.port} and GOSSIP_DATA_DIR={node.data_dir}"
     )
     if getattr(settings, "REST_FRAMEWORK", {}).get("DEFAULT_PERMISSION_CLASSES"):
         raise SystemExit(f"gossipnode: {text}")
@@ -50,7 +51,9 @@ def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
 
 def _set_in_vain(settings: Any, node: NodeSettings) -> Iterator[str]:
     """Yield a warning for each variable that a standalone project sets where no node reads it."""
-    remedy = "put it into the environment before `GOSSIP = load(...)` in gossipnode/settings.py"
+    remedy = (
+        "set it as an environment variable before `GOSSIP = load(...)` in gossipnode/settings.py"
+    )
     for name in unread(os.environ, node):
         yield f"{name} was set too late for the node: {remedy}"
     # Projects often use these names for settings of their own.

@@ -59,7 +59,7 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     # Other servers listen behind a proxy, which forwards requests from everybody.
     ours = launch().command in {"runserver", "rungossip"}
     misplaced = tuple(
-        f"{variable.name} is a setting of its own: it belongs into the dict GOSSIP"
+        f"{variable.name} is ignored as a top-level setting: move it into the GOSSIP dictionary"
         for variable in VARIABLES
         if variable.name.startswith("GOSSIP_") and hasattr(settings, variable.name)
     )

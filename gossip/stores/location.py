@@ -49,8 +49,8 @@ def unsupported(alias: str) -> str | None:
         return None
     # Use `vendor`: MySQL's backend would connect to the server for `display_name`.
     return (
-        f"DATABASES[{alias!r}] is {connection.vendor}, and a node needs SQLite or PostgreSQL:"
-        " remove it, and the node keeps an SQLite file in its data directory"
+        f"DATABASES[{alias!r}] is {connection.vendor}, but a node needs SQLite or PostgreSQL."
+        " Remove that alias to use an SQLite file in the node's data directory"
     )
 
 

@@ -74,6 +74,14 @@ def test_index_links_to_history_and_node(client: Client, port: FakePort, name: s
     assert "Refused input" in browse(client, name, "Node")
 
 
+def test_history_footer_counts_events(client: Client, port: FakePort) -> None:
+    for number, footer in enumerate(("1 event", "2 events"), start=1):
+        port.past.add(number, "peer_removed", "0xa", "node3")
+        page = browse(client, "admin", "History")
+        assert re.search(rf'class="paginator"[^>]*>[^<]*\b{footer}\b', page)
+        assert "Events" not in page
+
+
 @pytest.mark.parametrize(
     ("page", "former", "now"),
     [

@@ -52,9 +52,9 @@ def test_a_safe_node_starts_without_a_warning(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("change", "warned"),
     [
-        ({"GOSSIP_HTTP_ACCESS": "open"}, "other machines can read all data"),
-        ({"GOSSIP_PUBLIC_URL": ""}, "GOSSIP_PUBLIC_URL is not set and names localhost"),
-        ({"GOSSIP_PUBLIC_URL": "ws://localhost:3001/ws"}, "GOSSIP_PUBLIC_URL names localhost"),
+        ({"GOSSIP_HTTP_ACCESS": "open"}, "other machines can still read all data"),
+        ({"GOSSIP_PUBLIC_URL": ""}, "GOSSIP_PUBLIC_URL is not set and defaults to localhost"),
+        ({"GOSSIP_PUBLIC_URL": "ws://localhost:3001/ws"}, "GOSSIP_PUBLIC_URL points to localhost"),
         (
             {"GOSSIP_TLS_CERT_FILE": "node.pem", "GOSSIP_PUBLIC_URL": "ws://a.example/ws"},
             "change the URL to wss://",

@@ -113,9 +113,9 @@ def test_a_new_peer_appears_even_with_a_hostile_name(browser: Browser, node: Nod
         expect(row).to_contain_text("<script>alert(2)</script>")
         assert page.locator("#members img, #members script").count() == 0
         assert visited.stayed()
-        page.get_by_label("Name, id, address or tag").fill("nobody")
+        page.get_by_label("Name, ID, address or tag").fill("nobody")
         expect(page.get_by_text("No member matches.")).to_be_visible()
-        page.get_by_label("Name, id, address or tag").fill("onerror")
+        page.get_by_label("Name, ID, address or tag").fill("onerror")
         expect(page.locator("#members tr")).to_have_count(1)
         assert "member=onerror" in page.url
     visited.close()
@@ -211,7 +211,7 @@ def test_data_can_be_paged_and_searched_by_prefix(cluster: Cluster, visit: Open)
 def test_a_key_can_be_written_changed_and_deleted(cluster: Cluster, visit: Open) -> None:
     visited = visit()
     page, reader = visited.open("?prefix=by/hand"), cluster.nodes[1].client
-    page.get_by_text("Write a key").click()
+    page.get_by_text("Add a key").click()
     page.get_by_label("Key", exact=True).fill("by/hand")
     page.get_by_label("Value, as JSON", exact=True).fill('{"a": 1}')
     page.get_by_role("button", name="Save on all nodes").first.click()
@@ -254,14 +254,14 @@ def test_the_token_is_asked_for_once_in_a_tab(browser: Browser, tmp_path: Path) 
         visited = Visit(browser, node.port)
         visited.silence_expected = True
         page = visited.open("?view=keys")
-        page.get_by_text("Write a key").click()
+        page.get_by_text("Add a key").click()
         for key in ("first", "second"):
             page.get_by_label("Key", exact=True).fill(key)
             page.get_by_label("Value, as JSON", exact=True).fill("1")
             page.get_by_role("button", name="Save on all nodes").first.click()
             if key == "first":
-                page.get_by_label("Token of this node").fill(TOKEN)
-                page.get_by_label("Token of this node").press("Enter")
+                page.get_by_label("Type a token").fill(TOKEN)
+                page.get_by_label("Type a token").press("Enter")
             expect(entry(page, key)).to_be_visible()
         visited.close()
 
@@ -273,10 +273,10 @@ def test_a_write_beyond_the_quota_shows_the_refusal(browser: Browser, tmp_path: 
         visited = Visit(browser, node.port)
         visited.silence_expected = True
         page = visited.open()
-        expect(page.get_by_role("heading", level=1)).to_contain_text("near or at its quota")
+        expect(page.get_by_role("heading", level=1)).to_contain_text("full or nearly full")
         expect(page.locator("#size")).to_contain_text("of 9.8 KiB")
         visited.open("?view=keys")
-        page.get_by_text("Write a key").click()
+        page.get_by_text("Add a key").click()
         page.get_by_label("Key", exact=True).fill("more")
         page.get_by_label("Value, as JSON", exact=True).fill(f'"{"v" * 2_000}"')
         page.get_by_role("button", name="Save on all nodes").first.click()
@@ -287,11 +287,11 @@ def test_a_write_beyond_the_quota_shows_the_refusal(browser: Browser, tmp_path: 
 def test_the_page_claims_nothing_about_a_frozen_member(cluster: Cluster, visit: Open) -> None:
     page, overview, other = visit().open("?view=members"), visit().open(), cluster.nodes[1]
     row = member(page, other.client.node_id())
-    expect(row).to_contain_text("same as here")
+    expect(row).to_contain_text("in sync")
     other.pause()
     try:
         expect(row.locator(".badge")).to_have_text("suspected")
-        expect(row).not_to_contain_text("same as here", timeout=1_000)
+        expect(row).not_to_contain_text("in sync", timeout=1_000)
         expect(overview.locator(".picture [data-status=suspected]")).to_have_count(1)
         assert overview.locator(".picture line").count() <= 1
     finally:
@@ -326,7 +326,7 @@ def test_health_reasons_come_with_an_explanation(cluster: Cluster, visit: Open) 
     expect(page.get_by_role("heading", level=1)).to_contain_text(
         "are suspected, the first silent since"
     )
-    expect(page.get_by_role("heading", name="Nobody to join")).to_be_visible()
+    expect(page.get_by_role("heading", name="No bootstrap peer is available")).to_be_visible()
     expect(page.locator("#reasons")).to_contain_text("bootstrap: nobody to join at")
 
 

@@ -375,7 +375,7 @@ def test_the_new_variable_for_bootstrap_peers_overrides_the_old_one() -> None:
     node = settings(P2P_BOOTSTRAP_PEERS="ws://a/ws", GOSSIP_BOOTSTRAP_PEERS="ws://b/ws")
     assert node.bootstrap_peers == ("ws://b/ws",)
     assert node.warnings == (
-        "P2P_BOOTSTRAP_PEERS is not read, because GOSSIP_BOOTSTRAP_PEERS is set",
+        "P2P_BOOTSTRAP_PEERS is ignored, because GOSSIP_BOOTSTRAP_PEERS is set",
     )
 
 
@@ -530,7 +530,7 @@ def test_reading_needs_a_token_only_if_the_operator_says_so() -> None:
 
 def test_a_short_token_warns() -> None:
     assert settings(GOSSIP_API_TOKENS="0123456789abcde").warnings == (
-        "GOSSIP_API_TOKENS has a token of less than 16 characters: easy to guess",
+        "GOSSIP_API_TOKENS has a token shorter than 16 characters, which is easy to guess",
     )
 
 
@@ -672,7 +672,7 @@ def test_an_exposed_node_with_localhost_urls_warns() -> None:
 @pytest.mark.parametrize("exposed", [{"HOST": "0.0.0.0"}, {"PUBLIC_URL": "http://node.example"}])
 def test_an_exposed_node_without_tokens_warns(exposed: dict[str, str]) -> None:
     warnings = settings(**exposed).warnings
-    assert [warning for warning in warnings if "writes are refused" in warning]
+    assert [warning for warning in warnings if "writes are rejected" in warning]
 
 
 def test_an_unknown_variable_gives_a_warning_with_the_nearest_known_name() -> None:
@@ -694,9 +694,9 @@ def test_help_names_every_variable_once() -> None:
 def test_read_tokens_need_closed_reading_and_must_not_be_tokens_for_writing() -> None:
     token = "0123456789abcdef"
     [warning] = settings(GOSSIP_READ_TOKENS=token, GOSSIP_READ_ACCESS="token").warnings
-    assert "writes are refused" in warning
+    assert "writes are rejected" in warning
     warning, _ = settings(GOSSIP_READ_TOKENS=token).warnings
-    assert "limits no reads" in warning
+    assert "doesn't restrict reads" in warning
     with pytest.raises(ConfigurationError, match="shares a token") as refused:
         settings(GOSSIP_READ_TOKENS=token, GOSSIP_API_TOKENS=token)
     assert token not in str(refused.value)
@@ -705,7 +705,7 @@ def test_read_tokens_need_closed_reading_and_must_not_be_tokens_for_writing() ->
 @pytest.mark.parametrize("token", ["change-me-to-something-long", "replace-this-by-a-long-token"])
 def test_the_placeholder_of_an_example_gets_a_warning(token: str) -> None:
     [warning] = settings(GOSSIP_API_TOKENS=f"0123456789abcdef,{token}").warnings
-    assert warning.startswith("GOSSIP_API_TOKENS has the placeholder")
+    assert warning.startswith("GOSSIP_API_TOKENS contains a publicly known example token")
 
 
 def test_local_access_without_tokens_warns_of_a_proxy() -> None:

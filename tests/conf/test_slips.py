@@ -176,7 +176,7 @@ print(ascii([node.node_name, node.tags["city"]]))
 )
 def test_a_variable_that_the_dict_overrides_is_named(name: str, given: object, text: str) -> None:
     assert load_given({name: given}, {name: text}, ROOT).warnings == (
-        f"{name} of the environment is not read, because the dict GOSSIP sets it too",
+        f"the environment variable {name} is ignored, because the GOSSIP dictionary also sets it",
     )
 
 

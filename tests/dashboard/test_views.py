@@ -57,9 +57,9 @@ async def test_the_page_shows_the_nodes_problems_members_and_counters(
     )
     text = await all_views(client)
     for shown in (
-        ">The store takes no writes</h1>",
+        ">This node cannot write to its database</h1>",
         "journal: disk full",
-        "Something else",
+        "Unknown problem",
         "never heard of",
         "1 h 1 min",
         "3 s ago",
@@ -91,14 +91,14 @@ SILENT = NOW - 60_000  # 06:02 UTC
             "3 members are suspected or lost, the first silent since 2026-11-22 06:02:21 UTC",
         ),
         ("active", ("clock: …",), "Clocks differ"),
-        ("lost", ("clock: …", "journal: full"), "The store takes no writes"),
-        ("active", ("never heard of",), "Something else"),
+        ("lost", ("clock: …", "journal: full"), "This node cannot write to its database"),
+        ("active", ("never heard of",), "Unknown problem"),
         ("suspected", ("catching-up: …",), "This node is catching up"),
         ("lost", ("behind: …",), "This node could not catch up"),
         ("lost", ("damaged: 'k'",), "Stored keys are damaged"),
-        ("active", ("quota: …",), "The state is near or at its quota"),
-        ("active", ("differs: n0",), "The data differs from that of peers"),
-        ("active", ("future: 'k'",), "Versions from the future"),
+        ("active", ("quota: …",), "The storage quota is full or nearly full"),
+        ("active", ("differs: n0",), "The data differs between nodes"),
+        ("active", ("future: 'k'",), "Some keys have versions in the future"),
     ],
 )
 async def test_the_headline_names_the_gravest_problem(
@@ -131,7 +131,12 @@ async def test_the_problem_in_the_headline_is_named_once_with_its_details(
 ) -> None:
     port.set_overview(reasons=("journal: disk full", "quota: 90%"))
     text = plain((await page(client, f"?view={view}")).partition("<main")[2])
-    for said in ("The store takes no writes", "disk full", "near or at its quota", "90%"):
+    for said in (
+        "This node cannot write to its database",
+        "disk full",
+        "full or nearly full",
+        "90%",
+    ):
         assert text.count(said) == 1, said
 
 
@@ -168,13 +173,13 @@ async def test_past_events_are_described_in_words(
         port.past.add(NOW, kind, subject, name, detail)
     text = re.sub(r"<[^>]*>", "", await page(client, "?view=history"))
     for said in (
-        "This node started, with gossipnode 0.2.0",
-        "This node met 999 others",
+        "This node started with gossipnode 0.2.0",
+        "This node found 999 other members",
         "node3 is lost it does not answer",
-        "The store takes no writes journal: disk full",
-        "Resolved: The store takes no writes",
+        "This node cannot write to its database journal: disk full",
+        "Resolved: This node cannot write to its database",
         "This process was paused for 1 min 15 s",
-        "Refused: 1,234 writes",
+        "This node rejected 1,234 writes",
         "0xb of a later version",
     ):
         assert said in text, said
@@ -341,7 +346,7 @@ async def test_the_page_gets_503_if_no_node_runs(
     answer = await configure().get("/")
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
-    assert "No node runs here" in answer.text
+    assert "No node is running" in answer.text
     assert "default-src 'none'" in answer.headers["Content-Security-Policy"]
 
 
@@ -391,8 +396,8 @@ async def test_every_view_names_the_node_and_warns_of_problems(
     port.stale = "minority"
     port.set_overview(reasons=("journal: full",))
     text = plain((await page(client, f"?view={view}")).partition("<main")[2])
-    assert f"{STALE['minority']} Clients get Gossip-Stale: minority" in text
-    assert "The store takes no writes" in text
+    assert f"{STALE['minority']} HTTP responses include the header Gossip-Stale: minority" in text
+    assert "This node cannot write to its database" in text
 
 
 async def test_a_view_repeats_the_health_reasons_that_concern_it(
@@ -415,7 +420,7 @@ async def test_the_overview_counts_members_and_encrypted_links(
         port.views[-1] = msgspec.structs.replace(port.views[-1], encryption=link)
     port.set_overview(reasons=("provisional: node2 is silent",))
     text = plain(await page(client))
-    for said in ("2 active, 1 suspected", "Encrypted links 1 of 2", "Entries 0 provisional"):
+    for said in ("2 active, 1 suspected", "Encrypted connections 1 of 2", "Entries 0 provisional"):
         assert said in text, said
 
 

@@ -112,7 +112,7 @@ def test_only_the_nodes_own_database_must_not_be_mysql(tmp_path: Path, alias: st
     commands = ["check", f"migrate --skip-checks --database {alias}"]
     for command in commands + ["rungossip --skip-checks"] * (alias == "gossip"):
         code, output = project.python("-m", "django", *command.split())
-        refused = "DATABASES['gossip'] is mysql, and a node needs SQLite or PostgreSQL" in output
+        refused = "DATABASES['gossip'] is mysql, but a node needs SQLite or PostgreSQL" in output
         assert (code, refused, "Traceback" in output) == (alias == "gossip", code == 1, False), (
             output
         )

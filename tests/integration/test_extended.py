@@ -361,7 +361,7 @@ LOGGING = {
         (CLOSED, None),
         (
             CLOSED.replace("IsAuthenticated", "DjangoModelPermissionsOrAnonReadOnly"),
-            "another default",
+            "a different default",
         ),
     ],
 )

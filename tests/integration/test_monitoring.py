@@ -35,7 +35,7 @@ def test_an_alert_names_a_silent_member_until_it_returns(tmp_path: Path) -> None
     with cluster, prometheus([node.port for node in cluster.nodes[:2]]) as server:
         quiet(server)
         cluster.nodes[2].kill()
-        fires(server, "GossipMemberSilent", "node3 has not answered since 20")
+        fires(server, "GossipMemberSilent", "node3 has not responded since 20")
         assert server.firing().keys() == {"GossipMemberSilent"}
         cluster.nodes[2].start()
         quiet(server)
@@ -46,7 +46,9 @@ def test_alerts_fire_for_a_failing_store_and_for_a_dead_node(tmp_path: Path) -> 
         quiet(server)
         with locked(node):
             node.client.post("key", 1)
-            fires(server, "GossipStoreFailing", f"localhost:{node.port} cannot store anything")
+            fires(
+                server, "GossipStoreFailing", f"localhost:{node.port} cannot write to its database"
+            )
         quiet(server)
         node.kill()
         fires(server, "GossipNodeDown")
@@ -83,7 +85,7 @@ def test_alerts_fire_for_an_open_node_and_for_an_unreachable_bootstrap_peer(tmp_
         prometheus([node.port]) as server,
     ):
         fires(server, "GossipOpenToStrangers")
-        fires(server, "GossipTrouble", "reports trouble: bootstrap")
+        fires(server, "GossipTrouble", "reports a health problem: bootstrap")
 
 
 def test_memory_and_cpu_panels_show_worker_and_scraped_web_process(tmp_path):

@@ -91,7 +91,7 @@ def test_the_dict_of_a_site_is_named_and_never_drops_permissions(tmp_path):
     assert f"GOSSIP_DATA_DIR={checkout.data_dir}" in checkout.manage("check")
     closed = {"DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticated"]}
     checkout.add({SETTINGS: f"REST_FRAMEWORK = {closed}"})
-    assert "the dict GOSSIP" in checkout.manage("check", status=1)
+    assert "the GOSSIP dictionary" in checkout.manage("check", status=1)
 
 
 def test_daphne_refuses_another_address_that_the_settings_load(tmp_path):

@@ -167,7 +167,7 @@ def test_a_login_without_cookies_is_refused_with_the_reason(client: TlsClient) -
     form = {"Content-Type": "application/x-www-form-urlencoded", "Origin": f"https://{NAME}"}
     answer = client.request("POST", "/node1/admin/login/", b"username=admin", **form)
     assert answer.status == 403
-    assert b"cookies travel over TLS alone" in answer.body
+    assert b"cookies are sent only over HTTPS" in answer.body
 
 
 # Compression

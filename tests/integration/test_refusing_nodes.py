@@ -62,7 +62,7 @@ def test_alerts_fire_before_the_quota_and_for_a_damaged_key(tmp_path: Path) -> N
         with prometheus([node.port]) as server:
             wanted = {"GossipStateNearQuota", "GossipKeysDamaged"}
             eventually(lambda: server.firing().keys() == wanted, within=30)
-            assert "% of its quota" in server.firing()["GossipStateNearQuota"]
+            assert "% of its storage quota" in server.firing()["GossipStateNearQuota"]
 
 
 @pytest.mark.full

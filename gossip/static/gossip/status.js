@@ -106,7 +106,7 @@ function reach(answers) {
   at("live").textContent = silent ? "Not reachable" : "Live";
   document.body.toggleAttribute("data-gone", silent);
   at("banner").hidden = !silent;
-  if (silent) at("banner").textContent = `This node has not responded since ${new Date().toLocaleTimeString()}. What you see is from then. Trying again…`;
+  if (silent) at("banner").textContent = `This node has not responded since ${new Date().toLocaleTimeString()}. This page may be out of date. Retrying…`;
 }
 
 async function keepLooking() {
@@ -178,10 +178,10 @@ async function save(form, removes) {
   } else if (answer?.status === 412) {
     seen.delete(form);
     said.textContent = form.dataset.href
-      ? "Nothing was saved: somebody else changed this key. Its value now is above; save again to replace that."
-      : "Nothing was saved: this key has a value already. Find it in the list to change it.";
+      ? "Nothing was saved, because somebody else changed this key. Its current value is shown above. Save again to replace that value with yours."
+      : "Nothing was saved, because this key already exists. To change it, find it in the list.";
   } else {
-    said.textContent = told?.message ?? "The node does not respond. Whether it was saved shows once it does.";
+    said.textContent = told?.message ?? "The node does not respond, so your change may or may not have been saved. Check the key when the node is back.";
   }
   look();
 }
@@ -190,7 +190,7 @@ function askForToken(said) {
   return new Promise((resolve) => {
     const label = document.createElement("label");
     const input = Object.assign(document.createElement("input"), { type: "password", autocomplete: "off" });
-    label.append("Token of this node (GOSSIP_API_TOKENS), then Enter ", input);
+    label.append("Type a token from GOSSIP_API_TOKENS and press Enter: ", input);
     said.replaceChildren(label);
     input.focus();
     input.addEventListener("keydown", (event) => {

@@ -10,5 +10,5 @@ async function look() {
   if (answer?.ok) location.reload(); else setTimeout(look, PAUSE);
 }
 
-document.getElementById("waiting").textContent = "Looking again every few seconds…";
+document.getElementById("waiting").textContent = "Checking again every few seconds…";
 look();

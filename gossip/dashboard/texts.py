@@ -298,7 +298,7 @@ STALE = {
     "worker": "The worker doesn't respond, so this page shows stored or cached information.",
     "provisional": "This node is new and hasn't reached a node that has the cluster's data.",
     "behind": "This node does not have all of the cluster's data yet.",
-    "minority": "This node can't reach at least half of the cluster, or has no peers left.",
+    "minority": "At least half of the cluster is unreachable, or this node has no peers left.",
     "partial": "Listings may omit keys, because some are damaged.",
 }
 """The values of `Gossip-Stale`."""

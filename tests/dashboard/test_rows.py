@@ -75,7 +75,7 @@ def test_a_large_value_is_cut_with_a_note() -> None:
     fits = entry_row(Entry("k", 1, b'"%b"' % (b"x" * (SHOWN - 2))), NOW)
     assert (len(fits.value), fits.rest) == (SHOWN, "")
     larger = entry_row(Entry("k", 1, b'"%b"' % (b"x" * (SHOWN - 1))), NOW)
-    assert (len(larger.value), larger.rest) == (SHOWN, "Showing the first16,384 of 16,385 bytes.")
+    assert (len(larger.value), larger.rest) == (SHOWN, "Showing the first 16,384 of 16,385 bytes.")
 
 
 def test_a_cut_within_a_character_omits_the_character() -> None:

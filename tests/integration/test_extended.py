@@ -378,7 +378,7 @@ mine = [path("", later), path("v1/", include([path("orders/<int:id>", later)])),
 urlpatterns = [path("help", later), *urlpatterns, path("", include(mine))]
 """
     output = Checkout(tmp_path, APP | {URLS: urls}).manage("check")
-    assert sorted(re.findall(r"answers at (\S+)", output)) == ["/", "/v1/orders/<int:id>"]
+    assert sorted(re.findall(r"Your view at (\S+)", output)) == ["/", "/v1/orders/<int:id>"]
 
 
 def test_a_forwarded_host_is_checked_beside_the_host(tmp_path):

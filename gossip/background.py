@@ -31,9 +31,12 @@ def run_in_background(job: J) -> J:
     Under ASGI, the job runs in every process that serves the project. Under WSGI, it runs only in
     `manage.py rungossip`, and not if you pass `--no-web`.
 
-    The job starts after the node has started, and is cancelled before the node stops. If the job
-    raises an exception, `job_failed` is logged and the job is restarted after a delay that doubles
-    from 1 second up to 60 seconds. A job that returns isn't restarted.
+    The job starts when the process begins to serve requests, and is cancelled before the node
+    stops. The node is normally running by then. However, the job also starts if a site's node has
+    failed to start or no worker was found, so its calls can raise `NoEngine` or `Unavailable`.
+
+    If the job raises an exception, `job_failed` is logged and the job is restarted after a delay
+    that doubles from 1 second up to 60 seconds. A job that returns isn't restarted.
 
     Args:
         job: An `async def` function that takes no arguments.

@@ -123,15 +123,31 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
 
 @contextmanager
 def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator[None]:
-    """Connect `gossip.services` to the node in a program that serves nothing.
+    """Connect `gossip.services` to a running node for the duration of a `with` block.
 
-        with attached(settings.GOSSIP):
-            services.set("jobs/last", job.id)
+    You don't normally need this, because `gossip.services` finds the project's own node by itself.
+    Use it in a script that must wait for that node to start, or to connect with the settings of
+    another node. The connection runs in a background thread.
 
-    The services find the project's own node without this. Use it to wait for that node, or to
-    connect with the settings of another node. The connections run in a thread. Raises
-    `ConfigurationError`, `Unavailable` if no node is found `within` seconds, and `RuntimeError` if
-    this process runs another node or is attached to one.
+    Args:
+        settings: The node's settings. For the project's own node, pass `settings.GOSSIP`.
+        within: How many seconds to wait for the node.
+
+    Raises:
+        ConfigurationError: If the settings can't be used.
+        Unavailable: If no node is found in time.
+        RuntimeError: If this process runs a different node, or is already attached to one.
+
+    Examples:
+        Wait up to 30 seconds for the project's node, and then write a key::
+
+            from django.conf import settings
+
+            from gossip import services
+            from gossip.scaled import attached
+
+            with attached(settings.GOSSIP, within=30):
+                services.set("jobs/last", 42)
     """
     foreign = _identity(settings) != _identity(django_settings.GOSSIP)
     if settings.redis_url is None and not foreign:

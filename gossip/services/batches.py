@@ -110,9 +110,11 @@ def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entr
     receive the writes one at a time and in any order, and a concurrent write on another node can
     win for any of the keys.
 
-    A reader on the local node that has seen one of the writes also sees the others. An
-    unconditional delete of a missing key isn't an error, and removes a value that was just set on
-    another node and hasn't arrived yet.
+    Once you have read one of the writes on the local node, later reads see the others too. However,
+    a listing that is already in progress may include only part of the batch.
+
+    An unconditional delete of a missing key isn't an error, and removes a value that was just set
+    on another node and hasn't arrived yet.
 
     In async code, use `abatch` instead.
 

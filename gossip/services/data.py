@@ -111,8 +111,11 @@ def get(key: str) -> Entry | None:
 
     You can call this function from async code, but use `aget` if you can. This function doesn't
     wait there for a new node to finish its download. If the node runs in another process, it also
-    blocks the event loop until the node responds, which takes up to 3.5 seconds if the node is
-    frozen.
+    blocks the event loop until the node responds.
+
+    If that process is frozen, this function reads the node's database instead. The first such call
+    blocks the event loop for up to 3.5 seconds. Later calls go straight to the database, and wait
+    at most 2.5 seconds each.
 
     Args:
         key: The key to read.
@@ -654,8 +657,8 @@ def aentries(
 
     This is the async version of `entries`, whose documentation has more details.
 
-    The entries are read in chunks of up to 500, so the result isn't a snapshot. A write that
-    happens during the iteration may or may not be included.
+    The entries are read in chunks, so even a short result isn't a snapshot. A write that happens
+    during the iteration may or may not be included.
 
     Args:
         prefix: Return only keys that start with this string.
@@ -686,8 +689,8 @@ def aentries(
 def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> Iterator[Entry]:
     """Iterate over the existing keys and their values, sorted by key.
 
-    The entries are read in chunks of up to 500, so the result isn't a snapshot. A write that
-    happens during the iteration may or may not be included.
+    The entries are read in chunks, so even a short result isn't a snapshot. A write that happens
+    during the iteration may or may not be included.
 
     If the local node is stopped, the entries are read from its database. A node that is missing
     keys only because its quota is full lists the keys that it has, so that you can delete some.

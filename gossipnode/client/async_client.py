@@ -70,12 +70,17 @@ class AsyncClient:
       request. Otherwise it raises `AnswerLost`, and the next write goes to another node.
     - Conditional writes and the tag methods always use the first URL, because conditions and tags
       apply to one node. So does the first read after `ConditionFailed`.
+    - `reply` always uses the node that delivered the query.
 
-    **Rate limits.** A request that fails with 429 has had no effect, so even a write switches to
-    the next URL. If no URL is left, the client waits for the time in the `Retry-After` header, or
-    for 1 second if the header is missing or invalid. A call raises `Unavailable` if that time is
-    over 10 seconds or no retries are left. Watches, `wait` and `listen` pause for up to 60 seconds
-    per attempt. Once they have connected, a 429 response never ends them.
+    **Rate limits.** A request that a rate limit rejects with 429 has had no effect, so even a write
+    switches to the next URL. Conditional writes, the tag methods and `reply` never switch. If no
+    URL is left, the client waits for the time in the `Retry-After` header, or for 1 second if the
+    header is missing or invalid. A call raises `Unavailable` if that time is over 10 seconds or no
+    retries are left. Watches, `wait` and `listen` pause for up to 60 seconds per attempt. Once they
+    have connected, a 429 response never ends them.
+
+    A node also responds with 429 when its queue of outgoing messages is full. The client then
+    retries on the same node, and raises `Congested` when no retries are left.
 
     **Proxies.** The client uses `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY`, except for `localhost`
     and loopback addresses. If a variable is also set in lowercase, the lowercase one wins. A proxy
@@ -303,8 +308,8 @@ class AsyncClient:
     async def entries(self, prefix: str = "") -> AsyncIterator[Entry]:
         """Iterate over the keys that start with a prefix, in sorted order.
 
-        The client fetches 500 keys at a time as you iterate. A longer listing therefore isn't a
-        snapshot, and can include writes that happened after you started.
+        The client fetches 500 keys at a time as you iterate. The listing isn't a snapshot, even if
+        it is shorter than that, and can include writes that happened after you started.
 
         Args:
             prefix: List only keys that start with this string. By default, all keys are listed.

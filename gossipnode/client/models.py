@@ -234,8 +234,9 @@ class Health:
 
     Attributes:
         status: `"healthy"`, `"degraded"` or `"isolated"`.
-        reasons: A code for each problem that the node has detected. The troubleshooting page of the
-            manual explains the codes.
+        reasons: A description of each problem that the node has detected. Each one starts with a
+            code and a colon, as in `"lost: node3 since 2027-01-01T01:56:33Z"`, so use `startswith`
+            to look for a code. The troubleshooting page of the manual explains the codes.
         total: The number of other members, not counting lost ones.
         active: How many of the other members are active.
         suspected: How many of the other members have stopped responding.

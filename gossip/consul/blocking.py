@@ -148,7 +148,12 @@ class BlockingQuery:
     async def wait(
         self, request: HttpRequest, watch: Watch, index: int, seconds: float
     ) -> tuple[Result, int]:
-        """Return the first result that the client lacks, or the last one, and its index."""
+        """Return the first result that the client lacks, or the last one, and its index.
+
+        If two nodes write a key with the same version, the winning value has the same index as the
+        losing one. If the winner arrives between two of a client's requests, the index doesn't show
+        the change, so the client may receive that value only when its `wait` ends.
+        """
         loop, rights = asyncio.get_running_loop(), rights_of(request)
         deadline = loop.time() + seconds
         # After a tie a version has another value. So remember the hash of the client's body.

@@ -2,6 +2,10 @@
 
 The winner serves the others on a socket in that directory. When it ends, the kernel frees the
 lock, and the next process that requests it wins.
+
+A process that loses checks that the winner belongs to the same node (see `same_node`). For example,
+a server that advertises a local port other than `PORT` refuses to use a data directory in which
+another node is running.
 """
 
 import asyncio

@@ -79,7 +79,14 @@ class Position:
     def missed(self, message: Mapping[str, Any]) -> bool:
         """Note this message, and return whether changes before it may be missing.
 
-        That is so for the first message too: one may have been lost since `group_add`.
+        The result is true for the first message, because another may have been lost since
+        `group_add`. After that, it is true in two cases.
+
+        The first case is that `number` has skipped a value. The consumer's channel was full or
+        disconnected, or the channel layer failed or took more than two seconds to accept a message.
+
+        The second case is that `stream` has changed. The node restarted, another process took it
+        over, or the publisher fell behind by more than 4 MiB of changes or 16 MiB of messages.
         """
         stream, number = message["stream"], message["number"]
         expected, self._next = self._next, (stream, number + 1)

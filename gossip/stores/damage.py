@@ -4,6 +4,10 @@ A damaged row must leave the table of entries, because the upsert replaces only 
 intact entry from a peer would change nothing, and a version that flipped upward would swallow every
 later write. Its key counts as damaged until it has had an intact row again.
 
+If the damage is in the key itself, `integrity.key_of` may be unable to recover the key. The node
+then doesn't know which key is damaged. Reading that key reports it as missing (404), instead of
+failing, until a peer sends it again.
+
 The functions that write need a transaction of their caller.
 """
 

@@ -2,7 +2,8 @@
 
 A row is a block of records with a checksum, so that a start reads a million in a thousand rows.
 Signed tombstones stay whole, as lines of JSON in blocks of their own. A block that fails its
-checksum is left out as a whole, since a wrong version would delete a key.
+checksum is left out as a whole, since a wrong version would delete a key. The node logs
+`hashes_damaged` when that happens.
 """
 
 from collections.abc import Collection

@@ -15,6 +15,12 @@ A fault excuses a suspicion only between the nodes that it affects, and only for
 its end. Packet loss excuses every suspicion. If a node lacks processor time, others may suspect it,
 but it may not suspect them.
 
+A node knows some members only through other nodes. If all of those nodes fail, it must suspect such
+a member within a minute, or within 90 seconds if the member is behind NAT. If they return within
+about 15 seconds, as they do after a restart, the member stays active. One case takes much longer. A
+member behind NAT needs up to five seconds after its start to name a witness. If it fails before
+then, together with all of its peers, it can stay active for half an hour.
+
 These times apply to the default settings. `Deadlines` derives them from the nodes' configuration.
 """
 

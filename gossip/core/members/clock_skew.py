@@ -8,6 +8,10 @@ A reading of a peer's clock is behind by the time that its frame took, and never
 reading that was furthest ahead in the last minute counts, like the sample with the least delay in
 NTP's clock filter (RFC 5905, section 10). A link keeps the order of its frames, so a time that is
 earlier than the one before proves a step, and counts at once.
+
+A node whose clock is slow stamps its writes with the majority's time instead. A node whose clock is
+fast hides expiring keys from its own readers too early. It doesn't delete those keys, and it uses
+the majority's time to check the conditions of writes.
 """
 
 from collections.abc import Iterator

@@ -18,6 +18,10 @@ timer, open probes start again. The timeout is also three times as long for a wh
 ack, since TCP retransmits a lost packet after a fifth of a second, and then after twice as long
 each time. A new connection takes a second more if its first packet is lost.
 
+At the worst local health score, an overloaded node waits nine times as long for an ack as a healthy
+node does. A member that has no connection can't be pinged. `reconnect` suspects such a member after
+one connection attempt that is refused, or normally after two that get no response.
+
 A slow link must not cause a suspicion either. An ack may take a few round trips of its link, and a
 probe waits while a long frame may block it (`slow_links`).
 

@@ -3,6 +3,11 @@
 An isolated node shows every member as suspected. It writes no rows for that, because the fault is
 probably its own. The isolation ends once several members respond. Until then a member becomes
 active only when it responds itself, since the silent ones may really have failed.
+
+This can't be applied to members that the node can't connect to, such as those behind NAT. They are
+listed as active again as soon as any peer responds, even if they have failed. Similarly, if many
+peers respond together, the isolation ends for all members at once. A member that failed during the
+isolation may then look active for up to 30 seconds.
 """
 
 from gossip.core.context import Context

@@ -22,6 +22,10 @@ heals. So a *late* verdict, one that is some seconds old when it arrives, leaves
 time to refute it. A node that may be behind a partition dates its verdicts back, so that they are
 late even if it heals in that moment.
 
+A verdict is late if its timestamp is at least two seconds old. It is stored and forwarded
+immediately, but an active member stays active for a time equal to the verdict's age, up to 15
+seconds. That delay ends early if this node finds the member silent too.
+
     Das, Gupta, Motivala: SWIM (2002), section 4.2, for suspicion, refutation and incarnations.
 """
 

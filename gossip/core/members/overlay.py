@@ -6,6 +6,10 @@ we dial a random member without a link, so that every member is watched and the 
 random. To probe all those members would cost each node a request a second. It would help only if a
 member fails together with all nodes that are linked to it.
 
+In a partial mesh, each node replaces one of its connections about every 30 seconds. The nodes also
+take turns to reconnect to their bootstrap peers (see `DialScheduler`), so that a bootstrap peer
+receives such a connection about every five seconds, whatever the size of the cluster.
+
 A node with enough links still accepts a new one, and closes another later. So a new node needs no
 second try, and cannot be kept out.
 

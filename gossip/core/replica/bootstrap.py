@@ -13,11 +13,19 @@ A host name that resolves to several nodes counts as silent, since another node 
 the state. Each root says what its node waits for, so that no node founds a cluster while a peer
 must wait.
 
+A bootstrap URL counts as connected only if it equals the `GOSSIP_PUBLIC_URL` of a peer or of this
+node. Any other URL counts as silent, so a new cluster that uses one never starts if
+`GOSSIP_FOUND_AFTER` is `never`.
+
+If a peer redirects this node to a URL that doesn't work, the node stays unready, and its health
+check reports the URL and the error. The peer counts as silent again 30 seconds after its last
+redirect.
+
 A root travels only one link, so it says nothing of a member that we cannot reach. A node that lacks
 only such links *offers* to found: it signs a hash of all active members into its record. It founds
 once each of them has made the same offer. Then none had the state or waited for anybody when it
-signed, and none had a peer outside this set, so no chain of links led to the state. A sparse
-cluster would need too many rows for that, so there a node judges by its peers alone.
+signed, and none had a peer outside this set, so no chain of links led to the state. A cluster of
+more than 64 nodes would need too many rows for that, so there a node checks only its peers.
 """
 
 from collections.abc import Iterator

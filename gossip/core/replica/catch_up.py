@@ -11,6 +11,14 @@ when it meets one with more than twice as many entries. No wall clock decides wh
 An established store stays ready whatever joins it.
 
 A node whose fetch makes no progress for a minute serves what it has, says so, and keeps trying.
+
+If the peer with the most entries fails during the download, the node continues with its other
+complete peers. It may then become ready with only their keys. If it has no other complete peer, it
+stays unready until one connects, or until it is restarted and bootstraps a cluster again.
+
+The node downloads from legacy nodes only if it has no complete native peer. It then reads every
+legacy node that it knows, because each may have keys of its own. If one of them can't be read, the
+node waits for a minute without progress, and then accepts what the others have sent.
 """
 
 from collections.abc import Callable, Iterator

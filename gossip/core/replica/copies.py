@@ -5,6 +5,9 @@ entries in `keep` frames, in place of the push. It merges them, commits what it 
 keys, and responds to each frame. So a peer that has a greater entry confirms too, and the readers
 of a peer that has confirmed see the write.
 
+A peer doesn't confirm a write if its disk is failing or its quota has no room for the write. Legacy
+nodes never confirm.
+
 The writer gets its reply when enough peers have confirmed, when no further response can come, or
 after five seconds. Nothing is rolled back: a write with too few copies spreads like any other.
 

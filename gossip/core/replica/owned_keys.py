@@ -5,7 +5,8 @@ carries the public key and a signature, so that every node can check it, even on
 the owner. If the entry expires, any node may publish its tombstone. So the owner signs the
 tombstone in advance, and the others refuse it before its time.
 
-Only clusters that require proofs check these signatures. Without admission such a key is like any
+Signatures are verified only if `GOSSIP_ADMISSION` is `require`. With either `require` or `accept`,
+a node rejects a client's write to another node's key with 403. With `off`, such a key is like any
 other.
 """
 

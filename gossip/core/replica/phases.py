@@ -2,7 +2,13 @@
 
 `catch_up` turns events into triggers, and changes the phase according to `TRANSITIONS`. Everything
 that clients, probes and peers are told follows from the phase, and from whether the quota has
-refused entries (`Replica.complete`). docs/internals/state.md explains it in prose.
+refused entries (`Replica.complete`). See "Catching up and bootstrapping" in
+docs/internals/protocol.md.
+
+A node that has caught up can return to `FETCHING`, because it may have bootstrapped a cluster by
+mistake. This happens if it has spent less than ten minutes with complete peers, and then connects
+to a peer that has more than twice as many entries. `catch_up` describes what happens if that peer
+then fails.
 """
 
 from enum import Enum, auto
@@ -13,7 +19,18 @@ from gossip.core.replica.digests import Stage
 
 
 class Phase(Enum):
-    """How far a node is in getting the state."""
+    """How far a node is in getting the state.
+
+    In the `catching_up` phases, a read of a missing key waits up to three seconds for the node to
+    catch up, and then fails with 503. In `PROVISIONAL` and `STALLED`, HTTP reads return what the
+    node has, with a `Gossip-Stale` header.
+
+    Until the node has `caught_up`, it rejects conditional writes. It also rejects the delete of a
+    key that it doesn't have, although a provisional or stalled node accepts such a delete in a
+    batch. Other writes are accepted in every phase, and replicate once the node has a peer.
+
+    An HTTP watch can't report `synced` while the node's data is incomplete.
+    """
 
     SEARCHING = auto()
     """It looks for a peer that has the state."""

@@ -6,6 +6,10 @@ is worse than to start on one that is not, so every estimate errs towards a late
 
 A reading of a peer's clock is behind by the time that its frame took, which is long exactly when a
 query is late. `members.clock_skew` filters that delay out of `Member.clock`.
+
+There is one exception. If the sender's virtual machine is paused, its clock may fall behind while
+the receivers still use their earlier readings of it. Its queries can then expire early, for up to a
+minute.
 """
 
 from collections import deque

@@ -10,6 +10,10 @@ that stays so is *slow*: it is no longer a reverse path, and messages that also 
 not wait for it. Nor can we make other nodes wait. So beyond a bound the link gets no more messages,
 and its listeners get a gap.
 
+In practice, senders wait about two seconds for a congested peer before it counts as slow. If all
+peers are slow, senders continue to wait. A slow peer starts to miss messages once it is 4 MiB
+behind. Writes use the same connection, so they reach that peer late.
+
     Dalal, Metcalfe: Reverse path forwarding of broadcast packets (1978).
 """
 

@@ -12,8 +12,10 @@ if it knew all that any running node knows.
                                      agreement   apart, healthy, unmarked, unready
                                      old_keys    silent
 
-Each tolerated anomaly is a limit that `docs/reference/guarantees.md` names, and needs an injected
-fault that explains it. A node may forget a delete only with its disk, or when it evicts the hash.
+The checker tolerates an anomaly only if an injected fault explains it. Each such anomaly is a known
+limit, which is described next to the check that tolerates it. The limits that can lose a write or
+bring back a deleted key are also in `docs/reference/guarantees.md`. A node may forget a delete only
+when it loses its disk, or when it evicts the hash of the tombstone.
 """
 
 from gossip.sim.history import ClientHistory

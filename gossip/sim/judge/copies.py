@@ -2,6 +2,9 @@
 
 copies     a write with n copies has fewer, or is lost with fewer than n disks
 dropped    a node stopped without a warning, and what it had is lost with its disk alone
+
+A peer that already has a later write to the key also confirms a copy. A promise is therefore kept
+if a node shows either the promised write or one that may replace it.
 """
 
 from typing import NamedTuple

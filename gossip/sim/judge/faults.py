@@ -105,6 +105,9 @@ class Faults:
         """Like `ahead`, for the majority time of the clocks that the node saw.
 
         A right clock counts only if the node must have seen it, and a wrong one if it may have.
+
+        A node can't detect a wrong time that most clocks share. The checks therefore allow keys to
+        expire early, and versions to be in the future, by as much as the majority was ahead.
         """
         peers = [peer for peer in self.nodes if peer != node]
         clocks = [(self.ahead(node, since, until), True)] + [

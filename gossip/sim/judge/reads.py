@@ -17,6 +17,11 @@ outlives it is `back`. There are two exceptions: a conditional delete must write
 node may skip the tombstone if it warns that it has no room (`ClientHistory.may_skip_tombstone`).
 
 A restarted node that says it is ready must know what all its peers knew, if one has responded.
+
+Two limits are tolerated. After a crash, a node may have lost the entries that it received from
+peers in the last quarter of a second, until it fetches them again. A new node needs to have only
+the keys that all of its possible sources had, because the peer with the most keys may fail during
+the download.
 """
 
 from collections import defaultdict

@@ -2,6 +2,18 @@
 
 A set of writes is an integer with one bit for each, because a long history has a set for each write
 and for each read.
+
+With correct clocks, a write must win against every write that was acknowledged a while earlier.
+Wrong clocks relax that rule in two ways:
+
+A write from a slow clock may lose to an earlier write or delete, and its `ttl` may end early. This
+is tolerated only if no majority of correct clocks was visible to the writer, which is always the
+case in a cluster of two.
+
+Once a key has been written with a fast clock, its version may be in the future. Later versions then
+count up from that one, so in a partition the side that writes more often wins. A delete from a fast
+clock can also win against the next write. For such a key, a write must win only against the writes
+that its own node knew.
 """
 
 from collections.abc import Iterator

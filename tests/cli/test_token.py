@@ -30,6 +30,11 @@ def test_tables_can_be_appended_to_one_file_which_has_no_token(command):
     assert len({token for token in tokens.values() if token not in text}) == 2
 
 
+def test_token_is_printed_after_one_line_notice(command):
+    notice, _token = command("token", "shop").errors.splitlines()
+    assert notice.startswith("Save this token for 'shop'.")
+
+
 @pytest.mark.parametrize("name", ["", "a.b]", "a\n", "x" * 65])
 def test_a_name_that_would_break_the_file_is_refused(command, name):
     done = command("token", name)

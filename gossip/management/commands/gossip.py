@@ -135,7 +135,8 @@ class Command(BaseCommand):
         token, table = new_token(name)
         self._print(table)
         self._print_stderr(
-            f"the token {name}, which is stored nowhere; list its rights in the table:"
+            f"Save this token for '{name}'. It can't be shown again."
+            " Add its permissions in the token file."
         )
         self.stderr.write(token, str)
 

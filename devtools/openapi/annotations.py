@@ -28,7 +28,7 @@ from gossip.services import LIMITS
 ERRORS: Final = {
     400: "Invalid request, key or value; for a misspelt option, the message has the right name",
     401: "A token is needed",
-    403: "This client may not write; the message names the variable to set",
+    403: "The request is not allowed. The message explains why",
     404: "There is no such key",
     409: "The key does not have the version in `ifVersion`, at this node",
     412: "The precondition in a header failed, at this node",

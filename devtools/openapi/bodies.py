@@ -99,7 +99,7 @@ class AnnotatedStatsSerializer(StatsSerializer):
 class ErrorSerializer(serializers.Serializer[Any]):
     success = FalseField()
     message = serializers.CharField()
-    key = serializers.CharField(required=False, help_text="The key for which a batch was refused")
+    key = serializers.CharField(required=False, help_text="The key that caused the error")
     reason = serializers.CharField(
         required=False,
         help_text="Why a write or read was refused, such as `condition`, `quota` or `damaged`",

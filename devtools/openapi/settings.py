@@ -27,10 +27,11 @@ SPECTACULAR_SETTINGS = {
                 "type": "http",
                 "scheme": "bearer",
                 "description": (
-                    "One of GOSSIP_API_TOKENS. Without any, only this machine may write, and only"
-                    " while the node listens on loopback. Reading needs one, or one of"
-                    " GOSSIP_READ_TOKENS, if GOSSIP_READ_ACCESS"
-                    " says so."
+                    "Writing requires a token from GOSSIP_API_TOKENS, or a scoped token from"
+                    " GOSSIP_TOKENS_FILE. A node that has no tokens accepts writes only from its"
+                    " own machine, and only if it listens on loopback or has"
+                    " GOSSIP_HTTP_ACCESS=local. Reading requires a token only with"
+                    " GOSSIP_READ_ACCESS=token. Tokens from GOSSIP_READ_TOKENS can only read."
                 ),
             }
         }

@@ -12,6 +12,10 @@ The index of one key with a value is its version instead, because clients mix it
 they wait with the one and write with the other. If the response has changed and the version is not
 above the client's index, as after a delete or a tie, the client gets a hash again.
 
+This has one limitation. If two nodes write a key with the same version, the winning value may
+arrive between two of a client's requests. The client's index still equals the version, so its next
+request returns the new value only when its `wait` time is over.
+
 A waiting request is a watcher, and holds no body. Equal queries share a read, if it began after
 they requested it. So a change costs one listing, however many clients wait for it. A change that
 cannot concern the last result costs none.

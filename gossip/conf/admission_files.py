@@ -102,26 +102,30 @@ class AdmissionFiles:
 
 
 def startup_warnings(settings: NodeSettings, identity: Identity, rules: Rules) -> Iterator[str]:
-    """Yield the warnings that the operator should see at start, one line each."""
+    """Yield a one-line warning, for the startup log, about each risky admission setting."""
+    advice = "To allow only your own nodes to join, see docs/operating/cluster-keys.md."
     if settings.admits_strangers:
         yield (
-            f"GOSSIP_ADMISSION={settings.admission}: whoever reaches this node can take part in the"
-            " cluster and write; docs/operating/cluster-keys.md says how to let only members in"
+            f"GOSSIP_ADMISSION={settings.admission}: anyone who can reach this node can join the"
+            f" cluster, and then read and write its data. {advice}"
         )
     elif settings.has_tokens and settings.admission is not Admission.REQUIRE:
         yield (
-            f"GOSSIP_ADMISSION={settings.admission}: any program of this machine can take part in"
-            " the cluster, and then read and write without a token;"
-            " docs/operating/cluster-keys.md says how to let only members in"
+            f"GOSSIP_ADMISSION={settings.admission}: any program on this machine can join the"
+            f" cluster, and then read and write its data without a token. {advice}"
         )
     keys = settings.cluster_keys_file
     if keys is not None and _is_world_readable(keys):
-        yield f"GOSSIP_CLUSTER_KEYS_FILE={keys} can be read by every user here: chmod o= {keys}"
+        yield (
+            f"GOSSIP_CLUSTER_KEYS_FILE={keys} is readable by every user on this machine."
+            f" To protect the cluster keys, run `chmod o= {keys}`."
+        )
     me = (identity.node_id, identity.key.public)
     if rules.members is not None and me not in rules.members:
         yield (
-            f"GOSSIP_MEMBERS_FILE={settings.members_file} does not name this node:"
-            " `manage.py gossip identity` prints its line"
+            f"GOSSIP_MEMBERS_FILE={settings.members_file} doesn't list this node."
+            " Run `manage.py gossip identity`, and add the line that it prints to the members"
+            " file on every node."
         )
 
 

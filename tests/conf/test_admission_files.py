@@ -326,7 +326,7 @@ def test_a_keys_file_that_every_user_can_read_is_a_concern(operator: Operator) -
 def test_an_open_node_that_admits_strangers_is_a_concern(operator: Operator) -> None:
     operator.variables |= {"HOST": "0.0.0.0", "GOSSIP_ADMISSION": "accept"}
     [line] = operator.concerns()
-    assert line.startswith("GOSSIP_ADMISSION=accept: whoever reaches this node can take part")
+    assert line.startswith("GOSSIP_ADMISSION=accept: anyone who can reach this node can join")
 
 
 @pytest.mark.parametrize("name", ["GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_TOKENS_FILE"])
@@ -335,7 +335,7 @@ def test_tokens_are_a_concern_until_only_members_may_join(operator: Operator, na
     assert operator.concerns() == []
     operator.variables[name] = "t" * 32
     [line] = operator.concerns()
-    assert line.startswith("GOSSIP_ADMISSION=off: any program of this machine can take part")
+    assert line.startswith("GOSSIP_ADMISSION=off: any program on this machine can join")
     operator.writes_keys(OLD)
     operator.keys.chmod(0o600)
     assert operator.concerns() == []
@@ -348,7 +348,7 @@ def test_a_members_file_without_this_node_is_a_concern(operator: Operator) -> No
     me = operator.identity
     operator.writes_members(f"{me.node_id} {OTHER_KEY}\nnode-2 {me.key.public}\n")
     [line] = operator.concerns()
-    assert "does not name this node" in line
+    assert "doesn't list this node" in line
     operator.writes_members(member_line(me.node_id, me.key.public))
     assert operator.concerns() == []
 

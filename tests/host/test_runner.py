@@ -201,7 +201,7 @@ async def test_a_node_missing_from_its_own_members_file_logs_a_warning(
     with capture_logs() as logs:
         await start(load(variables, tmp_path))
     [warned] = [entry["detail"] for entry in logs if entry["event"] == "admission"]
-    assert warned.startswith(f"GOSSIP_MEMBERS_FILE={tmp_path}/members does not name this node")
+    assert warned.startswith(f"GOSSIP_MEMBERS_FILE={tmp_path}/members doesn't list this node")
 
 
 async def test_a_damaged_database_stops_the_start_with_one_line(settings: NodeSettings) -> None:

@@ -251,8 +251,9 @@ REASONS = (
     Explanation(
         "starting",
         "The node is starting",
-        "This node is connecting to the members that it knows.",
-        "Wait. This takes at most two seconds.",
+        "This node is connecting to the members that it knows, and fetching the writes that it"
+        " missed while it was stopped.",
+        "Wait. This can take up to ten seconds.",
     ),
     Explanation(
         "stopping",

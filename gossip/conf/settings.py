@@ -164,9 +164,8 @@ class NodeSettings:
     max_clock_skew: int = variable(
         "GOSSIP_MAX_CLOCK_SKEW",
         parsers.integer(1_000, 365 * _DAY),
-        "The largest clock difference to tolerate. A node with at least two peers rejects writes"
-        " while its clock differs from most of theirs by more than this. The health check also"
-        " reports keys whose version, a timestamp, is further than this in the future.",
+        "The largest tolerated difference between this node's clock and those of its peers. Beyond"
+        " it, the node rejects writes.",
         default="86400000",
         unit="ms",
         engine=True,
@@ -305,7 +304,7 @@ class NodeSettings:
         "GOSSIP_WORKER_HOST",
         parsers.optional(parsers.dialable_host(), ""),
         "The address that the active worker listens on, and that web processes use to reach it.",
-        unset="the local address of the worker's connection to Redis",
+        unset="the IP address that the worker uses to connect to Redis",
     )
     worker_port: int = variable(
         "GOSSIP_WORKER_PORT",
@@ -360,8 +359,8 @@ class NodeSettings:
     api_tokens: frozenset[str] = variable(
         "GOSSIP_API_TOKENS",
         parsers.set_of(parsers.token()),
-        "Comma-separated bearer tokens that allow reading and writing. If no tokens are"
-        " configured, HTTP writes work only if the API is restricted to this machine.",
+        "Comma-separated bearer tokens that allow reading and writing. A node that serves HTTP to"
+        " other machines rejects HTTP writes until you configure a token.",
         secret=True,
     )
     read_tokens: frozenset[str] = variable(

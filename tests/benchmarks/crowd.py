@@ -145,8 +145,8 @@ CASE = Case(
             "CPU time to process a change to one member's [tags](clients/discovery.md), with"
             f" {WATCHED:,} members",
             Unit.MILLISECONDS,
-            f"Clients of the [Consul API](clients/consul.md) wait for changes to {SERVICES}"
-            " services, using blocking queries. The change affects one service. Median of"
+            f"Clients of the [Consul API](clients/consul.md) keep requests open to wait for"
+            f" changes to {SERVICES} services. The change affects one service. Median of"
             f" {CHANGES} changes.",
         ),
         "few": Figure(

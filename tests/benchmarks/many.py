@@ -311,9 +311,9 @@ FIGURES = {
         "Starting the cluster",
         Unit.SECONDS,
         "One node is already running, and is the bootstrap peer for the others. The time"
-        " ends when every node is ready and lists all the others. Up to 50 nodes, the"
-        " others start together. They start ten at a time in the 100-node cluster, and"
-        " three at a time in the 150-node cluster. Measured once.",
+        " ends when every node is ready and lists all the others. The others start all at"
+        " once in the clusters of 5, 20 and 50 nodes. They start ten at a time in the"
+        " 100-node cluster, and three at a time in the 150-node cluster. Measured once.",
     ),
     "idle": Figure(
         "CPU time per idle minute",

@@ -72,8 +72,8 @@ CASE = Case(
         "long_path_reads": Figure(
             "Reads with `rungossip`, through Django's middleware",
             Unit.PER_SECOND,
-            f"{_READS} Django REST framework's default permission class is set to `AllowAny`,"
-            " which is one of those settings.",
+            f"{_READS} To send requests through the middleware, the benchmark adds"
+            " `DEFAULT_PERMISSION_CLASSES` to the `REST_FRAMEWORK` setting.",
         ),
         "rungossip_writes": Figure("Durable writes with `rungossip`", Unit.PER_SECOND, _WRITES),
         "daphne_writes": Figure("Durable writes with Daphne", Unit.PER_SECOND, _WRITES),

@@ -135,7 +135,7 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
 
     Raises:
         ConfigurationError: If the settings can't be used.
-        Unavailable: If no node is found in time.
+        gossip.services.Unavailable: If no node is found in time.
         RuntimeError: If this process runs a different node, or is already attached to one.
 
     Examples:

@@ -29,7 +29,7 @@ from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
-from gossip.services.data import Listing, aslices_of
+from gossip.services.data import Listing, aslices_of, tombstone_if_expired
 from gossip.services.messages import skip_expired
 
 entry_changed: Final = Signal()
@@ -40,8 +40,8 @@ whenever this process may have missed changes. Make your receiver safe to call r
 
 Args:
     key: The key that changed.
-    entry: The key's new `Entry`. After a delete, `entry.deleted` is `True` and `entry.data` is
-        `None`.
+    entry: The key's new `Entry`. If the key was deleted or has expired, `entry.deleted` is `True`
+        and `entry.data` is `None`.
 
 Examples:
     Remove a cached copy when its key changes::
@@ -207,7 +207,9 @@ async def _send_members() -> None:
 async def _send_entries() -> None:
     # A partial listing is enough, because the watch reports the remaining keys as they arrive.
     async for entries in aslices_of(Listing(tombstones=True, partial=True)):
-        for entry in entries:
+        # Report an expired key as deleted, as a watch does. The node keeps the value until it
+        # stores the tombstone, and doesn't notify watchers a second time when it does that.
+        for entry in map(tombstone_if_expired, entries):
             await entry_changed.asend_robust(None, key=entry.key, entry=entry)
 
 

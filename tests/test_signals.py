@@ -8,6 +8,7 @@ import pytest
 
 from gossip import services, signals
 from gossip.runtime import listeners, registry, watch
+from gossip.runtime.timers import instant
 from gossip.signals import (
     entry_changed,
     member_changed,
@@ -72,6 +73,29 @@ async def test_receivers_that_fell_behind_get_all_entries_again(
     wanted = {(f"k{number}", number) for number in range(100)}
     await until(lambda: wanted <= set(received))
     sending.cancel()
+
+
+@pytest.mark.usefixtures("node")
+async def test_expired_key_without_tombstone_is_resent_as_deleted(
+    received: list[tuple[Any, ...]],
+) -> None:
+    """The node waits a minute for the tombstone of a key that another node wrote.
+
+    Watchers aren't notified when that tombstone is stored, so no later signal corrects the value.
+    """
+    now = instant().wall
+    await services.amerge(
+        [
+            services.Entry("expired", now - 2_000, b"1", now - 1_000, now - 2_000, "b"),
+            services.Entry("live", now - 2_000, b"2", now + 600_000, now - 2_000, "b"),
+        ]
+    )
+    stored = await anext(services.aslices(tombstones=True))
+    assert [entry.deleted for entry in stored] == [False, False]
+    sending = asyncio.create_task(send_changes(has_read=lambda: True))
+    await until(lambda: len(received) == 2)
+    sending.cancel()
+    assert received == [("expired", None), ("live", 2)]
 
 
 @pytest.fixture

@@ -826,6 +826,11 @@ def drop_aside(key: str) -> Entry:
     return wait("adrop_aside", lambda: adrop_aside(key), WriteUnanswered)
 
 
+def tombstone_if_expired(entry: Entry) -> Entry:
+    """Return the tombstone that will replace an expired entry, or else the entry itself."""
+    return entry if entry.deleted or entry.lasts(instant().wall) else entry.ended()
+
+
 def _checked_write(
     key: str, value: object, ttl: float | None, only_if: object, copies: object
 ) -> tuple[str, bytes, Condition | None, int | None, Copies | None]:

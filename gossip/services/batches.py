@@ -21,6 +21,7 @@ from gossip.services.validation import (
     checked_condition,
     checked_copies,
     checked_key,
+    checked_string,
     lifetime,
     value_text,
 )
@@ -282,7 +283,7 @@ async def adelete_prefix(
         The number of keys that were deleted, or that would be deleted in a dry run.
 
     Raises:
-        EntryFault: If `prefix` is empty or too long, or `copies` is invalid.
+        EntryFault: If `prefix` is empty, too long or not a string, or `copies` is invalid.
         WriteRefused: If the node rejected a batch, for example because too few nodes are connected.
         WriteUnconfirmed: If too few nodes confirmed a batch within five seconds. That batch was
             deleted, but later ones weren't.
@@ -336,7 +337,7 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
         The number of keys that were deleted, or that would be deleted in a dry run.
 
     Raises:
-        EntryFault: If `prefix` is empty or too long, or `copies` is invalid.
+        EntryFault: If `prefix` is empty, too long or not a string, or `copies` is invalid.
         WriteRefused: If the node rejected a batch, for example because too few nodes are connected.
         WriteUnconfirmed: If too few nodes confirmed a batch within five seconds. That batch was
             deleted, but later ones weren't.
@@ -395,7 +396,7 @@ def _count_deleted(results: list[Entry | None]) -> int:
 
 
 def _checked_prefix(prefix: str) -> str:
-    if not prefix:
+    if not checked_string("prefix", prefix):
         raise EntryFault("prefix", "an empty prefix would delete every key")
     return checked_key(prefix)
 
@@ -404,6 +405,8 @@ def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
     checked: dict[str, KeyWrite] = {}
     size = 0
     for write in _checked_count(writes):
+        # Check the type first, because the lookup and the error message below need a string.
+        checked_string("key", write.key)
         try:
             if write.key in checked:
                 raise EntryFault("batch", "a batch may name a key only once")  # noqa: TRY301

@@ -25,6 +25,7 @@ from gossip.services.validation import (
     checked_condition,
     checked_copies,
     checked_key,
+    checked_string,
     lifetime,
     value_text,
 )
@@ -589,7 +590,7 @@ def aslices(
         Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
             also be raised during iteration.
         NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `limit` is negative.
+        EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
 
     Examples:
         >>> written = await services.abatch(services.Write(f"items/{n}", n) for n in range(3))
@@ -637,7 +638,7 @@ def slices(
         Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
             also be raised during iteration.
         NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `limit` is negative.
+        EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
 
     Examples:
@@ -673,7 +674,7 @@ def aentries(
         Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
             also be raised during iteration.
         NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `limit` is negative.
+        EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
 
     Examples:
         >>> entry = await services.aset("flags/sale", True)
@@ -710,7 +711,7 @@ def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> I
         Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
             also be raised during iteration.
         NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `limit` is negative.
+        EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
 
     Examples:
@@ -834,15 +835,13 @@ def tombstone_if_expired(entry: Entry) -> Entry:
 def _checked_write(
     key: str, value: object, ttl: float | None, only_if: object, copies: object
 ) -> tuple[str, bytes, Condition | None, int | None, Copies | None]:
-    key, condition = checked_key(_text(key)), checked_condition(only_if)
+    key, condition = checked_key(key), checked_condition(only_if)
     return key, value_text(value), condition, lifetime(ttl), checked_copies(copies)
 
 
 def _text(key: object) -> str:
     """Reject a key that isn't a string, such as `7`, instead of reporting it as missing."""
-    if not isinstance(key, str):
-        raise EntryFault("key", f"a key is text, not {type(key).__name__}")
-    return key
+    return checked_string("key", key)
 
 
 def _texts(keys: Iterable[str]) -> list[str]:
@@ -908,6 +907,8 @@ async def _delete_existing(
 
 
 def _checked_listing(wanted: Listing) -> Listing:
+    checked_string("prefix", wanted.prefix)
+    checked_string("key", wanted.after)
     if wanted.limit is not None and wanted.limit < 0:
         raise EntryFault("limit", f"a limit is at least 0, not {wanted.limit}")
     return wanted

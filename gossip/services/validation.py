@@ -38,8 +38,8 @@ def checked_key(key: str) -> str:
         The same string.
 
     Raises:
-        EntryFault: With the reason `"key"`, if the string is empty, is longer than 512 bytes in
-            UTF-8, or isn't valid Unicode.
+        EntryFault: With the reason `"key"`, if `key` isn't a string, is empty, is longer than 512
+            bytes in UTF-8, or isn't valid Unicode.
 
     Examples:
         >>> services.checked_key("flags/sale")
@@ -58,9 +58,16 @@ def checked_topic(topic: str) -> str:
     return _checked_name("topic", topic)
 
 
+def checked_string(what: str, given: object) -> str:
+    """Return `given`, or raise `EntryFault` with the reason `what` if it isn't a string."""
+    if not isinstance(given, str):
+        raise EntryFault(what, f"a {what} is text, not {type(given).__name__}")
+    return given
+
+
 def _checked_name(what: str, name: str) -> str:
     try:
-        size = len(name.encode())
+        size = len(checked_string(what, name).encode())
     except UnicodeEncodeError:
         raise EntryFault(what, f"the {what} is not valid Unicode") from None
     if not 1 <= size <= LIMITS.key:

@@ -1,5 +1,6 @@
 """An argument that the services cannot use is an error that names it, and changes nothing."""
 
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
@@ -40,6 +41,47 @@ def test_a_key_that_is_no_text_is_not_reported_as_absent(node: None, key: Any) -
     for call in services.get, services.delete, lambda it: services.get_many([it]):
         with pytest.raises(EntryFault, match="a key is text"):
             call(key)
+
+
+NON_STRINGS = [7, b"7", ["7"]]
+SYNC_CALLS: dict[str, Callable[[Any], object]] = {
+    "checked_key": services.checked_key,
+    "entries-prefix": lambda it: list(services.entries(prefix=it)),
+    "entries-after": lambda it: list(services.entries(after=it)),
+    "slices-prefix": lambda it: list(services.slices(prefix=it)),
+    "delete_prefix": services.delete_prefix,
+    "batch": lambda it: services.batch([Write(it, 1)]),
+    "send": lambda it: services.send(it, 1),
+    "listen": services.listen,
+}
+ASYNC_CALLS: dict[str, Callable[[Any], Awaitable[object]]] = {
+    "aentries-prefix": lambda it: anext(services.aentries(prefix=it)),
+    "aslices-after": lambda it: anext(services.aslices(after=it)),
+    "adelete_prefix": services.adelete_prefix,
+    "abatch": lambda it: services.abatch([Write(it, 1)]),
+    "watch-key": lambda it: services.watch(key=it).__aenter__(),
+    "watch-prefix": lambda it: services.watch(prefix=it).__aenter__(),
+}
+
+
+@pytest.mark.parametrize("call", SYNC_CALLS)
+def test_non_string_key_prefix_or_topic_raises_entry_fault(node: None, call: str) -> None:
+    written = services.set("7", 1)
+    for given in NON_STRINGS:
+        with pytest.raises(EntryFault, match=f"is text, not {type(given).__name__}"):
+            SYNC_CALLS[call](given)
+    assert services.get("7") == written
+
+
+@pytest.mark.parametrize("call", ASYNC_CALLS)
+async def test_non_string_key_or_prefix_raises_entry_fault_in_async_call(
+    node: None, call: str
+) -> None:
+    written = await services.aset("7", 1)
+    for given in NON_STRINGS:
+        with pytest.raises(EntryFault, match=f"is text, not {type(given).__name__}"):
+            await ASYNC_CALLS[call](given)
+    assert await services.aget("7") == written
 
 
 def test_one_key_is_not_taken_for_its_letters(node: None) -> None:

@@ -70,6 +70,12 @@ async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> li
     receive the writes one at a time and in any order, and a concurrent write on another node can
     win for any of the keys.
 
+    Once you have read one of the writes on the local node, later reads see the others too. However,
+    a listing that is already in progress may include only part of the batch.
+
+    An unconditional delete of a missing key isn't an error, and removes a value that was just set
+    on another node and hasn't arrived yet.
+
     Args:
         writes: Up to 1,000 `Write` objects, each for a different key. Their keys and values can
             total up to 1 MiB.
@@ -176,6 +182,9 @@ async def amerge(
     """Import entries with their original versions, keeping the newer entry of each key.
 
     This is the async version of `merge`, whose documentation has more details.
+
+    Unlike `aset`, this function keeps each entry's version, expiry time and origin, and skips an
+    entry if the node already has a newer one. Merging the same entries twice is harmless.
 
     Args:
         entries: `Entry` objects, or lines of an export file as `bytes` or `msgspec.Raw`. Leave out

@@ -94,6 +94,10 @@ async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
 
     This is the async version of `tag`, whose documentation has more details.
 
+    The tag overrides a tag with the same name in the `GOSSIP_TAGS` setting. It isn't stored on
+    disk, so it is lost when the node stops. The node publishes changes to its tags at most once a
+    second.
+
     Args:
         name: The tag's name, which consists of 1 to 64 ASCII letters, digits, underscores, dots and
             hyphens. It can't start with a dot or a hyphen.
@@ -158,6 +162,9 @@ async def auntag(name: str) -> None:
     """Remove a tag that was set on the local node with `tag`.
 
     This is the async version of `untag`, whose documentation has more details.
+
+    Nothing happens if the node has no such tag. If the tag overrode one from the `GOSSIP_TAGS`
+    setting, the value from the setting applies again.
 
     Args:
         name: The name of the tag to remove.
@@ -376,6 +383,10 @@ async def aforget(node_id: str) -> None:
 
     This is the async version of `forget`, whose documentation has more details.
 
+    The nodes delete the member's stored address and stop trying to connect to it, unless it is one
+    of their bootstrap peers. If the member joins again, it is listed again. A TypeScript node is
+    removed only from the local node's list.
+
     Args:
         node_id: The node ID of the member to remove.
 
@@ -384,7 +395,8 @@ async def aforget(node_id: str) -> None:
 
     Raises:
         UnknownMember: If there is no such member. This is a subclass of `KeyError`.
-        ForgetRefused: If the member is still connected, or is the local node.
+        ForgetRefused: If the member is the local node, or is connected and neither suspected nor
+            lost. You can forget a suspected or lost member even if its connection is still open.
         WriteUnanswered: If the node didn't respond in time. The member may have been removed.
         NoEngine: If the local node isn't running.
 
@@ -418,7 +430,8 @@ def forget(node_id: str) -> None:
 
     Raises:
         UnknownMember: If there is no such member. This is a subclass of `KeyError`.
-        ForgetRefused: If the member is still connected, or is the local node.
+        ForgetRefused: If the member is the local node, or is connected and neither suspected nor
+            lost. You can forget a suspected or lost member even if its connection is still open.
         WriteUnanswered: If the node didn't respond in time. The member may have been removed.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
@@ -542,6 +555,8 @@ async def ahistory(
     """Return the events that the local node has recorded, newest first.
 
     This is the async version of `history`, whose documentation has more details.
+
+    The node keeps up to 20,000 records, even across restarts.
 
     Args:
         kind: Return only records of this kind, such as `"started"`, `"peer_joined"` or `"trouble"`.

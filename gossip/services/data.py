@@ -153,6 +153,9 @@ async def aget_value(key: str, default: Any = None) -> Any:
 
     This is the async version of `get_value`, whose documentation has more details.
 
+    The value comes from the local node's copy of the data, so a very recent write to another node
+    may not be visible yet. If the local node is stopped, the value is read from its database.
+
     Args:
         key: The key to read.
         default: The value to return if the key was never set, was deleted, or has expired. It isn't
@@ -298,8 +301,12 @@ async def aset(
 
     This is the async version of `set`, whose documentation has more details.
 
-    Conditions are checked only against the local node's data, so they can't be used as a
-    cluster-wide lock.
+    By default, this function returns as soon as the write is on the local node's disk, and
+    replication continues in the background. If two nodes write the same key at about the same time,
+    the higher version wins and the other write is discarded without an error.
+
+    Conditions are checked only against the local node's data, so they can't be used as a cluster-
+    wide lock.
 
     Args:
         key: The key to write, between 1 and 512 bytes in UTF-8.
@@ -452,6 +459,10 @@ async def adelete(
 
     Unlike Django's `cache.delete`, this function raises an exception if the key doesn't exist.
 
+    An unconditional delete of a missing key still stores a record of the delete (a tombstone)
+    before it raises `UnknownKey`. The tombstone replicates, and removes a value that was just set
+    on another node and hasn't arrived yet. A conditional delete of a missing key changes nothing.
+
     Args:
         key: The key to delete.
         only_if: Delete only if this condition is met. You can't combine it with `if_version`.
@@ -500,9 +511,9 @@ def delete(
 
     Unlike Django's `cache.delete`, this function raises an exception if the key doesn't exist.
 
-    An unconditional delete takes effect even when it raises `UnknownKey`. It removes a value that
-    was just set on another node and hasn't arrived yet. A conditional delete of a missing key
-    changes nothing.
+    An unconditional delete of a missing key still stores a record of the delete (a tombstone)
+    before it raises `UnknownKey`. The tombstone replicates, and removes a value that was just set
+    on another node and hasn't arrived yet. A conditional delete of a missing key changes nothing.
 
     In async code, use `adelete` instead.
 
@@ -660,6 +671,9 @@ def aentries(
 
     The entries are read in chunks, so even a short result isn't a snapshot. A write that happens
     during the iteration may or may not be included.
+
+    If the local node is stopped, the entries are read from its database. A node that is missing
+    keys only because its quota is full lists the keys that it has, so that you can delete some.
 
     Args:
         prefix: Return only keys that start with this string.

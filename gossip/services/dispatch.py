@@ -74,9 +74,11 @@ class UnknownMember(GossipError, KeyError):
 
 
 class ForgetRefused(GossipError):
-    """The member that you tried to forget is still connected, or is the local node.
+    """The member that you tried to forget is connected and responding, or is the local node.
 
     Stop that member instead. It leaves the cluster by itself when it shuts down.
+
+    You can forget a suspected or lost member even if its connection is still open.
     """
 
 

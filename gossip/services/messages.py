@@ -198,6 +198,9 @@ async def areply(message: Message, value: object) -> None:
 
     This is the async version of `reply`, whose documentation has more details.
 
+    You can reply to a query more than once. You get no error if the sender has stopped waiting for
+    replies.
+
     Args:
         message: The query, as you received it from a listener or a signal. A `Message` is a query
             if its `reply` attribute isn't `None`.
@@ -305,6 +308,8 @@ async def alisten(prefix: str = "", *, internal: bool = False) -> AsyncIterator[
 
     Check the type of each item. A `Gap` instead of a `Message` means that messages from one member
     may have been lost.
+
+    A query is skipped if its sender's `wait` runs out before you get to it.
 
     Args:
         prefix: Receive only topics that start with this string. By default, you receive every

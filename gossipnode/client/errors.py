@@ -61,8 +61,8 @@ class ConditionFailed(ClientError):
     """The condition of a write wasn't met, so nothing was written.
 
     Read the key again to get its current version before you retry. This exception is also raised if
-    you try to forget a member that is still connected, or to remove a tag that comes from the
-    `GOSSIP_TAGS` setting.
+    you try to forget a member that is connected and responding, or to remove a tag that comes from
+    the `GOSSIP_TAGS` setting.
     """
 
 

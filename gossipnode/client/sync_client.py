@@ -152,6 +152,7 @@ class Client:
             stored value is `None`, the result is an `Entry` whose `data` is `None`.
 
         Raises:
+            Refused: If the client isn't allowed to read this key.
             Unavailable: If the node doesn't respond, or can't tell whether the key exists. For
                 example, a new node can't tell until it has downloaded the data.
             Unreachable: If the client can't connect to any node.
@@ -208,6 +209,7 @@ class Client:
         Raises:
             BadRequest: If an argument is invalid. Nothing was written.
             ConditionFailed: If the condition wasn't met. Nothing was written.
+            Refused: If the client isn't allowed to write this key. Nothing was written.
             StateFull: If the node's storage quota is full. Nothing was written.
             Unavailable: If the node can't accept writes at the moment, for example because too few
                 nodes are connected to satisfy `copies`. Nothing was written.
@@ -269,6 +271,7 @@ class Client:
             KeyMissing: If the key doesn't exist on the node.
             BadRequest: If an argument is invalid. Nothing was deleted.
             ConditionFailed: If the condition wasn't met. Nothing was deleted.
+            Refused: If the client isn't allowed to write this key. Nothing was deleted.
             Unavailable: If the node can't accept writes at the moment, for example because too few
                 nodes are connected to satisfy `copies`. Nothing was written.
             Unreachable: If the client can't connect. Nothing was written.
@@ -305,6 +308,8 @@ class Client:
             An `Entry` for each key. Deleted and expired keys are left out.
 
         Raises:
+            Refused: If the client has no read access to keys with this prefix. If the token
+                permits only some of the keys, the others are left out without an error.
             Unavailable: If the node doesn't respond, or is still downloading the data. A node that
                 is incomplete only because its storage quota is full still lists its keys. The
                 client tells the two apart by requesting `/readyz`, so a reverse proxy must forward
@@ -348,6 +353,7 @@ class Client:
             BadRequest: If a write is invalid or the batch is too large. Nothing was written.
             ConditionFailed: If the condition of a write wasn't met. Nothing was written. The
                 exception's `key` attribute is the key of that write.
+            Refused: If the client isn't allowed to write one of the keys. Nothing was written.
             StateFull: If the node's storage quota is full. Nothing was written.
             Unavailable: If the node can't accept writes at the moment, for example because too few
                 nodes are connected to satisfy `copies`. Nothing was written.
@@ -389,6 +395,7 @@ class Client:
 
         Raises:
             BadRequest: If `prefix` is empty or `copies` is invalid.
+            Refused: If the client isn't allowed to list the keys, or to delete one of them.
             Unavailable: If the node is still downloading the data, or can't accept writes at the
                 moment.
             Unreachable: If the client can't connect to any node.
@@ -498,6 +505,8 @@ class Client:
             a key, or a delete that the node remembers.
 
         Raises:
+            Refused: If the client has no read access to keys with this prefix. If the token
+                permits only some of the keys, the others are left out without an error.
             Unavailable: If the node's data is incomplete and `partial` is false, or if the export
                 is interrupted. Discard any lines that you have already received.
             Unreachable: If the client can't connect to any node.
@@ -545,8 +554,11 @@ class Client:
 
         Raises:
             MemberMissing: If the node doesn't know a member with this ID.
-            ConditionFailed: If the member is still connected, or is the node that you asked.
+            ConditionFailed: If the member is the node that you asked, or is connected and neither
+                suspected nor lost. You can forget a suspected or lost member even if its connection
+                is still open.
             BadRequest: If `node_id` is empty.
+            Refused: If the client doesn't have full write access.
             Unavailable: If the node can't handle the request at the moment.
             Unreachable: If the client can't connect to any node.
             AnswerLost: If no response arrived. The member may have been removed.
@@ -577,6 +589,7 @@ class Client:
 
         Raises:
             BadRequest: If `status` or `tag` is invalid.
+            Refused: If the node requires a token for reads, and the token is missing or invalid.
             Unavailable: If the node can't handle the request at the moment.
             Unreachable: If the client can't connect to any node.
 
@@ -607,6 +620,8 @@ class Client:
 
         Raises:
             BadRequest: If an argument is invalid, or the node's tags would be too large.
+            Refused: If the client isn't allowed to change this tag. That needs write access, or a
+                token that permits the tag.
             Unavailable: If the node can't handle the request at the moment.
             Unreachable: If the client can't connect to the first URL.
             AnswerLost: If no response arrived. The tag may have been set.
@@ -633,7 +648,9 @@ class Client:
 
         Raises:
             ConditionFailed: If the tag comes from `GOSSIP_TAGS`, and so can't be removed.
-            BadRequest: If `name` is empty.
+            BadRequest: If `name` isn't a valid tag name. See `tag` for the rules.
+            Refused: If the client isn't allowed to change this tag. That needs write access, or a
+                token that permits the tag.
             Unavailable: If the node can't handle the request at the moment.
             Unreachable: If the client can't connect to the first URL.
             AnswerLost: If no response arrived. The tag may have been removed.
@@ -656,6 +673,7 @@ class Client:
             node's `GOSSIP_TAGS` setting.
 
         Raises:
+            Refused: If the node requires a token for reads, and the token is missing or invalid.
             Unavailable: If the node can't handle the request at the moment.
             Unreachable: If the client can't connect to the first URL.
 
@@ -685,6 +703,8 @@ class Client:
         Raises:
             BadRequest: If an argument is invalid or too large. Nothing was sent.
             MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            Refused: If the client isn't allowed to send to this topic. Sending needs write access,
+                or a token that permits the topic.
             Congested: If the node's queue of outgoing messages is still full after the retries, or
                 the request was rate-limited. Nothing was sent.
             Unavailable: If the node can't handle the request at the moment.
@@ -717,6 +737,8 @@ class Client:
         Raises:
             BadRequest: If an argument is invalid or too large. Nothing was sent.
             MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            Refused: If the client isn't allowed to send to one of the topics. Sending needs write
+                access, or a token that permits the topic.
             Congested: If the node's queue of outgoing messages is still full after the retries, or
                 the request was rate-limited. Nothing was sent.
             Unavailable: If the node can't handle the request at the moment.
@@ -792,6 +814,8 @@ class Client:
         Raises:
             BadRequest: If `message` isn't a query, or `value` is invalid.
             MemberMissing: If the member that sent the query has left the cluster.
+            Refused: If the client isn't allowed to reply. Replying needs write access, or a token
+                that permits listening.
             Congested: If the node's queue of outgoing messages is still full after the retries, or
                 the request was rate-limited. Nothing was sent.
             Unavailable: If the node can't handle the request at the moment.
@@ -835,6 +859,8 @@ class Client:
         Raises:
             BadRequest: If an argument is invalid or too large. Nothing was sent.
             MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            Refused: If the client isn't allowed to send to this topic. Sending needs write access,
+                or a token that permits the topic.
             Congested: If the node's queue of outgoing messages is still full after the retries, or
                 the request was rate-limited. Nothing was sent.
             Unavailable: If the node can't handle the request at the moment.
@@ -867,6 +893,7 @@ class Client:
             A `Health` object. An unhealthy node is reported in its `status`, not by an exception.
 
         Raises:
+            Refused: If the node requires a token for reads, and the token is missing or invalid.
             Unavailable: If the node can't handle the request at the moment.
             Unreachable: If the client can't connect to any node.
 
@@ -915,6 +942,9 @@ class Client:
 
         Raises:
             BadRequest: If `exact` is true and `prefix` is empty.
+            Refused: If the client has no read access to the watched keys. This can also
+                happen during iteration, for example if the token is revoked. If the token permits
+                only some of the keys, the others are left out without an error.
             Unreachable: If the client can't connect to any node at the start, even after `retries`
                 and `startup_timeout`. Once it has connected, it reconnects indefinitely.
             Unavailable: If no node can accept the request at the start.
@@ -951,6 +981,8 @@ class Client:
             status `"removed"`.
 
         Raises:
+            Refused: If the node requires a token for reads, and the token is missing or invalid.
+                This can also happen during iteration, for example if the token is revoked.
             Unreachable: If the client can't connect to any node at the start, even after `retries`
                 and `startup_timeout`. Once it has connected, it reconnects indefinitely.
             Unavailable: If no node can accept the request at the start.
@@ -981,6 +1013,7 @@ class Client:
 
         Raises:
             WaitTimeout: If a node responded, but the key didn't appear in time.
+            Refused: If the client isn't allowed to read this key.
             Unreachable: If the client never managed to connect to a node.
             Unavailable: If the client connected, but no node accepted the request.
             BadRequest: If `key` is invalid, or the client is closed while you wait.

@@ -1,6 +1,5 @@
 """The code of `docs/clients/nodejs.md`, with the packages that it names and real nodes."""
 
-import json
 import os
 import re
 import subprocess
@@ -59,6 +58,13 @@ def install(directory: Path, first: str) -> None:
     run(directory, "npm", "install", "--no-audit", "--ignore-scripts", *packages.split())
 
 
+def test_fetch_example_prints_documented_output(tmp_path: Path) -> None:
+    with NodeProcess(free_port(), tmp_path / "node") as node:
+        example = code("javascript", f"http://127.0.0.1:{node.port}")
+        (tmp_path / "keys.mjs").write_text(example)
+        assert example.endswith("// " + run(tmp_path, "node", "keys.mjs"))
+
+
 def test_the_service_follows_and_replies_across_a_restart_of_its_node(tmp_path: Path) -> None:
     install(tmp_path, "eventsource")
     (tmp_path / "service.mjs").write_text(code("js"))
@@ -100,10 +106,8 @@ def test_a_generated_client_compiles_without_casts_and_runs(tmp_path: Path) -> N
     ) as node:
         url = f"http://127.0.0.1:{node.port}"
         node.client.set("prices/tea", 3)
-        [generate] = re.findall(r"^npx (.*)$", PAGE, re.MULTILINE)
+        generate, compile_client = re.findall(r"^npx (.*)$", PAGE, re.MULTILINE)
         run(tmp_path, "npx", *generate.replace("http://localhost:3001", url).split())
         (tmp_path / "client.ts").write_text(code("ts", url) + MISTAKES)
-        options = {"strict": True, "module": "nodenext", "target": "es2022", "types": []}
-        (tmp_path / "tsconfig.json").write_text(json.dumps({"compilerOptions": options}))
-        run(tmp_path, "npx", "tsc")
+        run(tmp_path, "npx", *compile_client.split())
         assert run(tmp_path, "node", "client.js") == "3 [ 'pricing' ] 1\n"

@@ -1,13 +1,17 @@
-"""Backpressure for local clients: `Writers` for their writes, `Senders` for their messages.
+"""Backpressure for local clients: `Writers` limits their writes, and `Senders` their messages.
 
-Large batches of writes are committed one at a time, and pause while a link is congested. Otherwise
-one commit could overflow the queue of a link or a watcher, and an import would outrun the peers. A
-batch releases the lock at its commit, so that batches wait for their copies concurrently.
+Large batches of writes are committed one at a time, and pause while a connection is congested.
+Otherwise, one commit could overflow the queue of a connection or a watcher, and an import would
+produce data faster than the peers can receive it. A batch releases the lock as soon as it is
+committed, so several batches can wait for replication at the same time.
 
-A message is accepted at once while no congested link holds it up and less than `BATCH_BYTES` bytes
-wait for the node. The node takes all accepted messages in one event, so those of one iteration of
-the event loop share a frame. Other senders wait, and are refused after `SEND_TIMEOUT`. Senders with
-the same destinations keep the order of their calls; they wait for no others.
+A message is accepted immediately if no congested connection blocks its destination and fewer than
+`BATCH_BYTES` bytes of messages are waiting for the node. The node receives all accepted messages as
+one event, so messages from the same event loop iteration share a frame.
+
+If a message can't be accepted, its sender waits, and fails after `SEND_TIMEOUT`. There is one
+first-in, first-out queue for each set of destinations, so a slow member doesn't delay messages to
+other members.
 """
 
 import asyncio
@@ -33,32 +37,50 @@ from gossip.core.replica.entries import Entry
 from gossip.core.user_messages import Outgoing
 
 SMALL_KEYS: Final = 50
-"""A batch of up to this many keys need not wait for the lock of large batches, unless it has more
-bytes than a single value may have."""
+"""The most keys that a batch can have and still count as small.
+
+Small batches skip the lock that serializes large ones. A batch of several keys also counts as large
+if its total size exceeds the limit for a single value.
+"""
 LARGE_WAITING: Final = 100
-"""Full batches that may be pending; the next is refused as `overloaded`."""
+"""Limits the pending large batches to the size of this many maximum-size batches.
+
+Further large batches are rejected as `overloaded`.
+"""
 SUBMITTED: Final = 128 * 1_048_576
-"""Bytes of all pending writes. It leaves room for small writes while large batches wait."""
+"""The limit in bytes for all writes that were submitted to the node and have no reply yet.
+
+It is high enough to leave room for small writes while large batches are pending.
+"""
 PAUSE: Final = 0.5
-"""Seconds that a full batch waits for congested links: a frozen peer must not stop an import."""
+"""The longest time, in seconds, that a maximum-size batch waits for congestion to clear.
+
+The wait is limited so that a frozen peer can't stop an import.
+"""
 _POLL: Final = 0.005
 _LIMITS: Final = Limits()
 
 BATCH_BYTES: Final = 65_536
-"""Bytes of accepted messages after which senders wait until the node has taken them. That is some
-milliseconds of work."""
+"""Once this many bytes of messages are queued for the node, further senders must wait.
+
+The node needs a few milliseconds to process that amount.
+"""
 SEND_TIMEOUT: Final = 3.0
-"""Seconds that a sender waits. A guess: longer than a busy peer lags, and well below the time-outs
-of clients."""
+"""How long a blocked sender waits before it fails, in seconds.
+
+The value is a guess: longer than the delay of a busy peer, and well below client timeouts.
+"""
 WAITING: Final = 16 * 1_048_576
-"""Bytes of the senders that wait for the same destinations; the next is refused at once."""
+"""The limit in bytes for blocked sends to one set of destinations. Further sends are rejected."""
 ALL_WAITING: Final = 2 * WAITING
-"""Bytes of all waiting senders. It exceeds `WAITING`, so that those who wait for one slow member
-leave room for the others."""
+"""The limit in bytes for all blocked sends together.
+
+It is greater than `WAITING`, so that sends to one slow member can't use up all the space.
+"""
 RECORD: Final = 200
-"""Bytes that a message takes beside its topic and value, roughly."""
+"""The approximate memory overhead of a message in bytes, excluding its topic and value."""
 CALL: Final = 1_000
-"""Bytes that a waiting sender takes beside its messages, roughly."""
+"""The approximate memory overhead of a blocked `send` call in bytes, excluding its messages."""
 
 _UNREACHABLE: Final = {
     "unknown": "is not listed",
@@ -89,10 +111,11 @@ _PendingReply = asyncio.Future[Reply]
 
 
 class Writers:
-    """Passes batches to the node with `submit`, and returns its replies to the writers.
+    """Submits batches of writes to the node, and returns the node's replies to the callers.
 
-    At most `max_pending` may be pending. `refused` is called with the reason of each refusal.
-    `copies` is the default for writers that name none.
+    `submit` passes a batch to the node, and at most `max_pending` batches can be waiting for a
+    reply. `refused` is called with the reason when a write is rejected. `copies` is the default
+    number of nodes that must store a write.
     """
 
     def __init__(
@@ -111,18 +134,18 @@ class Writers:
         self._replies: dict[RequestId, _PendingReply] = {}
         self._sizes: dict[RequestId, int] = {}
         self._submitted = 0
-        """The sum of `_sizes`. A write counts until its reply, even if its writer has left."""
+        """The sum of `_sizes`. A write counts until the node replies, even if it was cancelled."""
         self._request_ids = count(1)
         self._large_lock = asyncio.Lock()
         self._lock_holder: tuple[RequestId, asyncio.Future[None]] | None = None
-        """The batch that holds the lock, and a future that is done at its commit."""
+        """The request that holds `_large_lock`, and a future that completes at its commit."""
         self._large_bytes = 0
-        """Bytes of the large batches that wait, as `_weight` counts them."""
+        """The total `_weight` of all pending large batches."""
         self._open = True
         self.committing: set[RequestId] = set()
-        """The requests that the journal has."""
+        """The requests that were passed to the journal, and so may already be on disk."""
         self._awaiting_copies: set[RequestId] = set()
-        """The requests that are committed, and wait for their copies."""
+        """The requests that are committed locally, and are waiting for peers to store them."""
 
     def __len__(self) -> int:
         return len(self._replies)
@@ -130,10 +153,11 @@ class Writers:
     async def write(
         self, writes: Sequence[KeyWrite | Entry], copies: Copies | None = None
     ) -> Written[tuple[Entry, ...]]:
-        """Return the entries that the node wrote for this batch.
+        """Submit a batch of writes, and return the entries that the node wrote.
 
-        Raises `WriteRefused`, `WriteUnconfirmed`, or `WriteUnanswered` if the node ends while the
-        journal commits the batch. If the caller is cancelled, the batch may still be written.
+        Raises `WriteRefused` or `WriteUnconfirmed`, or `WriteUnanswered` if the node stops while
+        the journal is committing the batch. If the caller is cancelled, the batch may still be
+        written.
         """
         wanted = self.copies if copies is None else copies
         if len(writes) == 1 or (len(writes) <= SMALL_KEYS and batch_size(writes) <= _LIMITS.value):
@@ -143,7 +167,10 @@ class Writers:
         return Written(reply.entries, None if copies is None and wanted == 1 else reply.copies)
 
     def committed(self, requests: Iterable[RequestId]) -> None:
-        """Note commits that the node has handled. Those without a reply wait for their copies."""
+        """Record that these requests are committed, so that the next large batch can start.
+
+        A committed request that has no reply yet is waiting for peers to store it.
+        """
         for request in requests:
             if request in self._replies:
                 self._awaiting_copies.add(request)
@@ -173,7 +200,11 @@ class Writers:
             await asyncio.wait(self._replies.values(), timeout=within)
 
     def fail_pending(self) -> None:
-        """Fail the writers that still wait. The journal commits what it has when it closes."""
+        """Fail all pending writes because the node is stopping.
+
+        The exception depends on how far each write got. A write that has reached the journal may
+        still succeed, because the journal commits its queue when it closes.
+        """
         self._open = False
         for request, reply in self._replies.items():
             if reply.done():
@@ -200,7 +231,7 @@ class Writers:
             self._large_bytes -= weight
 
     async def _commit(self, request: RequestId) -> _PendingReply:
-        """Return the future of the reply, once the batch is committed or has a reply."""
+        """Wait until the batch is committed or has a reply, and return the future for its reply."""
         reply = self._replies[request]
         committed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._lock_holder = request, committed
@@ -233,12 +264,16 @@ class Writers:
     async def _let_links_drain(self, within: float) -> None:
         loop = asyncio.get_running_loop()
         deadline = loop.time() + within
-        while self._open and self._congested() and loop.time() < deadline:  # noqa: ASYNC110  # no event says so
+        while self._open and self._congested() and loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
             await asyncio.sleep(_POLL)
 
 
 def _weight(writes: Sequence[KeyWrite | Entry]) -> int:
-    """Return the bytes that a batch counts for. One with many small keys counts for more."""
+    """Return the size of a batch for flow control, in bytes.
+
+    Each key counts for a minimum amount, so a batch with many small keys weighs more than its
+    actual size.
+    """
     return max(batch_size(writes), len(writes) * _LIMITS.batch_bytes // _LIMITS.batch_keys)
 
 
@@ -260,7 +295,7 @@ class SendRefused(GossipError):
 
 
 class RouteStatus(Protocol):
-    """What senders need to know of `gossip.core.node.Node`."""
+    """The part of `gossip.core.node.Node` that reports reachability and congestion."""
 
     def unreachable(self, to: str) -> str | None: ...
     @property
@@ -277,7 +312,10 @@ class _Queue:
 
 
 class Senders:
-    """Collects messages for the node. After it has called `announce`, the driver calls `take`."""
+    """Collects outgoing messages for the node, and blocks their senders during congestion.
+
+    It calls `announce` when messages become available. The driver then fetches them with `take`.
+    """
 
     def __init__(self, node: RouteStatus, announce: Callable[[], None]) -> None:
         self._node = node
@@ -285,18 +323,18 @@ class Senders:
         self._accepted: list[Outgoing] = []
         self._accepted_size = 0
         self._queues: OrderedDict[frozenset[str], _Queue] = OrderedDict()
-        """By destinations; the one that was served last comes last."""
+        """One queue for each set of destinations. The most recently served queue is last."""
         self._waiting_size = 0
         self._open = True
         self.refused = 0
-        """Calls that were refused as `overloaded`."""
+        """The number of `send` calls that were rejected as `overloaded`."""
 
     def __len__(self) -> int:
-        """How many senders wait."""
+        """Return the number of blocked `send` calls."""
         return sum(len(queue.waiters) for queue in self._queues.values())
 
     async def send(self, messages: Sequence[Outgoing]) -> None:
-        """Return once all these messages are accepted. Raises `SendRefused`, and sends none."""
+        """Wait until all these messages are accepted, or raise `SendRefused` and send none."""
         if not self._open:
             raise SendRefused("stopping", "the node is stopping")
         self._check_addressees(messages)
@@ -315,7 +353,7 @@ class Senders:
         return event
 
     def admit(self) -> None:
-        """Accept the messages of waiting senders while there is room. Call it after events."""
+        """Unblock waiting senders while there is room. Call this after the node handles events."""
         for destinations, queue in list(self._queues.items()):
             while queue.waiters and self._has_room(destinations):
                 self._queues.move_to_end(destinations)
@@ -325,7 +363,8 @@ class Senders:
         if waiter.done():  # the sender was cancelled, or refused
             return
         try:
-            # The congestion may have ended because the addressee is gone.
+            # Check the recipients again. The congestion may have ended only because a recipient
+            # left.
             self._check_addressees(messages)
         except SendRefused as refusal:
             waiter.set_exception(refusal)
@@ -334,7 +373,7 @@ class Senders:
             waiter.set_result(None)
 
     def close(self) -> None:
-        """Refuse the senders that wait, and all later ones."""
+        """Reject all blocked and future sends, because the node is stopping."""
         self._open = False
         for waiter in (waiter for queue in self._queues.values() for waiter in queue.waiters):
             if not waiter.done():

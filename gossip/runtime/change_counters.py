@@ -1,14 +1,18 @@
 """Change counters in shared memory, which invalidate the read caches of other processes.
 
-Theory of operation. The engine increments a key's counter before it reports the key's change. So
-an entry that was read after its counter is current while the counter stays, provided that no other
-engine has begun. Two checks exclude that, and neither depends on a thread of the reader:
+The engine increments a key's counter before it reports a change to that key. A reader reads the
+counter first, and then fetches and caches the entry. The cached entry is current for as long as the
+counter is unchanged, provided that no other engine has taken over the node.
 
-    the engine holds a POSIX lock on the memory    it ends with the engine, before the lock of the
-                                                   data directory does, and no fork inherits it
-    the memory says until when the lease lasts     with Redis, a frozen engine is replaced too
+Two checks detect a takeover, and neither needs a background thread in the reader:
 
-Only Linux has this. The memory is no file in the data directory, whose disk may be full or frozen.
+- The engine holds a POSIX lock on the shared memory. The lock is released when the engine ends,
+  before the lock on the data directory is released, and forked processes don't inherit it.
+- The shared memory holds the time at which the engine's lease expires. This is needed with Redis,
+  where an engine that is merely frozen can be replaced too.
+
+This works only on Linux. It uses an in-memory file instead of a file in the data directory, because
+that disk may be full or unresponsive.
 """
 
 import fcntl
@@ -27,20 +31,27 @@ from zlib import crc32
 import msgspec
 
 SLOTS: Final = 8_192
-"""Counters for keys. Keys that share one are read again when either changes."""
+"""The number of per-key counters.
+
+Keys are hashed to counters, so a change also invalidates other keys that share the counter.
+"""
 _ALL: Final = SLOTS
-"""The index of a counter that counts for every key."""
+"""The index of the global counter, which invalidates all keys."""
 _UNTIL: Final = SLOTS + 1
-"""The index of the field that says until when no other engine can begin, in monotonic
-nanoseconds."""
+"""The index of the lease expiry time, in monotonic nanoseconds.
+
+No other engine can take over the node before that time, unless this engine ends.
+"""
 _BYTES: Final = 8 * (SLOTS + 2)
 _MAX_LEASE: Final = 3_600.0
-"""The longest lease that we write, in seconds, even if the real one has no end. Every call of a
-reader renews it."""
+"""The longest lease that is written to shared memory, in seconds.
+
+This applies even if the real lease never expires. Each remote call from a reader renews it.
+"""
 _MFD_CLOEXEC: Final = 1
 _WRITE_LOCK: Final = struct.pack("h", fcntl.F_WRLCK)
 _WHOLE_FILE: Final = _WRITE_LOCK.ljust(64, b"\0")
-"""A `struct flock` of Linux, which begins with the type of the lock on every processor."""
+"""A Linux `struct flock` for the whole file. The lock type comes first on every architecture."""
 
 
 class Location(msgspec.Struct, frozen=True, array_like=True):
@@ -50,7 +61,7 @@ class Location(msgspec.Struct, frozen=True, array_like=True):
     descriptor: int
     name: str
     now: int
-    """Monotonic nanoseconds, by which a reader checks that it has the same clock."""
+    """The engine's monotonic time in nanoseconds. Readers check that their clock matches it."""
 
 
 def _slot(key: str) -> int:
@@ -61,7 +72,8 @@ def _memory_file(name: str) -> int:
     """Return the descriptor of a new file in memory. Raises `OSError`."""
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)
-    # A Python that was built for an old C library lacks the function, as conda's does.
+    # Python builds for an old C library, such as conda's, don't have `os.memfd_create`. Call the C
+    # function directly.
     try:
         import ctypes
 
@@ -74,22 +86,26 @@ def _memory_file(name: str) -> int:
 
 
 class ChangeCounters:
-    """The engine's side. It costs nothing until another process asks for the `location`."""
+    """The writing side of the counters, which the engine uses.
+
+    The shared memory is allocated only when another process first asks for its `location`.
+    """
 
     def __init__(self) -> None:
         self.shared = False
-        """Whether anybody may read the counters. If not, changes need not be reported."""
+        """Whether the counters are shared. If they aren't, callers can skip `touch`."""
         self._name = f"gossip-{secrets.token_hex(16)}"
         self._descriptor = -1
         self._numbers = memoryview(b"")
         self._closed = False
 
     def location(self) -> Location | None:
-        """Share the counters, and return where they are; None if this system cannot share them."""
+        """Share the counters and return their location, or None if they can't be shared."""
         if not (self.shared or self._closed):
             try:
                 self._descriptor = _memory_file(self._name)
-                # Written, and not only truncated: a page that is refused later would be a SIGBUS.
+                # Write zeros instead of just setting the size, so that the memory is allocated now.
+                # A failed allocation during a later access would kill the process with SIGBUS.
                 os.write(self._descriptor, bytes(_BYTES))
                 self._numbers = memoryview(mmap.mmap(self._descriptor, _BYTES)).cast("Q")
                 os.lseek(self._descriptor, 0, os.SEEK_SET)
@@ -102,19 +118,20 @@ class ChangeCounters:
         return Location(os.getpid(), self._descriptor, self._name, monotonic_ns())
 
     def touch(self, key: str | None = None) -> None:
-        """Report that the response for this key has changed, or that for any key (None)."""
+        """Invalidate cached reads of this key, or of all keys if `key` is None."""
         if self.shared:
             self._numbers[_ALL if key is None else _slot(key)] += 1
 
     def extend(self, seconds_left: Callable[[], float]) -> None:
-        """Report for how long no other engine can begin, unless this one ends."""
+        """Publish the lease expiry time, before which no other engine can replace a live one."""
         if self.shared:
-            # The clock first: this process may be frozen between the two.
+            # Read the clock before calling `seconds_left`. If the process freezes between the two
+            # calls, the expiry time is then too early rather than too late.
             now = monotonic_ns()
             self._numbers[_UNTIL] = now + int(max(0.0, min(seconds_left(), _MAX_LEASE)) * 1e9)
 
     def close(self) -> None:
-        """Invalidate all that readers have cached, permanently."""
+        """Permanently invalidate everything that readers have cached."""
         self.shared, self._closed, self._numbers = False, True, memoryview(b"")
         if self._descriptor >= 0:
             os.close(self._descriptor)
@@ -122,40 +139,46 @@ class ChangeCounters:
 
 
 class CounterReader:
-    """The reading side, in another process. Any of its threads may use it."""
+    """Reads the engine's counters from another process. It is safe to use from any thread."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
-        # No `close`: another thread may be in the middle of a read.
+        # Close the descriptor on garbage collection. An explicit `close` method would be unsafe,
+        # because another thread may be in the middle of a read.
         finalize(self, os.close, descriptor)
         self._numbers = memoryview(mmap.mmap(descriptor, _BYTES, prot=mmap.PROT_READ)).cast("Q")
 
     @classmethod
     def open(cls, location: Location, requested_at: int) -> Self | None:
-        """Return None if the engine is on another machine, in another container or another user's.
+        """Open the engine's counters, or return None if this process can't access them.
 
-        `requested_at`: the monotonic nanoseconds before this location was requested.
+        They are inaccessible if the engine runs on another machine, in another container or as
+        another user. `requested_at` is the monotonic time in nanoseconds just before the caller
+        requested the location.
         """
-        # A process does not see its own lock, and would release it by closing any descriptor.
+        # The engine's own process can't be a reader. A process doesn't see its own POSIX lock, and
+        # closing any descriptor of the file would release that lock.
         if location.pid == os.getpid() or not requested_at <= location.now <= monotonic_ns():
             return None
         path = Path(f"/proc/{location.pid}/fd/{location.descriptor}")
         with suppress(OSError, ValueError):
             if location.name in str(path.readlink()):
                 reader = cls(os.open(path, os.O_RDONLY))
-                # The engine may have closed its descriptor in between, and opened another file.
+                # Check the name again. The engine may have closed the descriptor since the first
+                # check, and reused its number for another file.
                 if location.name in str(path.readlink()):
                     return reader
         return None
 
     def count(self, key: str) -> int:
-        """Return a number that grows with each change of the response for this key."""
+        """Return a number that increases whenever the result of reading this key changes."""
         return self._numbers[_slot(key)] + self._numbers[_ALL]
 
     @property
     def valid(self) -> bool:
-        """Whether the engine that counts here is still the only one."""
-        # `os.lockf` would say the same by an exception, which takes three times as long.
+        """Whether the engine that writes these counters still holds its lock and its lease."""
+        # Query the lock with `F_GETLK`. `os.lockf` reports a held lock by raising an exception,
+        # which takes three times as long.
         try:
             holder = fcntl.fcntl(self._descriptor, fcntl.F_GETLK, _WHOLE_FILE)
         except OSError:

@@ -8,7 +8,7 @@ from gossip.core.members.admission_rules import Rules
 from gossip.runtime.tasks import in_thread
 
 RELOAD_INTERVAL: Final = 2.0
-"""Seconds between two polls of the files. A change applies when the second poll finds it too."""
+"""Seconds between polls of the files. A change is applied once two polls in a row have seen it."""
 
 
 class RulesFiles(Protocol):
@@ -16,10 +16,10 @@ class RulesFiles(Protocol):
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """Why the present content of a file is not used."""
+        """Messages that explain why the current content of a file is being ignored."""
 
     def poll(self) -> Rules | None:
-        """Return new rules if a file has changed. Blocks as long as the disk does."""
+        """Return the new rules if a file has changed, or else None. This blocks on disk I/O."""
 
 
 async def reload_rules(files: RulesFiles, changed: Callable[[Rules], None]) -> None:

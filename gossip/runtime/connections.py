@@ -1,7 +1,7 @@
-"""The node's connections: their send and receive queues, and the dials that open them.
+"""The send and receive queues of the node's connections, and outgoing connection attempts.
 
-`Outbound` queues frames for one socket, so that the node never waits for it. `LinkConnection` adds
-the queue of received events. `DialRunner` opens connections.
+`Outbound` queues frames for one socket, so that the node never has to wait for the socket.
+`LinkConnection` adds the queue of received events. `DialRunner` opens connections to peers.
 """
 
 import asyncio
@@ -26,26 +26,44 @@ from gossip.runtime.tasks import report_failure
 from gossip.utils.log import get_logger
 
 HIGH_WATER = 256_000
-"""Queued characters above which the node holds data back: one frame of the largest size."""
+"""The send queue size, in characters, above which the node stops sending data on a connection.
+
+This is the size of the largest frame.
+"""
 LOW_WATER = 64_000
-"""Queued characters below which a link takes data again. A guess: a quarter of `HIGH_WATER`."""
+"""The send queue size, in characters, below which the node resumes sending data.
+
+The value, a quarter of `HIGH_WATER`, is a guess.
+"""
 HARD_BOUND = Limits().outbox_bytes
-"""Queued characters above which the link is closed, control frames included."""
+"""The send queue size, in characters, above which the connection is closed.
+
+Control frames count towards it too.
+"""
 CLOSE_WITHIN = 1.0
-"""Seconds that a closing link has to send what is queued; a whole stop may take five."""
+"""Seconds that a closing connection has to flush its send queue.
+
+This must fit into the five seconds that are allowed for the whole shutdown.
+"""
 WAITING_FRAMES = 2_000
-"""Frames of one link that may wait before its socket is paused: a tenth of a second of work."""
+"""The number of received frames that can be queued before reading from the socket pauses.
+
+The node needs about a tenth of a second to process that many.
+"""
 WAITING_SIZE = 1_048_576
-"""Characters or bytes that these frames may have; a single frame may be larger."""
+"""The total size of queued received frames above which reading from the socket pauses.
+
+It is measured in characters or bytes. A single larger frame is still accepted.
+"""
 
 _log = get_logger()
 
 
 class Outbound:
-    """The queue of one link, and the task that sends its frames.
+    """The send queue of one connection, and the task that writes it to the socket.
 
-    `on_pressure(True)` is called once when the queue passes `HIGH_WATER`, `on_pressure(False)` once
-    when it is below `LOW_WATER` again.
+    It calls `on_pressure(True)` once when the queue grows beyond `HIGH_WATER`, and
+    `on_pressure(False)` once when the queue has shrunk below `LOW_WATER` again.
     """
 
     def __init__(self, wire: Wire, on_pressure: Callable[[bool], None]) -> None:
@@ -70,12 +88,12 @@ class Outbound:
 
     @property
     def closing(self) -> bool:
-        """Whether the queue takes no more frames."""
+        """Whether the connection is closing, so that new frames are dropped."""
         return self._closing
 
     @property
     def task(self) -> asyncio.Task[None]:
-        """The task that sends; done once the wire is closed or given up."""
+        """The task that sends the frames. It ends when the socket is closed or abandoned."""
         return self._task
 
     def send(self, frame: str | bytes) -> None:
@@ -92,7 +110,7 @@ class Outbound:
             self._on_pressure(True)
 
     def close(self, code: int, reason: str) -> None:
-        """Send what is queued, for `CLOSE_WITHIN` at most, then close the wire."""
+        """Flush the queue for at most `CLOSE_WITHIN` seconds, and then close the socket."""
         if self._closing:
             return
         self._closing = True
@@ -112,7 +130,7 @@ class Outbound:
         try:
             await self._drain()
         finally:
-            # Also reached by cancellation, when a slow reader blocks `_drain` until the deadline.
+            # This also runs if the close deadline cancels the task because the peer isn't reading.
             self._closing = self._drained = True
             self._queue.clear()
             if self._deadline is not None:
@@ -135,10 +153,11 @@ class Outbound:
 
 
 class LinkConnection:
-    """A connection that the node knows: an `OpenLink` for its transport, a `Source` for the inbox.
+    """One open connection (a "link"), with its receive queue and its send queue.
 
-    Its events wait in one queue from `LinkOpened` to `LinkClosed`, so that the node sees them in
-    the order in which they happened.
+    It implements `OpenLink` for the transport and `Source` for the inbox. All events from
+    `LinkOpened` to `LinkClosed` go through one queue, so the node sees them in their original
+    order.
     """
 
     def __init__(self, opened: LinkOpened, wire: Wire, inbox: Inbox) -> None:
@@ -168,12 +187,12 @@ class LinkConnection:
         return False
 
     async def room(self) -> None:
-        """Return once the queue is down to half of its bound, or the link closes."""
+        """If the receive queue is full, wait until it is half empty or the connection closes."""
         if self._room is not None:
             await self._room.wait()
 
     def closed(self, code: int | None) -> None:
-        """Note that the socket is closed. The node still gets the frames that came before."""
+        """Record that the socket has closed. Frames that arrived earlier still reach the node."""
         if self._closed:
             return
         self._closed = True
@@ -187,12 +206,12 @@ class LinkConnection:
 
     @property
     def events_waiting(self) -> int:
-        """How many events of this link wait for the node."""
+        """The number of this connection's events that the node hasn't handled yet."""
         return len(self._events)
 
     @property
     def outbound_waiting(self) -> int:
-        """Characters or bytes that wait for the socket."""
+        """The size of the send queue, in characters or bytes."""
         return self._outbound.waiting
 
     def take(self) -> Event:
@@ -210,17 +229,18 @@ class LinkConnection:
     def close(self, code: int, reason: str) -> None:
         """Close after sending what is queued. Drop what the peer sends from now on."""
         self._outbound.close(code, reason)
-        # The transport may wait in `room`, where it would never see the socket close.
+        # Wake the transport if it is blocked in `room`. Otherwise, it would never read from the
+        # socket again, and wouldn't notice the close.
         self._make_room()
 
     @property
     def outbound(self) -> asyncio.Task[None]:
-        """The task that sends; done once the wire is closed."""
+        """The task that sends the frames. It ends when the socket is closed."""
         return self._outbound.task
 
     @property
     def _has_room(self) -> bool:
-        # Half of the bound, so that a waiting socket is not woken for every single frame.
+        # Resume at half of the limits, so that a paused reader isn't woken for every frame.
         return self._size <= WAITING_SIZE // 2 and len(self._events) <= WAITING_FRAMES // 2
 
     def _make_room(self) -> None:
@@ -233,7 +253,7 @@ class LinkConnection:
 
 
 class DialRunner:
-    """Carries out `Dial` effects through the injected dialer."""
+    """Opens outgoing connections for the node's `Dial` effects, using the given dialer."""
 
     def __init__(self, dialer: Dialer, hub: Hub, failed: Callable[[DialFailed], None]) -> None:
         self._dialer = dialer
@@ -241,9 +261,9 @@ class DialRunner:
         self._failed = failed
 
     async def run(self, dial: Dial) -> None:
-        """Dial, and return when the connection closes.
+        """Connect to a peer, and return when the connection closes.
 
-        If none opened, report `DialFailed`, whatever went wrong.
+        If no connection was opened, report `DialFailed`, whatever the cause.
         """
         attempt = _Attempt(self._hub)
         refused, detail = False, ""
@@ -262,7 +282,7 @@ class DialRunner:
 
 
 class _Attempt:
-    """The hub for one dial. `link` is set once the connection opened."""
+    """Wraps the `Hub` for one connection attempt, and sets `link` if a connection opens."""
 
     def __init__(self, hub: Hub) -> None:
         self._hub = hub

@@ -1,12 +1,15 @@
-"""Starts and stops a node: the core, its driver and its store. `gossip.host.runner` calls:
+"""Starts and stops a node, including its core, its driver and its database.
 
-    prepare   start a new epoch, load the state in slices         then the server binds its port
-    begin     start the node, which dials its bootstrap peers     `registry.running()` finds it
-    finish    settle writes, hand over, send `leave`, close links, flush the journal
+`gossip.host.runner` calls these methods of `Engine` in order:
 
-`finish` works in every state and may be called repeatedly. If a bug ends the node, or if another
-process takes it over, the engine finishes by itself and `wait_failed` returns or raises. A node
-that was taken over sends no `leave`, because it continues in the other process.
+- `prepare` starts a new epoch and loads the stored data in chunks. The server then binds its port.
+- `begin` starts the node, which connects to its bootstrap peers. `registry.running()` now finds it.
+- `finish` waits for pending writes, hands the data over to a peer, sends `leave`, closes the
+  connections and flushes the journal.
+
+`finish` works in every state, and can be called repeatedly. If a bug crashes the node, or if
+another process takes it over, the engine shuts down by itself, and `wait_failed` returns or raises.
+After a takeover, the engine doesn't send `leave`, because the node continues in the other process.
 """
 
 import asyncio
@@ -34,7 +37,7 @@ from gossip.utils.log import get_logger
 _log = get_logger()
 
 LEAVE_WITHIN = 1.0
-"""Seconds that a stop waits for the node to leave; it first handles the events that wait."""
+"""Seconds that a shutdown waits for the node to handle its queued events and leave the cluster."""
 
 
 class Loaded(NamedTuple):
@@ -64,17 +67,17 @@ class EngineComponents:
     dialer: Dialer
     fetcher: Fetcher
     offline_dir: str = ""
-    """The data directory whose copy this node serves read-only; empty for a normal node."""
+    """The data directory of the backup that this node serves read-only, or "" for a normal node."""
     rules: RulesFiles | None = None
     """The files with the admission rules, if there are any."""
     follow_tls: Callable[[], Coroutine[Any, Any, None]] | None = None
-    """Reloads the certificates with which we dial, until it is cancelled."""
+    """Reloads the certificates for outgoing connections whenever they change, until cancelled."""
     copies: Copies = 1
-    """The default for writes that name none."""
+    """The default number of nodes that must store a write before it is acknowledged."""
 
 
 class Engine:
-    """One node, its driver and its store."""
+    """Manages the life cycle of one node, together with its driver and its database."""
 
     def __init__(self, components: EngineComponents) -> None:
         self._components = components
@@ -93,7 +96,7 @@ class Engine:
         self._skip_leave = False
         """Whether the node continues in another process, so it must not leave the cluster."""
         self.error: BaseException | None = None
-        """What ended the node: `TakenOver`, or the exception of a bug."""
+        """The exception that stopped the node, which is either `TakenOver` or a bug."""
 
     @property
     def hub(self) -> Hub:
@@ -102,7 +105,7 @@ class Engine:
 
     @property
     def port(self) -> NodePort:
-        """The port that services use. Available after `prepare`."""
+        """The node's interface for `gossip.services`. Available after `prepare`."""
         if self._port is None:
             raise RuntimeError("the engine is not prepared")
         return self._port
@@ -119,7 +122,7 @@ class Engine:
 
     @property
     def incarnation(self) -> int:
-        """The incarnation that this start has stored. Available after `prepare`."""
+        """The incarnation number that was saved for this run. Available after `prepare`."""
         if self._started is None:
             raise RuntimeError("the engine is not prepared")
         return self._started.incarnation
@@ -140,7 +143,8 @@ class Engine:
         """Human-readable health problems outside the core."""
         reasons = [*self._added_reasons, *self._extra_reasons(), *process_problems()]
         if unready := self._components.node.unready:
-            # Without details: no other thread may ask the core for its progress.
+            # Report the problem without progress details. This property may be read from another
+            # thread, where it isn't safe to ask the core for them.
             reasons.append(unready.reason())
         if self._components.offline_dir:
             reasons.append(
@@ -159,14 +163,14 @@ class Engine:
         self._added_reasons[reason] = None
 
     async def prepare(self) -> None:
-        """Take the node over and load its state.
+        """Take ownership of the node's database, and load the stored data.
 
-        Raises the errors of the store. Call `finish` even then.
+        Database errors propagate to the caller, who must still call `finish`.
         """
         node, steps = self._components.node, self._components.load()
-        # A start that is cancelled does not wait for the store.
+        # Use `in_thread`, so that a cancelled startup doesn't have to wait for a slow database.
         while not isinstance(step := await in_thread(lambda: next(steps)), Loaded):
-            # Returns no effects: a node does nothing before it is started.
+            # The result can be ignored, because a node produces no effects before it is started.
             node.handle(step, instant())
         self._started, sync_status = step.started, step.started.sync_status
         if self._components.offline_dir and (sync_status.shortfall or not sync_status.complete):
@@ -190,10 +194,10 @@ class Engine:
         extra_reasons: Callable[[], Iterable[str]] = tuple,
         extend_vitals: Callable[[Vitals], Vitals] = lambda vitals: vitals,
     ) -> None:
-        """Share this node with other processes. Call it between `prepare` and `begin`.
+        """Share this node with other processes. Call this between `prepare` and `begin`.
 
-        `extra_reasons` returns the health problems of the other processes; `extend_vitals` adds
-        what is known of them to the metrics.
+        `extra_reasons` returns the health problems of the other processes. `extend_vitals` adds
+        information about those processes to the metrics.
         """
         self._prepared.guard = guard
         self._extra_reasons = extra_reasons
@@ -210,7 +214,8 @@ class Engine:
             raise RuntimeError("the engine is not prepared")
         (registry.register_development if development else registry.register)(self)
         if not self._components.offline_dir:
-            # A backup shows the history of its node, not that of this process.
+            # Don't record this start when serving a backup, which should show only the history of
+            # the original node.
             self._prepared.recorder.begin(self._components.config.software)
         self._prepared.start(self._started)
         if self._components.rules is not None:
@@ -233,9 +238,9 @@ class Engine:
         await self._prepared.close_accepted_links()
 
     async def finish(self, *, leave: bool = True) -> None:
-        """Leave the cluster and release everything, within four seconds.
+        """Leave the cluster and release all resources, within four seconds.
 
-        `leave` is false when another process is about to continue this node.
+        Pass `leave=False` if another process is about to take over this node.
         """
         if self._shutdown_task is None:
             self._skip_leave = not leave
@@ -275,7 +280,7 @@ class Engine:
 
     async def _shut_down(self) -> None:
         if self._driver is not None:
-            # First, so that watchers learn why their watch ends.
+            # End the subscriptions first, so that their readers see "stopping" as the reason.
             self._driver.feed.close()
             self._driver.listeners.close()
             self._driver.counters.close()
@@ -301,15 +306,15 @@ class Engine:
                 if self.error is None:
                     await driver.hand_over()
                 driver.leave()
-            # If it fails now, `_on_task_done` logs the error.
+            # If the driver task fails during this wait, `_on_task_done` logs the error.
             _, late = await asyncio.wait((self._driver_task,), timeout=LEAVE_WITHIN)
             if late:
-                # It may still wait for `OwnershipGuard.check`.
+                # The driver may be stuck in `OwnershipGuard.check`, so cancel it.
                 self._driver_task.cancel()
                 await asyncio.wait((self._driver_task,))
         await driver.close()
         if self._guard_task is not None:
             await cancel(self._guard_task)
         if self._journal_task is not None:
-            # If the store hangs, the thread of the journal may never end.
+            # Stop waiting for the journal's thread, which may never end if the database hangs.
             self._journal_task.cancel()

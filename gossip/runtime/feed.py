@@ -1,10 +1,12 @@
-"""Sends changes to watchers, and keeps the latest for those that reconnect.
+"""Sends changes to watchers, and buffers recent changes for watchers that reconnect.
 
-Theory of operation. Without watchers nothing is recorded, and the driver only checks `watched`.
-The first watcher starts a ring of the latest changes. A watcher that lost its connection names the
-last id that it saw, and gets all later changes if the ring still has them. A minute after the last
-watcher left, the ring is dropped. Ids are `<epoch>-<number>`. Each ring has an epoch of its own, so
-that an id from an earlier ring is recognised.
+While there are no watchers, nothing is recorded, and the driver only has to check `watched`. The
+first watcher starts a ring buffer of recent changes. A watcher that reconnects passes the ID of the
+last change that it saw, and receives all later changes if they are still in the buffer. The buffer
+is discarded a minute after the last watcher has left.
+
+A change ID has the form `<epoch>-<number>`. Each new buffer has a new random epoch, so that IDs
+from an earlier buffer can be recognized.
 """
 
 import asyncio
@@ -31,10 +33,12 @@ from gossip.runtime.watchers import (
 )
 
 RING: Final = 2 * 1_048_576
-"""Bytes of changes kept for watchers that reconnect: more than the largest batch of writes."""
+"""The size in bytes of the buffer of recent changes. It can hold the largest batch of writes."""
 LINGER: Final = 60.0
-"""Seconds for which changes are still recorded after the last watcher has left, so that it can
-resume. A guess: browsers reconnect sooner."""
+"""Seconds for which recording continues after the last watcher has left, so that it can resume.
+
+The value is a guess. Browsers reconnect sooner than that.
+"""
 
 _MEMBER_KINDS = frozenset(kind.value for kind in ChangeKind if kind.value.startswith("peer_"))
 
@@ -62,9 +66,10 @@ class Feed:
     def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
-        """Add a watcher that reads in the event loop `reader`; `after` is the last id that it saw.
+        """Add a watcher, or raise `WatchRefused`.
 
-        Raises `WatchRefused`.
+        `reader` is the event loop in which the watcher reads. To resume an earlier watch, pass the
+        ID of its last change as `after`.
         """
         if self._closed is not None:
             raise WatchRefused("the node is stopping")
@@ -86,12 +91,12 @@ class Feed:
     def member(self, notice: Notice) -> None:
         """Record a notice if it is about a member that joined, left or changed."""
         if notice.kind in _MEMBER_KINDS:
-            # A copy, since a watcher must not be able to change the node's record.
+            # Copy the tags, so that a watcher can't modify the node's own member data.
             tags = dict(notice.tags or {})
             self._record(ChangeKind(notice.kind.value), notice.subject, None, notice.detail, tags)
 
     def close(self) -> None:
-        """End all watches because the node stops. Watchers still get the changes that wait."""
+        """End all watches because the node is stopping. Queued changes are still delivered."""
         self._closed = WatchEnded("stopping", "the node is stopping")
         for watch in self._watchers:
             watch.end(self._closed)
@@ -118,7 +123,7 @@ class Feed:
             self._ring_size -= self._ring.popleft().size
 
     def _since(self, after: str) -> list[Change] | None:
-        """Return the changes after this id; None if the ring does not reach back so far."""
+        """Return the changes after this ID, or None if the ID is invalid or too old to resume."""
         epoch, _, text = after.partition("-")
         if epoch != self._epoch or not (text.isascii() and text.isdigit() and len(text) < 20):
             return None

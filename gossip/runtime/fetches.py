@@ -10,13 +10,13 @@ from gossip.runtime.ports import Fetcher, FetchRefused
 from gossip.utils.log import get_logger
 
 PARALLEL: Final = 32
-"""Fetches that may run at once. Each takes a socket, and waits for a peer that may be silent."""
+"""The limit on concurrent fetches. Each one holds a socket while it waits for a peer's response."""
 
 _log = get_logger()
 
 
 class FetchRunner:
-    """Carries out `Fetch` effects through the injected fetcher, `PARALLEL` at a time, in order."""
+    """Runs the node's `Fetch` effects with the given fetcher, in order and `PARALLEL` at a time."""
 
     def __init__(self, fetcher: Fetcher, on_fetched: Callable[[Fetched], None]) -> None:
         self._fetcher = fetcher
@@ -24,12 +24,12 @@ class FetchRunner:
         self._slots = asyncio.Semaphore(PARALLEL)
 
     async def run(self, fetch: Fetch) -> None:
-        """Fetch, and report `Fetched` whatever went wrong; report nothing if cancelled."""
+        """Run one fetch, and report its success or failure as `Fetched`, unless it is cancelled."""
         async with self._slots:
             self._on_fetched(Fetched(fetch.url, *await self._fetch(fetch)))
 
     async def _fetch(self, fetch: Fetch) -> tuple[bytes | None, str]:
-        """Return the body, or None and the reason."""
+        """Return `(body, "")` on success, or `(None, reason)` on failure."""
         try:
             return await self._fetcher(fetch), ""
         except FetchRefused as error:

@@ -1,4 +1,4 @@
-"""The history of this node for the last days. The journal keeps it across restarts."""
+"""The node's event history of the last few days, which the journal saves across restarts."""
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
@@ -8,8 +8,10 @@ from typing import Final
 import msgspec
 
 MAX_RECORDS: Final = 20_000
-"""Maximum number of records, some 5 MB: the samples of two weeks, or three days in which 25 members
-flap ten times an hour.
+"""The maximum number of records, which use about 5 MB.
+
+That is enough for two weeks of samples, or for three days in which 25 members each fail and recover
+ten times an hour.
 """
 SAMPLE: Final = "sample"
 """The `kind` of the records that summarize one minute. Their `detail` is a `Sample` as JSON."""
@@ -54,10 +56,10 @@ class Sample(msgspec.Struct, frozen=True):
 
 
 class History:
-    """The records of this run of the node and of earlier ones."""
+    """The most recent history records, including those from before the node's last restart."""
 
     def __init__(self, store: Callable[[Record], None]) -> None:
-        """`store` hands a record to the journal."""
+        """Create an empty history, which calls `store` to save each new record."""
         self._store = store
         self._records: deque[Record] = deque(maxlen=MAX_RECORDS)
 
@@ -66,7 +68,7 @@ class History:
         self._records.extend(records)
 
     def add(self, at: int, kind: str, subject: str = "", name: str = "", detail: str = "") -> None:
-        """Record something that happened at `at`, in milliseconds."""
+        """Add and save a record of an event. `at` is its Unix time in milliseconds."""
         number = self._records[-1].number + 1 if self._records else 1
         record = Record(number, at, kind, subject, name, detail)
         self._records.append(record)

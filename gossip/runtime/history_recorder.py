@@ -1,9 +1,9 @@
-"""Records the history of a node, so that an operator learns in the morning what happened at night.
+"""Records a node's history, so that an operator can find out later what happened.
 
-Theory of operation. The history has the notices of the node, its starts and its stops. Every few
-seconds the recorder polls health, and records each reason that appeared or disappeared. A poll
-that comes late shows that the process was paused. Once a minute, the recorder adds a sample for the
-charts and the number of refused writes.
+The history contains the node's notices (`Notice`), its starts and its stops. Every few seconds, the
+recorder also polls the node's health, and records each problem that has appeared or disappeared. If
+a poll runs very late, the recorder concludes that the process was paused. Once a minute, it adds a
+sample of metrics for the charts, and the number of rejected writes.
 """
 
 import asyncio
@@ -26,22 +26,28 @@ from gossip.utils.log import get_logger
 POLL_INTERVAL: Final = 5.0
 """Seconds between two polls of health."""
 SAMPLE_EVERY: Final = 60.0
-"""Seconds that a sample sums up."""
+"""The period that each metrics sample covers, in seconds."""
 PAUSED: Final = 5.0
-"""A poll that is this many seconds late shows that the process was paused. No load delays it so
-much."""
+"""If a health poll is more than this many seconds late, the process is considered to have paused.
+
+Load alone doesn't cause such a long delay.
+"""
 JOIN_WINDOW: Final = 10.0
-"""Seconds after a start in which members that join get no record of their own. One record counts
-them all."""
+"""For this many seconds after startup, joining members are counted in a single history record."""
 NOTICES_PER_HOUR: Final = 500
-"""Notices of one kind that are recorded in an hour, so that a flood of strangers does not push out
-what else happened.
+"""The most notices of each kind that are recorded per hour.
+
+Without this limit, a flood of connections from unknown hosts could push all other events out of the
+history.
 """
 TAG_CHANGES_PER_HOUR: Final = 50
-"""The same for changes of tags, which a healthy cluster may have every second for weeks."""
+"""The most tag changes that are recorded per hour.
+
+This limit is lower, because tags may change every second for weeks in a healthy cluster.
+"""
 _log = get_logger()
 _LOG_ONLY: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL, NoticeKind.INPUT_REFUSED}
-"""Notices that are not recorded, because health or the counters show what they are about."""
+"""Notices that are left out of the history, because health or the counters already report them."""
 
 
 class _Baseline(NamedTuple):
@@ -98,7 +104,7 @@ class Recorder:
             self.history.add(now.wall, kind.value, notice.subject, notice.name, notice.detail)
 
     def refused(self, reason: str) -> None:
-        """Count a refused local write, unless its condition did not hold: that is no fault."""
+        """Count a rejected local write. Failed conditions are normal, so they aren't counted."""
         if reason != "condition":
             self._refused[reason] += 1
 
@@ -112,7 +118,7 @@ class Recorder:
                 self.sample(now, overview, await port.vitals())
 
     def poll(self, now: Instant, reasons: tuple[str, ...]) -> None:
-        """Record what has changed since the last poll."""
+        """Record pauses, initial joins and changes in health since the previous poll."""
         up = uptime()
         if self._polled_at is not None and up - self._polled_at - POLL_INTERVAL > PAUSED:
             away = f"{up - self._polled_at - POLL_INTERVAL:.0f}"
@@ -124,7 +130,7 @@ class Recorder:
             self._early_joins.clear()
         named = by_kind(reasons)
         problems = named.keys() - {Problem.OFFLINE, Problem.STOPPING}
-        # The history names each lost member as it is lost.
+        # Skip `LOST`, because the history already has a record for each member that was lost.
         for word in sorted(problems - self._problems - {Problem.LOST}):
             self.history.add(now.wall, "trouble", word, detail=named[word])
         for word in sorted(self._problems - problems):
@@ -132,7 +138,7 @@ class Recorder:
         self._problems = problems
 
     def sample(self, now: Instant, overview: Overview, vitals: Vitals) -> None:
-        """Sum up the time since the last sample."""
+        """Record the metrics and the rejected writes for the period since the previous sample."""
         before, current = self._baseline, _read_counters(now, overview, vitals)
         self._baseline = current
         if before is None:
@@ -156,7 +162,7 @@ class Recorder:
 
 
 def uptime() -> float:
-    """Return the seconds since the machine started, asleep or not. Nobody can set this clock."""
+    """Return the seconds since boot, including time in suspend. Clock changes don't affect it."""
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
@@ -168,10 +174,13 @@ def _read_counters(now: Instant, overview: Overview, vitals: Vitals) -> _Baselin
 
 
 def _p99(before: Distribution, after: Distribution) -> float | None:
-    """Return the bound that 99 % of the durations in between do not exceed, in milliseconds."""
+    """Return the 99th percentile of the durations between two histogram readings, if there are any.
+
+    The result is the upper bound of a bucket, in milliseconds.
+    """
     counts = [new - old for old, new in zip(before.counts, after.counts, strict=True)]
     if not counts[-1]:
         return None
     bucket = next(bucket for bucket, count in enumerate(counts) if count >= 0.99 * counts[-1])
-    # Durations above the last bound are not known more exactly.
+    # The last bucket has no upper bound, so report the highest bound for durations in it.
     return 1000 * after.bounds[min(bucket, len(after.bounds) - 1)]

@@ -1,6 +1,7 @@
-"""The `NodePort` for a node that runs in this process.
+"""The `NodePort` implementation for a node that runs in this process.
 
-It returns the node's own entry objects, which never change, so other threads may read them too.
+It returns the node's own `Entry` objects without copying them. They are immutable, so other threads
+can safely read them too.
 """
 
 import asyncio
@@ -30,11 +31,16 @@ from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 
 CATCH_UP_WITHIN = 3.0
-"""Seconds that a request waits for the node to catch up: enough for a small state, or to find out
-that there is none."""
+"""Seconds that a request waits for the node's initial sync.
+
+That is enough to download a small data set, or to find out that the cluster has no data.
+"""
 STEPS_AT_ONCE = 4
-"""Steps that all listings together take in one iteration of the event loop. A step costs its reader
-about a millisecond, and a probe or a peer needs several iterations for its response."""
+"""The most chunks that all `entries` iterators together yield in one event loop iteration.
+
+Processing a chunk takes about a millisecond. The limit keeps iterations short, because responding
+to a health check or to a peer takes several of them.
+"""
 _POLL = 0.02
 
 
@@ -53,9 +59,11 @@ class PortOwner(Protocol):
 class InProcessPort:
     """Implements `gossip.runtime.ports.NodePort`. Create it in the node's event loop.
 
-    Once the node has caught up, its reads do not yield to the event loop, so successive reads see
-    the same state. Only `entries` yields, between its steps and while many listings take turns.
-    `offline_dir` names the data directory whose copy the node serves read-only.
+    Once the node has caught up, reads don't yield to the event loop, so consecutive reads see the
+    same data. The exception is `entries`, which yields between chunks, and also when many listings
+    run at the same time.
+
+    If the node serves a backup read-only, `offline_dir` is the backup's data directory.
     """
 
     def __init__(self, node: Core, driver: Driver, owner: PortOwner, offline_dir: str = "") -> None:
@@ -84,7 +92,8 @@ class InProcessPort:
 
     @property
     def stale(self) -> str | None:
-        # Cached: the node scans all silent members, and only an event changes the result.
+        # Cache the result until the node handles its next event. Computing it scans all
+        # unresponsive members, and only an event can change it.
         if (sequence := self._driver.sequence) != self._stale[0]:
             self._stale = sequence, self._node.stale
         return self._stale[1]
@@ -130,11 +139,13 @@ class InProcessPort:
         sequence = self._driver.sequence
         entry = self._node.get(key)
         if _is_live(entry):
-            # Whoever has seen one key of a batch must find the others too.
+            # The result is uncertain while a commit is being applied. A reader that has seen one
+            # key of a batch must be able to see all the others too.
             return not self._driver.merging, entry
         # Before its first event, the node does not know that it is behind or has damaged keys.
         sure = sequence > 0 and self._is_sure(key)
-        # In the middle of an event, an entry may be on its way from one map to another.
+        # Trust a missing key only if the node handled no event during the read. During an event, an
+        # entry may be briefly missing while it moves from one internal map to another.
         return sure and sequence % 2 == 0 and sequence == self._driver.sequence, None
 
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
@@ -149,8 +160,9 @@ class InProcessPort:
 
     async def _wait_while(self, condition: Callable[[], bool], within: float) -> None:
         deadline = self._loop.time() + within
-        # Stop waiting once a stop begins: the server would not wait for the response.
-        while condition() and self._driver.accepting and self._loop.time() < deadline:  # noqa: ASYNC110  # no event says so
+        # Stop waiting as soon as shutdown begins, because the server wouldn't wait long enough to
+        # send the response.
+        while condition() and self._driver.accepting and self._loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
             await asyncio.sleep(_POLL)
 
     async def _wait_for_catch_up(self) -> None:
@@ -162,7 +174,7 @@ class InProcessPort:
             raise Unsure(reason, unsure_text(reason, None))
 
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
-        """See `NodePort.entries`. The first step has the keys that exist at this call."""
+        """See `NodePort.entries`. The first chunk has the keys that exist when this is called."""
         if self._node.catching_up:
             return self._entries_later(prefix, after)
         return self._steps(self._node.entries(prefix, after))
@@ -174,10 +186,11 @@ class InProcessPort:
 
     async def _steps(self, entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:
         for step in in_steps(entries, STEP, STEP_BYTES):
-            # Read the step before waiting for a turn, or a batch that is committed during the wait
-            # would get into it.
+            # Acquire the semaphore only after reading the chunk. Otherwise, the chunk could include
+            # writes that were committed during the wait.
             await self._turns.acquire()
-            # Release the turn now: after the `yield`, a client that does not read would keep it.
+            # Schedule the release before yielding. If it came after the `yield`, a client that
+            # stops reading would hold the semaphore forever.
             self._loop.call_soon(self._turns.release)
             yield step
             await asyncio.sleep(0)

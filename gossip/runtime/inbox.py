@@ -1,15 +1,19 @@
 """The node's event queue, with priorities and fair scheduling.
 
-    urgent    commits, failed dials, flow control: few, bounded by what the node asked for
-    timers    few as well; each waits for as many link events as were queued when it fired
-    writes    of local clients: bounded by `Limits.pending_writes`
-    links     each with a bounded queue of its own (see `connections`)
+There are four kinds of event:
 
-Urgent events go first. Writes and links alternate, and the links are served round-robin, one event
-each, so that neither a flooding peer nor a busy client delays the others.
+- Urgent events are commit results, failed connection attempts and flow control. There are few of
+  them, because each results from something that the node did.
+- Timers are also few. Each waits for as many connection events as were queued when it fired.
+- Writes come from local clients, and are limited by `Limits.pending_writes`.
+- Connection events wait in a bounded queue for each connection (see `connections`).
 
-Timers wait so that a node with a backlog does not mistake its unread frames for silent peers. Such
-a node also does its periodic work less often, and notices that it is late (`gossip.core.context`).
+Urgent events go first. Writes alternate with connection events, and the connections are served
+round-robin, one event each. So neither a flooding peer nor a busy client can starve the others.
+
+Timers wait so that a node with a backlog doesn't suspect peers whose frames it simply hasn't read
+yet. Such a node also does its periodic work less often, and notices that it is running late (see
+`gossip.core.context`).
 """
 
 import asyncio
@@ -19,14 +23,14 @@ from typing import Protocol
 from gossip.core.events import Event, TimerFired, WriteRequested
 
 AHEAD_OF_TIMERS = 100
-"""The most events of one link for which a timer waits, so that a flood cannot put it off."""
+"""The most events per connection that a timer waits for, so that a flood can't starve timers."""
 
 
 class Source(Protocol):
-    """A link, as the inbox sees it."""
+    """The receive queue of one connection, from which the inbox takes events."""
 
     enlisted: bool
-    """Whether the inbox knows that events wait here. Only the inbox changes it."""
+    """Whether the inbox is already tracking this source. Only the inbox may change it."""
 
     @property
     def waiting(self) -> bool:
@@ -34,7 +38,7 @@ class Source(Protocol):
 
     @property
     def events_waiting(self) -> int:
-        """How many events wait here."""
+        """The number of queued events."""
 
     def take(self) -> Event:
         """Remove and return the oldest event."""
@@ -46,9 +50,9 @@ class Inbox:
     def __init__(self) -> None:
         self._urgent: deque[Event] = deque()
         self._timers: deque[tuple[int, TimerFired]] = deque()
-        """Each with the value of `_taken` at which its turn comes."""
+        """The fired timers, each with the value that `_taken` must reach before it is handled."""
         self._taken = 0
-        """How many events of links were taken so far."""
+        """The total number of events that have been taken from connections."""
         self._writes: deque[WriteRequested] = deque()
         self._ready: deque[Source] = deque()
         self._held: list[Source] = []
@@ -67,7 +71,7 @@ class Inbox:
         self._wake.set()
 
     def write(self, event: WriteRequested) -> None:
-        """Add a local write. The caller bounds their number."""
+        """Add a local write. The caller must limit the number of pending writes."""
         self._writes.append(event)
         self._wake.set()
 
@@ -79,7 +83,7 @@ class Inbox:
             self._wake.set()
 
     def pause_links(self) -> None:
-        """Take nothing from the links until `resume_links`."""
+        """Stop returning events from connections until `resume_links` is called."""
         self._paused = True
 
     def resume_links(self) -> None:
@@ -87,9 +91,10 @@ class Inbox:
         self._wake.set()
 
     def hold(self) -> None:
-        """Skip the link whose event was taken last until `release`.
+        """Suspend the connection that supplied the last event, until `release` is called.
 
-        Otherwise a link with more work than fits into one slice would pile it up in the node.
+        The driver calls this when the node couldn't finish its work in one time slice. Otherwise,
+        the connection's further frames would pile up more unfinished work in the node.
         """
         source = self._served
         if source is None:
@@ -102,17 +107,17 @@ class Inbox:
         self._held.append(source)
 
     def finish(self) -> None:
-        """Note that the last event is handled, so that `hold` does not blame its link."""
+        """Mark the last event as handled, so that a later `hold` doesn't suspend its connection."""
         self._served = None
 
     def release(self) -> None:
-        """Return the held links to the round-robin."""
+        """Return the connections that `hold` suspended to the round-robin."""
         for source in self._held:
             self._put_back(source)
         self._held.clear()
 
     def __len__(self) -> int:
-        """How many events wait here, without those of the links."""
+        """Return the number of queued events, excluding those in the queues of connections."""
         return len(self._urgent) + len(self._timers) + len(self._writes)
 
     @property
@@ -121,7 +126,7 @@ class Inbox:
         return bool(len(self) or (self._ready and not self._paused))
 
     async def wait(self) -> None:
-        """Return once something was added since the last call."""
+        """Wait until something has been added since the previous call."""
         await self._wake.wait()
         self._wake.clear()
 

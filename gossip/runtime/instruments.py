@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 BOUNDS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0)
-"""Seconds: from a fast fsync to a delay that must wake an operator."""
+"""The default histogram bucket bounds in seconds, from a fast fsync to an alarming delay."""
 
 
 class Distribution(NamedTuple):
@@ -25,7 +25,10 @@ class Distribution(NamedTuple):
 
 
 class Histogram:
-    """Durations of one kind. One thread observes; readers in other threads may miss the latest."""
+    """A histogram of durations.
+
+    Only one thread may call `observe`. Other threads can read, but may miss the latest durations.
+    """
 
     def __init__(self, bounds: Sequence[float] = BOUNDS) -> None:
         self._bounds = tuple(bounds)
@@ -93,7 +96,7 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     web_processes: int = 0
     """The number of other processes that are connected to the one that runs the node."""
     layer: dict[str, LayerCounts] = {}
-    """Deprecated: zeros for `web` and `worker`, if the node has a `worker`."""
+    """Deprecated. If `worker` is set, this maps `"web"` and `"worker"` to counts of zero."""
     resident_memory: int | None = None
     """The resident memory of the process that runs the node, in bytes.
 

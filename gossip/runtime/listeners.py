@@ -1,8 +1,8 @@
 """Delivers the messages and queries that reach this node to its listeners.
 
-Listeners have the queues and the rules of watchers (`gossip.runtime.watchers`), but a feed of their
-own: so a flood of messages drops no watcher, and no watcher sees a message. Nothing is kept for a
-listener that comes later.
+Listeners use the same kind of queues and limits as watchers (see `gossip.runtime.watchers`), but
+are managed separately. A flood of messages therefore can't cause a watcher to be dropped, and
+watchers never see messages. Messages aren't buffered for listeners that subscribe later.
 """
 
 import asyncio
@@ -20,14 +20,17 @@ from gossip.runtime.watchers import ReaderKind, WatchCounts, Watchers
 from gossip.utils.log import get_logger
 
 QUEUED: Final = 16 * 1_048_576
-"""Bytes that may wait for one listener: a burst of 10,000 messages of a kilobyte."""
+"""The queue limit of one listener in bytes, enough for a burst of 10,000 one-kilobyte messages."""
 RECORD: Final = 300
-"""Bytes that a message takes beside the content of its fields, roughly."""
+"""The approximate memory overhead of a message in bytes, excluding the content of its fields."""
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
-"""A listener counts as twice the file descriptors of a watcher. If they are scarce, a quarter of
-them then stays free."""
+"""Each listener requires twice as many of the process's file descriptors as a watcher does.
+
+With a low descriptor limit, watchers can then use half of the descriptors and listeners a quarter,
+which leaves a quarter free.
+"""
 LOG_EVERY: Final = 10.0
-"""Seconds between two lines about expired queries."""
+"""The minimum number of seconds between log lines about expired queries."""
 
 _log = get_logger()
 
@@ -46,7 +49,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     reply: str | None = None
     """The topic for replies if the message is a query, and otherwise `None`."""
     position: Position | None = None
-    """Its place among the sender's messages for all. Equality does not depend on it."""
+    """The message's position in the sender's sequence of broadcasts. Comparisons ignore it."""
     deadline: int | None = None
     """When the sender of a query stops waiting, as Unix time in milliseconds on the local clock.
 
@@ -58,7 +61,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
         return isinstance(other, Message) and self._content == other._content
 
     def __ne__(self, other: object) -> bool:
-        # The one that a `Struct` inherits compares identities.
+        # Override `__ne__` too, because the version inherited from `Struct` compares by identity.
         return not self == other
 
     def __hash__(self) -> int:
@@ -80,12 +83,12 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
 
     @property
     def key(self) -> str:
-        """The topic, by which listeners select messages as watchers select keys."""
+        """The topic. Subscription filters match it in the same way as the key of a change."""
         return self.topic
 
     @property
     def size(self) -> int:
-        """Bytes of memory, roughly."""
+        """The approximate memory use, in bytes."""
         return RECORD + len(self.topic) + len(self.value) + len(self.reply or "")
 
 
@@ -139,14 +142,18 @@ Listener: TypeAlias = Subscription[Message | Gap]
 
 
 class MessageSubscription(Listener):
-    """The messages for one reader, without the queries that expire before it takes them."""
+    """A listener's subscription, which skips queries that expire before they are read."""
 
     async def batch(self, deadline: float | None = None) -> list[Message | Gap]:
-        """See `Subscription.batch`. A query may expire while the reader works on earlier ones."""
+        """Wait for the next items, and return them without any expired queries.
+
+        A returned query can still expire while the caller handles earlier items of the batch.
+        """
         while taken := await super().batch(deadline):
             if items := [item for item in taken if not skip_expired(item)]:
                 return items
-            # If a batch never has to wait, no other task would run.
+            # Yield to the event loop. A steady stream of expired queries would otherwise keep other
+            # tasks from running.
             await asyncio.sleep(0)
         return []
 
@@ -157,15 +164,18 @@ class MessageSubscription(Listener):
 
 
 class Topics(msgspec.Struct, frozen=True):
-    """The messages that a listener wants."""
+    """A filter that selects the messages that a listener receives."""
 
     prefix: str = ""
     internal: bool = False
     """See `ChangeFilter.internal`."""
     key: str | None = None
-    """For an asker, the topic of its replies. It gets nothing else, not even gaps."""
+    """The reply topic, if the listener awaits replies to a query.
+
+    Such a listener receives nothing else, not even `Gap` notices.
+    """
     sender: str | None = None
-    """For an asker, the only member that it asked."""
+    """If the query went to a single member, its node ID. Replies from others are ignored."""
 
     def covers(self, item: Message | Gap, /) -> bool:
         if isinstance(item, Gap):
@@ -176,7 +186,7 @@ class Topics(msgspec.Struct, frozen=True):
 
 
 class Listeners:
-    """The feed of messages. Everything here runs in the node's event loop."""
+    """Distributes messages to this node's listeners. Use it only in the node's event loop."""
 
     def __init__(self) -> None:
         self._listeners: Watchers[Message | Gap] = Watchers(self._leave, kind=LISTENERS)
@@ -204,7 +214,7 @@ class Listeners:
                 self._listeners.send(to_listener_item(item))
 
     def close(self) -> None:
-        """End all listeners because the node stops. They still get the messages that wait."""
+        """End all listeners because the node is stopping. Queued messages are still delivered."""
         self._closed = True
         for listener in self._listeners:
             listener.end(WatchEnded("stopping", "the node is stopping"))
@@ -217,7 +227,7 @@ class Listeners:
 def to_listener_item(
     item: user_messages.DeliveredMessage | user_messages.DeliveryGap,
 ) -> Message | Gap:
-    """Return an item of the core as listeners get it."""
+    """Convert a message or gap from the core to the public type that listeners receive."""
     if isinstance(item, user_messages.DeliveryGap):
         return Gap(item.sender)
     to, reply = item.to or None, item.reply or None

@@ -30,9 +30,9 @@ _WARNINGS = frozenset(
 )
 
 _LIBRARY_LEVELS: Final = {
-    # Logs a line for each connection or refused request, so strangers could fill the log.
+    # Daphne logs every connection and rejected request, so anyone could fill the log.
     "daphne": logging.ERROR,
-    # Logs a traceback each second while Redis is away; `gossip.rpc` reports that once.
+    # This logs a traceback every second while Redis is down. The node reports the outage once.
     "channels_redis.pubsub": logging.CRITICAL,
     "django.channels.server": logging.ERROR,
     "django.request": logging.ERROR,
@@ -52,22 +52,24 @@ _USUAL: Final = {"message", *vars(logging.makeLogRecord({}))}
 
 
 def log_notice(notice: Notice) -> None:
-    """Log a notice; as a warning if an operator may have to act."""
+    """Log a notice from the core, as a warning if an operator may have to act."""
     named = {"name": notice.name} if notice.name else {}
     fields = {"subject": notice.subject, **named, "detail": notice.detail}
     if notice.kind in _WARNINGS:
         _log.warning(notice.kind.value, **fields)
     else:
-        # Every node logs each change of each member.
+        # Don't wait for this line to be written. Every node logs every change of every member, so
+        # there can be many such lines.
         with without_waiting():
             _log.info(notice.kind.value, **fields)
 
 
 def configure(level: str, *, embedded: bool = False) -> None:
-    """Log events at or above `level`, a level of `logging` in any case. May be called again.
+    """Set up logging at `level`, a case-insensitive level name. It is safe to call this again.
 
-    A host project keeps its logs: there the node only prints its own events, and only if no handler
-    of the project takes them. A standalone node leaves alone what its owner has configured.
+    In a Django project (`embedded`), the project's logging is left alone. The node prints only its
+    own events, and only if the project has no handler for them. A standalone node configures all
+    logging, except for the handlers and levels that its operator has set.
     """
     if embedded:
         _configure_embedded(level)
@@ -115,12 +117,12 @@ def _handler() -> logging.Handler:
 
 
 class _Formatter(logging.Formatter):
-    """Makes one line of a record, even if it has a traceback."""
+    """Formats a log record as a single line, even if it has a traceback."""
 
     def format(self, record: logging.LogRecord) -> str:
         added = {name: value for name, value in vars(record).items() if name not in _USUAL}
         if record.name.startswith("django."):
-            # Its text has the query, which may hold a token.
+            # Omit the request, because its query string may contain a token.
             added.pop("request", None)
         fields = {
             "timestamp": f"{datetime.fromtimestamp(record.created, UTC):%Y-%m-%dT%H:%M:%S.%fZ}",
@@ -133,10 +135,11 @@ class _Formatter(logging.Formatter):
 
 
 def _is_worth_logging(record: logging.LogRecord) -> bool:
-    """Whether the record is anything but a 5xx that one of the node's views returned on purpose.
+    """Return False for a 5xx response that one of the node's views returned on purpose.
 
-    Django logs every 503 as an error: a line and a mail for each health check of a node that is not
-    ready, and for each write refused while the disk is full.
+    Django logs every 503 as an error. Without this filter, there would be a log line and an email
+    for each health check of a node that isn't ready, and for each write that is rejected while the
+    disk is full.
     """
     if record.exc_info or record.levelno < logging.ERROR:
         return True

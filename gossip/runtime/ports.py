@@ -4,7 +4,8 @@
                             ▲
     services ── NodePort ───┘
 
-Every implementation of a port passes the contract tests of `tests/contracts`.
+In these names, a "port" is an interface, not a network port. The contract tests in
+`tests/contracts` check the implementations of `Journal` and `NodePort`.
 """
 
 import asyncio
@@ -28,27 +29,28 @@ from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 
 STEP: Final = 500
-"""Maximum number of entries in one step of `NodePort.entries`."""
+"""The maximum number of entries in one chunk (a "step") that `NodePort.entries` yields."""
 
 
 class Wire(Protocol):
-    """The sending half of one open WebSocket, dialed or accepted."""
+    """The sending half of one open WebSocket, whether incoming or outgoing."""
 
     async def send(self, frame: str | bytes) -> None:
-        """Send a text or binary frame. Waits while the peer does not read. No-op once closed."""
+        """Send a text or binary frame, waiting if the peer is slow. Do nothing if closed."""
 
     async def close(self, code: int, reason: str) -> None:
         """Send a close frame after all other frames; release the socket within two seconds."""
 
 
 class TakenOver(GossipError):
-    """Another process has taken over this node. The text is one line for the operator."""
+    """Another process has taken over this node. The message is a single line for the operator."""
 
 
 class EpochOver(TakenOver):
-    """The epoch of this process is over, so it may not store anything more.
+    """Another process has started a new epoch, so this process must not store anything more.
 
-    `theirs` is the epoch in the store; None if the store no longer has the node.
+    The epoch is a number in the database that increases whenever a process takes over the node.
+    `theirs` is the current epoch, or None if the database no longer contains this node.
     """
 
     def __init__(self, ours: int, theirs: int | None) -> None:
@@ -69,71 +71,82 @@ class DatabaseLost(TakenOver):
 
 
 class Journal(Protocol):
-    """Durable storage for the state of the node.
+    """Saves the node's data to its database without blocking the event loop.
 
-    All methods but the coroutines return at once. A thread of the journal does the work, in the
-    order of the calls, with many calls in one transaction. Callbacks run in the event loop, in the
-    same order.
+    All methods except the coroutines return immediately. A background thread performs the writes in
+    the order of the calls, and groups many calls into one transaction. Callbacks run in the event
+    loop, in the same order.
+
+    `commit` is for writes that somebody is waiting for. The `store_` and `forget_` methods add to a
+    write-behind queue, called the backlog.
     """
 
     def commit(self, request: RequestId, *entries: Entry) -> None:
-        """Make all these entries durable or none, then call back `committed` or `failed`.
+        """Save these entries atomically, and then call the `committed` or `failed` callback.
 
-        If the connection to the store breaks during the commit, neither is called before the store
-        reports whether the write is there.
+        If the database connection breaks during the commit, neither callback runs until the
+        database can tell whether the commit succeeded.
         """
 
     def store_entry(self, entry: Entry) -> None:
-        """Write an entry behind, coalesced by key. While the store fails, keep it and try again."""
+        """Save an entry in the background, retrying for as long as the database fails.
+
+        Queued entries for the same key are coalesced into one write.
+        """
 
     def forget_entry(self, tombstone: Entry) -> None:
-        """Remove a tombstone, written behind, unless the store has a greater entry by then."""
+        """Delete a tombstone in the background, unless a newer entry has replaced it by then."""
 
     def store_sync_status(
         self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
     ) -> None:
-        """Write the sync status after all entries queued so far; call `stored` once it is durable.
+        """Save the sync status after all entries queued so far, and call `stored` once it is saved.
 
-        A later status replaces one that still waits, which is then not reported.
+        If a newer status replaces this one while it is still queued, `stored` isn't called for this
+        one.
         """
 
     def store_peer(self, peer: PeerRecord) -> None:
-        """Remember a member, written behind."""
+        """Save a member in the background."""
 
     def forget_peer(self, node_id: str) -> None:
-        """Forget a member, written behind."""
+        """Delete a saved member in the background."""
 
     def store_record(self, record: Record) -> None:
-        """Keep a record, written behind; drop old ones. While the store fails, keep the latest."""
+        """Save a history record in the background, and delete records that are too old.
+
+        While the database is failing, only the most recent records stay queued.
+        """
 
     @property
     def commit_seconds(self) -> Histogram:
-        """The time from `commit` until a write is durable, for the oldest write of each group."""
+        """A histogram of the time from `commit` to disk, for each transaction's oldest write."""
 
     @property
     def backlog(self) -> int:
-        """Entries and peers that wait to be written behind."""
+        """The number of entries and members that are waiting to be saved in the background."""
 
     @property
     def full(self) -> bool:
-        """Whether so many wait that `wait_for_room` would wait."""
+        """Whether the backlog has reached its limit, so that `wait_for_room` would block."""
 
     @property
     def error(self) -> str | None:
-        """The error of the store while it fails; None while it works."""
+        """The database's error message while it is failing, or None while it works."""
 
     async def wait_for_room(self) -> None:
-        """Return once the backlog has room again; at once if it has."""
+        """Wait until the backlog is no longer full."""
 
     async def wait_ended(self) -> None:
-        """Return once the thread has ended. Raises the exception that ended it, if there was one.
+        """Wait until the journal's thread ends, and raise its exception if it had one.
 
-        `EpochOver` means that another process has taken over: writes that this one had not yet
-        acknowledged are not stored. Any other is a bug. Nothing is stored from then on.
+        `EpochOver` means that another process has taken over, and that writes which this process
+        hadn't acknowledged yet aren't stored. Any other exception is a bug. In either case, the
+        journal stores nothing more.
         """
 
     async def close(self) -> None:
-        """Write what waits, as far as the store allows, and end the thread, within two seconds."""
+        """Flush the queue if the database allows, and end the thread, within two seconds."""
 
 
 class OwnershipGuard(Protocol):
@@ -141,7 +154,10 @@ class OwnershipGuard(Protocol):
 
     @property
     def late(self) -> bool:
-        """Whether `check` must return before the node does anything else. Cheap."""
+        """Whether ownership is in doubt, so that the node must await `check` before it continues.
+
+        This is cheap to read.
+        """
 
     async def check(self) -> None:
         """Return once it is certain that this process owns the node; raise `TakenOver` if not."""
@@ -154,8 +170,10 @@ Committed = Callable[[tuple[RequestId, ...]], None]
 Failed = Callable[[tuple[RequestId, ...], str], None]
 
 NO_LOOP: Final = object()
-"""The `loop` of a port that only reads entries, in the caller's thread. Its `peek` is always
-certain, and its `entries` never suspends."""
+"""The value of `NodePort.loop` for read-only implementations that run in the caller's thread.
+
+In such an implementation, the result of `peek` is always certain, and `entries` never suspends.
+"""
 
 
 class Unavailable(GossipError):
@@ -167,7 +185,11 @@ class Unavailable(GossipError):
 
 
 class Unsure(Unavailable):
-    """The node cannot say that a key is absent. `reason` is `behind` or `damaged`."""
+    """The node can't tell whether a missing key exists in the cluster.
+
+    `reason` is `behind` if the node hasn't received all the data, or `damaged` if stored data is
+    corrupt.
+    """
 
     def __init__(self, reason: str, detail: str) -> None:
         super().__init__(detail)
@@ -175,27 +197,30 @@ class Unsure(Unavailable):
 
 
 class Incomplete(Unsure):
-    """The node has not caught up, and does not expect to soon: it is provisional, or stalled.
+    """The node hasn't finished its initial sync, and doesn't expect to finish soon.
 
-    `/gossip/data`, `data/:key` and `state` still respond, with the header `Gossip-Stale`.
+    Either the node is provisional (no bootstrap peer has responded), or the sync has stalled. The
+    endpoints `/gossip/data`, `data/:key` and `state` still respond, but with a `Gossip-Stale`
+    header.
     """
 
 
 class NodePort(Protocol):
-    """The interface through which services use the node.
+    """The interface through which `gossip.services` uses the node.
 
-    Use coroutines, iterators and `watch` in `loop` only. `ready`, `stale_for` and the counts
-    return at once, in any thread.
+    Use the coroutines, the iterators and `watch` only in `loop`. `ready`, `stale_for` and the
+    `_counts` properties return immediately, and can be read from any thread.
 
-    A read that begins after a write was acknowledged to any client sees that write, or a later one
-    of its key. No read sees a write that is not durable. Several reads see the same state only if
-    an implementation says so. Returned objects never change. Reads and `forget` may raise
-    `Unavailable`, within seconds if the node does not respond.
+    A read that begins after a write was acknowledged to any client sees that write, or a later
+    write to the same key. Reads never see a write that isn't durable yet. Consecutive reads may see
+    different states, unless the implementation promises otherwise. Returned objects never change.
+    Reads and `forget` may raise `Unavailable`, and do so within seconds if the node doesn't
+    respond.
 
-    While the node catches up, all that depends on absent keys waits a moment. After that `get`,
-    the first step of `entries` and `watch` raise `Unsure`, and a write with a condition is refused.
-    If it cannot catch up now, `get` raises `Incomplete` for an absent key, and `entries` yields
-    what the node has.
+    During the initial sync, any call that depends on a key being absent waits briefly. If the sync
+    still isn't finished, `get`, `watch` and the first chunk of `entries` raise `Unsure`, and
+    conditional writes are rejected. If the sync can't make progress at present, `get` raises
+    `Incomplete` for a missing key, and `entries` yields the entries that the node has.
     """
 
     @property
@@ -204,70 +229,73 @@ class NodePort(Protocol):
 
     @property
     def ready(self) -> bool:
-        """Whether the engine runs and has caught up, the store works, and no stop has begun."""
+        """Whether the node is running, has caught up, has a working database and isn't stopping."""
 
     @property
     def stale_for(self) -> float:
-        """Seconds since the node responded to this process; 0 while it does, or runs here.
+        """Seconds since the node last responded to this process, if it has stopped responding.
 
-        Reads still work, but may miss what peers have changed, or what has expired, since then.
+        This is 0 while the node responds, or if it runs in this process. Otherwise, reads still
+        work, but may miss changes from peers and expirations during that time.
         """
 
     @property
     def stale(self) -> str | None:
-        """Why the latest result may be stale: a value of `Node.stale`, or `worker`; else None.
+        """The reason why the latest result may be stale, or None if it isn't.
 
-        Read it right after that result. It does not call the node.
+        The reason is a value of `Node.stale`, or `worker`. Read this property immediately after the
+        call that returned the result. It makes no call to the node.
         """
 
     @property
     def partial(self) -> bool:
-        """Like `stale`: whether the latest listing omits damaged keys."""
+        """Whether the latest listing omitted damaged keys. Read it right after the listing."""
 
     async def get(self, key: str) -> Entry | None:
         """Return the entry of this key, even a tombstone; None for a key never written."""
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
-        """Like `get`, for 1 to `STEP` keys. May return entries for only the first ones.
+        """Return the entries for 1 to `STEP` keys, in order, with None for unknown keys.
 
-        It always reads the first key, and then as many as fit into one step.
+        If the values are large, the result covers only the first few keys, but always at least one.
         """
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:
-        """Like `get` for all these keys, for a caller in `loop` that cannot await. It may block.
+        """Return the entries for these keys synchronously, for a caller in `loop` that can't await.
 
-        It does not wait for the node to catch up.
+        This may block. Unlike `get`, it doesn't wait for the node to catch up.
         """
 
     def peek(self, key: str) -> tuple[bool, Entry | None]:
-        """Read a value in any thread, without the event loop.
+        """Try to read a key from any thread, without going through the event loop.
 
-        Returns whether the result is certain, and the entry if it has a value. If it is not
-        certain, ask `get`.
+        Returns `(certain, entry)`, where `entry` is None if the key has no value. If `certain` is
+        False, ignore the entry and call `get` instead.
         """
 
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
-        """Like `peek`: the entries that have a value; None unless all keys are certain.
+        """Try to read several keys from any thread, and return the entries that have a value.
 
-        It is all or nothing, because mixing its result with `get` could show only part of a batch.
+        Returns None if the result for any key is uncertain. Partial results aren't returned,
+        because combining them with later `get` calls could expose only part of a batch.
         """
 
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
-        """Yield the entries, tombstones included, whose keys have this prefix and follow `after`.
+        """Yield the entries whose keys have this prefix and sort after `after`, with tombstones.
 
-        They come in the order of their keys, 1 to `STEP` at a time. Other tasks run between two
-        steps. Each entry is as it was at some time after this call, and a key that exists all the
-        time comes exactly once.
+        The entries are sorted by key, and come in chunks of 1 to `STEP`. Other tasks can run
+        between chunks, so this isn't a snapshot: each entry is as it was at some time after the
+        call. A key that exists throughout the iteration is yielded exactly once.
         """
 
     async def members(self) -> list[MemberView]:
         """Return all other members, ordered by node id."""
 
     async def find_members(self, wanted: MemberFilter) -> list[MemberView]:
-        """Return some of `members`, without the cost of the others."""
+        """Return the members that match a filter. This is cheaper than filtering `members`."""
 
     async def absent(self) -> list[MemberView]:
-        """Return the members that left gracefully and are off the lists, ordered by node id."""
+        """Return the members that left cleanly and are no longer listed, ordered by node ID."""
 
     async def overview(self) -> Overview:
         """Return the present state of this node."""
@@ -276,7 +304,7 @@ class NodePort(Protocol):
         """Return the present metrics of the runtime."""
 
     async def history(self, kind: str, before: int | None, limit: int | None) -> list[Record]:
-        """See `gossip.runtime.history.History.page`."""
+        """Return up to `limit` history records, newest first, filtered as in `History.page`."""
 
     async def write(
         self,
@@ -286,40 +314,41 @@ class NodePort(Protocol):
         lifetime: int | None = None,
         copies: Copies | None = None,
     ) -> Written[Entry]:
-        """Write normalised JSON, or delete (None).
+        """Set a key to a normalized JSON value, or delete the key if `value` is None.
 
-        Returns when the write is durable and on its way to peers. `lifetime`: milliseconds until it
-        expires, if it does, or `gossip.core.events.KEEP_EXPIRY`. `copies`: the nodes that must have
-        stored it by then; None for the default of the node.
+        Returns when the write is durable and is being sent to peers. `lifetime` is the number of
+        milliseconds until the entry expires, None for no expiry, or
+        `gossip.core.events.KEEP_EXPIRY`. `copies` is the number of nodes that must store the write
+        before this returns, or None for the node's default.
 
-        Raises `WriteRefused`, `WriteUnconfirmed`, or `WriteUnanswered` if the node stops before it
-        knows the result.
+        Raises `WriteRefused` or `WriteUnconfirmed`, or `WriteUnanswered` if the node stops before
+        it knows the result.
         """
 
     async def batch(
         self, writes: list[KeyWrite], copies: Copies | None = None
     ) -> Written[list[Entry]]:
-        """Like `write`, for different keys within `Limits`: all of them or none, in one commit.
+        """Write several distinct keys atomically, in one commit. The batch must be within `Limits`.
 
         Returns the new entries in order. There is no entry for a delete with `skip_absent` whose
-        key had no value, even if the delete wrote a tombstone.
+        key had no value, even if the delete wrote a tombstone. Raises the same errors as `write`.
         """
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
-        """Like `batch`, for entries that keep their versions. Returns how many were newer."""
+        """Store entries in one commit, keeping their versions, and return how many were newer."""
 
     async def ask_for_links(self) -> None:
-        """Ask the members for their links. Soon after, `members` returns them."""
+        """Ask the members to report their connections, which `members` includes shortly after."""
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
-        """Set a tag of this node for `lifetime` milliseconds, or remove it (None).
+        """Set a tag of this node for `lifetime` milliseconds, or remove it if `value` is None.
 
-        When this returns, `overview` shows it, and it outlasts a takeover. Raises `WriteRefused`
-        and `WriteUnanswered`.
+        When this returns, the change is visible in `overview`, and survives a takeover by another
+        process. Raises `WriteRefused` or `WriteUnanswered`.
         """
 
     async def forget(self, node_id: str) -> None:
-        """Soon remove a member from the lists. Ignored while the node has a link to it."""
+        """Queue the removal of a member from the member lists. Responsive members are kept."""
 
     async def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
@@ -343,27 +372,35 @@ class NodePort(Protocol):
         """
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
-        """Listen to all messages from now on, also while the node catches up. See `watch`."""
+        """Subscribe to the matching messages from now on. This works during the initial sync too.
+
+        `reader` is the event loop in which the listener is iterated and closed. Raises
+        `WatchRefused`.
+        """
 
     @property
     def listener_counts(self) -> WatchCounts:
-        """Like `watch_counts`, for listeners."""
+        """How many listeners there are, and how many were refused or dropped."""
 
 
 class OpenLink(Protocol):
-    """The receiving half of a connection: the transport gives it what arrives on the socket."""
+    """The receiving half of a connection, to which the transport passes incoming messages."""
 
     def received(self, data: str | bytes) -> bool:
-        """Hand over one complete message.
+        """Pass one complete WebSocket message to the node.
 
-        False if too much of this link waits for the node: then await `room` before reading on.
+        Returns False if the connection's receive queue is now full. In that case, await `room`
+        before reading from the socket again.
         """
 
     async def room(self) -> None:
         """Return once there is room for more messages, or once they would be dropped anyway."""
 
     def closed(self, code: int | None) -> None:
-        """Report that the socket closed; `code` is None without a close frame. The last call."""
+        """Report that the socket has closed. This must be the last call on this object.
+
+        `code` is the WebSocket close code, or None if there was no close frame.
+        """
 
 
 class Hub(Protocol):
@@ -381,7 +418,10 @@ class Hub(Protocol):
 
 
 class DialRefused(GossipError):
-    """A dial led to no connection. `refused`: the host reported that nothing listens there."""
+    """An attempt to connect to a peer failed.
+
+    `refused` is True if the host reported that nothing is listening on the port.
+    """
 
     def __init__(self, detail: str, *, refused: bool = False) -> None:
         super().__init__(detail)
@@ -389,24 +429,25 @@ class DialRefused(GossipError):
 
 
 class Dialer(Protocol):
-    """Opens connections."""
+    """Opens outgoing connections to peers. To "dial" a peer is to connect to it."""
 
     async def __call__(self, dial: Dial, hub: Hub) -> None:
         """Connect, register the connection with the hub, and serve it until it closes.
 
-        Raises `DialRefused` if there is no connection to register, and nothing after that.
+        Raises `DialRefused` if connecting fails. Once the connection is registered, this raises no
+        errors.
         """
 
 
 class FetchRefused(GossipError):
-    """A fetch returned no body; the text says why, for the log."""
+    """An HTTP fetch failed. The message gives the reason, for the log."""
 
 
 class Fetcher(Protocol):
-    """Fetches from legacy nodes over HTTP."""
+    """Downloads data from legacy nodes over HTTP."""
 
     async def __call__(self, fetch: Fetch) -> bytes:
-        """Return the body of the response, no larger than `fetch.most`.
+        """Return the response body, which is at most `fetch.most` bytes long.
 
-        Raises `FetchRefused`. May be cancelled at any time.
+        Raises `FetchRefused` on failure. The call may be cancelled at any time.
         """

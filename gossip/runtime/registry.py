@@ -1,7 +1,8 @@
-"""Where services find the node: in this process, or in another one on this machine.
+"""Lets `gossip.services` find the node, in this process or in another one.
 
-An engine is registered here while it serves. A process without one, such as a job or a shell, asks
-its `Fallback`. `gossip.lookup` has the fallback of a Django project.
+An engine registers itself here while it is running. A process without an engine, such as a
+background job or a shell, asks its `Fallback` instead. The fallback for Django projects is in
+`gossip.lookup`.
 """
 
 import asyncio
@@ -16,7 +17,7 @@ class NodeHandle(Protocol):
 
     @property
     def port(self) -> NodePort:
-        """The port that services use."""
+        """The interface through which `gossip.services` uses the node."""
 
     @property
     def hub(self) -> Hub:
@@ -31,15 +32,18 @@ class Fallback:
     """Finds a node for a process in which none is registered. This base class finds nothing."""
 
     def running(self) -> NodeHandle | None:
-        """Return a node that runs already, as in another process."""
+        """Return a node that is already running, for example in another process, or None."""
         return None
 
     def reader(self) -> NodePort | None:
-        """Return a port that reads entries although no node runs; None if nothing can be read."""
+        """Return read-only access to the stored entries when no node is running, if possible."""
         return None
 
     def writer(self) -> NodeHandle | None:
-        """Return a node for calls other than reads although none runs; None if there is none."""
+        """Return a node that can handle writes and other non-read calls when none is running.
+
+        Returns None if no such node can be provided.
+        """
         return None
 
     def why_refused(self) -> str | None:
@@ -47,7 +51,7 @@ class Fallback:
         return None
 
     def why_no_node(self) -> str:
-        """Return the text of the error for a call that found nothing."""
+        """Return the error message for a call that found no node."""
         return 'no node runs in this process, and Django has not loaded the app "gossip"'
 
 
@@ -68,7 +72,7 @@ _runs_itself = False
 
 
 def running() -> NodeHandle | None:
-    """Return the node of this process, or else that of the fallback; None if neither serves."""
+    """Return this process's node, or else the fallback's node, or None if neither is running."""
     _lookup.used = True
     return _lookup.registered or (None if _runs_itself else _lookup.fallback.running())
 
@@ -84,7 +88,7 @@ def set_fallback(replacement: Fallback) -> None:
 
 
 def fallback() -> Fallback:
-    """Return what to ask once `running` has found no node."""
+    """Return the `Fallback` to use when `running` finds no node."""
     return _lookup.fallback
 
 
@@ -94,18 +98,18 @@ def has_own_node() -> bool:
 
 
 def claim() -> None:
-    """Note that this process will run a node itself, so that `running` uses no fallback."""
+    """Record that this process will run its own node, so that `running` skips the fallback."""
     global _runs_itself  # noqa: PLW0603
     _runs_itself = True
 
 
 def give_up(why: str) -> None:
-    """Note that the node of this process is down until the process ends."""
+    """Record that this process's node has failed permanently, and why."""
     _lookup.given_up = why
 
 
 def why_given_up() -> str:
-    """Return the text of `give_up`; empty if it was not called."""
+    """Return the reason that was passed to `give_up`, or "" if it wasn't called."""
     return _lookup.given_up
 
 
@@ -122,7 +126,7 @@ def register_development(node: NodeHandle) -> None:
 
 
 def development() -> NodeHandle | None:
-    """Return the development node that a write has started in this process, while it serves."""
+    """Return the development node that a write started in this process, if it is still running."""
     return _lookup.development
 
 
@@ -135,7 +139,7 @@ def unregister(node: NodeHandle) -> None:
 
 
 def _reset_after_fork() -> None:
-    """Reset a forked process: it does not run its parent's node, but finds it by the fallback."""
+    """Clear the registry in a forked child, which must reach its parent's node by the fallback."""
     global _draining, _runs_itself
     _lookup.registered, _lookup.development, _lookup.given_up = None, None, ""
     _draining, _runs_itself = False, False
@@ -145,7 +149,7 @@ os.register_at_fork(after_in_child=_reset_after_fork)
 
 
 async def drain(seconds: float) -> None:
-    """Keep serving for a while, but not ready, so that balancers send their requests elsewhere."""
+    """Report "not ready" but keep serving for a while, so that load balancers can switch away."""
     global _draining  # noqa: PLW0603
     _draining = True
     await asyncio.sleep(seconds)

@@ -1,15 +1,16 @@
-"""Replicates the tags that were set at run time to the node's other processes, for a takeover.
+"""Replicates tags that were set at run time to the node's other processes, to survive a takeover.
 
-Theory of operation. Nothing is stored. Every process that could outlive the engine is a follower:
-it keeps a replica of the table (`gossip.rpc.tag_follower`), and a change returns only once all
-followers have confirmed it. The next engine begins with the replica of its own process. For its
-first seconds it also accepts a newer one that another process offers, except for the names that it
-has changed itself.
+These tags aren't saved to disk. Instead, every process that could outlive the engine is a
+*follower*, which keeps a replica of the tag table (see `gossip.rpc.tag_follower`). A call that
+changes a tag returns only after all followers have confirmed the change.
 
-A server may recycle all its processes at once, so each waits until it is not the last with the tags
-(`release`). An engine marks the table as `orphaned` and exits once a follower has confirmed that. A
-follower exits only while it is connected and its table has no such mark. So two never both rely on
-the other.
+A new engine starts with the replica in its own process. For its first seconds, it also accepts a
+newer table if another process offers one, except for tags that the new engine has already changed.
+
+A server may recycle all its processes at the same time, so each process delays its exit until
+another one holds the tags (see `release`). An engine marks its table as `orphaned`, and exits once
+a follower has confirmed that. A follower exits only while it is connected to the engine and its
+table isn't `orphaned`. This prevents two processes from both exiting, each relying on the other.
 """
 
 import asyncio
@@ -24,13 +25,20 @@ import msgspec
 from gossip.core.events import TagRequested
 
 OFFERS_WITHIN: Final = 30.0
-"""Seconds after its start in which an engine accepts the tags of an earlier one from other
-processes. They find it within three seconds."""
+"""For this many seconds after it starts, an engine accepts tags offered by other processes.
+
+Those processes normally find the new engine within three seconds.
+"""
 REPLACED_WITHIN: Final = 15.0
-"""Seconds in which a server replaces a process. gunicorn kills one that takes 30 to stop."""
+"""Seconds that an exiting process waits for its server to start a replacement to hold the tags.
+
+This must stay below 30, after which gunicorn kills a process that hasn't stopped.
+"""
 _MAX_CHANGED: Final = 1_000
-"""How many names of changed tags an engine remembers. After more changes it cannot merge an older
-table, and accepts none."""
+"""The number of changed tag names that an engine remembers.
+
+After more changes than that, it can't safely merge an older table, so it rejects all offers.
+"""
 
 
 class TagTable(msgspec.Struct, frozen=True, array_like=True):
@@ -39,12 +47,16 @@ class TagTable(msgspec.Struct, frozen=True, array_like=True):
     revision: tuple[int, int] = (0, 0)
     """The epoch of the engine, and the number of its changes."""
     tags: dict[str, tuple[str, float | None]] = {}
-    """For each name: the value, and its expiry in monotonic seconds, if it has one."""
+    """Maps each tag name to its value and its expiry time in monotonic seconds, or None."""
     orphaned: bool = False
-    """Whether the engine is about to stop, and relies on the followers."""
+    """Whether the engine is about to stop, and relies on the followers to keep the tags."""
 
     def shifted(self, seconds: float) -> Self:
-        """Shift all expiries. A table is sent with the remaining times, since clocks differ."""
+        """Return a copy with `seconds` added to all expiry times.
+
+        Tables are sent with remaining lifetimes instead of times, because processes may have
+        different monotonic clocks.
+        """
         tags = {
             name: (value, None if expires is None else expires + seconds)
             for name, (value, expires) in self.tags.items()
@@ -59,16 +71,19 @@ class TagTable(msgspec.Struct, frozen=True, array_like=True):
 
 
 class TagReplica:
-    """What the engine knows of the table in another process."""
+    """The engine's record of how up to date one follower's copy of the tag table is."""
 
     def __init__(self) -> None:
         self.revision = (0, 0)
-        """The revision that it has confirmed."""
+        """The latest revision that the follower has confirmed."""
         self.outdated = asyncio.Event()
 
 
 class SharedTags:
-    """The engine's table. `apply` gives the node a change, and returns whether it took it."""
+    """The engine's tag table, which it replicates to the followers.
+
+    `apply` passes an inherited tag change to the node, and returns whether the node accepted it.
+    """
 
     def __init__(self, apply: Callable[[TagRequested], bool]) -> None:
         self._apply = apply
@@ -85,21 +100,21 @@ class SharedTags:
     def begin(
         self, epoch: int, replicated: TagTable, on_tags: Callable[[], None] = lambda: None
     ) -> None:
-        """Begin with the table that this process has replicated. Call it before the node starts.
+        """Initialize the tags from this process's replica. Call this before the node starts.
 
-        `on_tags` is called for each table that has tags.
+        `on_tags` is called after each update that leaves the table non-empty.
         """
         self.table, self._on_tags = TagTable((epoch, 0)), on_tags
         self._offers_end = monotonic() + OFFERS_WITHIN
         self.offer(replicated)
 
     def offer(self, offered: TagTable) -> None:
-        """Take the table of an earlier engine, if it is the latest so far."""
+        """Adopt the tags of an earlier engine, if this table is the newest one offered so far."""
         earlier = offered.revision[0] < self.table.revision[0]
         if not earlier or offered.revision <= self._inherited or monotonic() > self._offers_end:
             return
         self._inherited, self._other_left = offered.revision, monotonic()
-        # First, to make room.
+        # Apply removals first, to make room for the new tags within the size limit.
         for name in sorted(self.table.tags.keys() - offered.tags.keys() - self._changed):
             self._inherit(TagRequested(name, None, None))
         for name, (value, expires) in offered.tags.items():
@@ -109,7 +124,7 @@ class SharedTags:
                 self._inherit(TagRequested(name, None if over else value, left))
 
     async def changed(self, change: TagRequested) -> None:
-        """Note a change that the node has made for a client; wait until all replicas have it."""
+        """Record a client's tag change, and wait until all followers have confirmed it."""
         if len(self._changed) >= _MAX_CHANGED:
             self._offers_end = 0.0
         else:
@@ -122,7 +137,7 @@ class SharedTags:
 
     @contextmanager
     def copy(self) -> Iterator[TagReplica]:
-        """Make changes wait for one more replica during this block."""
+        """Register a follower for the duration of the block, so that tag changes wait for it."""
         self._replicas.add(copy := TagReplica())
         try:
             yield copy
@@ -132,12 +147,16 @@ class SharedTags:
             self._progress.set()
 
     def confirm(self, copy: TagReplica, revision: tuple[int, int]) -> None:
-        """Note that this replica has that revision."""
+        """Record that a follower has confirmed this revision."""
         copy.revision = revision
         self._progress.set()
 
     def release(self) -> bool:
-        """Return whether this process may stop: another one has the tags, or none will come."""
+        """Prepare to exit, and return whether this process can now exit without losing tags.
+
+        It can if there are no tags, if a follower has confirmed the `orphaned` table, or if no
+        other process is expected to connect.
+        """
         if not self.table.lasting().tags:
             return True
         if not self.table.orphaned:

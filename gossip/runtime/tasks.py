@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from gossip.utils.log import get_logger
 
 END_WITHIN = 0.3
-"""Seconds that cancelled tasks have to end. A whole stop may take five."""
+"""Seconds to wait for cancelled tasks to end, out of the five allowed for the whole shutdown."""
 
 CANCEL_EVERY = 0.05
 """Seconds until a task that still runs is cancelled again."""
@@ -20,9 +20,10 @@ _log = get_logger()
 
 
 def in_thread(call: Callable[[], T]) -> asyncio.Future[T]:
-    """Run a call that may never return, such as one to a database that hangs, in its own thread.
+    """Run a blocking call in its own daemon thread, and return a future for its result.
 
-    A process that ends waits for the threads of `asyncio.to_thread` and of pools, but not for this.
+    Use this for calls that may never return, such as a query to a hung database. At exit, Python
+    waits for the threads of `asyncio.to_thread` and of thread pools, but not for this one.
     """
     loop = asyncio.get_running_loop()
     future: asyncio.Future[T] = loop.create_future()
@@ -35,9 +36,9 @@ def in_thread(call: Callable[[], T]) -> asyncio.Future[T]:
         outcome: tuple[Callable[[Any], None], object]
         try:
             outcome = future.set_result, call()
-        except BaseException as error:  # noqa: BLE001  # the caller gets it
+        except BaseException as error:  # noqa: BLE001  # passed on to the caller
             outcome = future.set_exception, error
-        # The loop may be closed by now: then nobody waits.
+        # If the event loop has closed in the meantime, nobody needs the result.
         with suppress(RuntimeError):
             loop.call_soon_threadsafe(settle, *outcome)
 
@@ -54,16 +55,17 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
 
 
 def report_failure(task: asyncio.Task[None]) -> None:
-    """Log the bug that ended a task for which nobody waits."""
+    """Log the exception of a failed task. Use this as a done callback for tasks nobody awaits."""
     if not task.cancelled() and (error := task.exception()) is not None:
         _log.error("task_failed", task=task.get_name(), exc_info=error)
 
 
 async def cancel(*tasks: asyncio.Task[Any]) -> None:
-    """Cancel tasks until they have ended.
+    """Cancel the tasks repeatedly until they have all ended.
 
-    Once may not be enough. Before Python 3.12, `asyncio.wait_for` swallows a cancellation that
-    comes just as its awaitable is done, and redis-py sends everything through it.
+    One cancellation may not be enough. Before Python 3.12, `asyncio.wait_for` swallows a
+    cancellation that arrives just as its awaitable completes, and redis-py uses `wait_for` for
+    everything that it sends.
     """
     pending = {task for task in tasks if not task.done()}
     while pending:
@@ -73,7 +75,7 @@ async def cancel(*tasks: asyncio.Task[Any]) -> None:
 
 
 class Tasks:
-    """The running tasks. Keeps a reference to each until it ends."""
+    """A group of background tasks. It keeps a reference to each task, and logs its failure."""
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[None]] = set()
@@ -86,7 +88,7 @@ class Tasks:
         return task
 
     async def ended(self, within: float) -> None:
-        """Return once all tasks have ended, also later ones, or after these seconds."""
+        """Wait up to `within` seconds for all tasks to end, including any that start meanwhile."""
         with suppress(TimeoutError):
             async with asyncio.timeout(within):
                 while self._tasks:

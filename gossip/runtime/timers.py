@@ -11,14 +11,17 @@ from gossip.runtime.instruments import Histogram
 from gossip.utils.log import ThrottledWarnings
 
 HELD_UP = 1.0
-"""Seconds by which a timer is late when peers may begin to suspect the node."""
+"""Log a warning if a timer fires this many seconds late, since peers may then suspect the node."""
 
 monotonic = partial(time.monotonic)
-"""Wrapped, so that freezegun in a site's tests cannot stop it, or move it by decades."""
+"""`time.monotonic`, wrapped so that freezegun doesn't replace it.
+
+Otherwise, the tests of a Django project could stop the node's clock or move it by decades.
+"""
 
 
 def instant() -> Instant:
-    """Return the present time by both clocks."""
+    """Return the current monotonic time and wall clock time."""
     return Instant(monotonic(), time.time_ns() // 1_000_000)
 
 
@@ -28,7 +31,7 @@ class Timers:
     def __init__(self, enqueue: Callable[[Event], None]) -> None:
         self._enqueue = enqueue
         self.lag = Histogram()
-        """How many seconds late each timer fired. One of them is due every second."""
+        """How late the timers fired, in seconds. At least one timer is due every second."""
         self._warnings = ThrottledWarnings()
         self._handles: dict[str, asyncio.TimerHandle] = {}
 

@@ -1,8 +1,7 @@
-"""One subscription: the filter and the bounded queue of a watcher or a listener.
+"""A single subscription: the filter and the bounded queue of a watcher or a listener.
 
-WatchRefused   the watch did not begin: there are too many, or the node does not serve
-WatchEnded     the watch is over: `slow`, the reader lagged too far behind; `lost`, the web process
-               lost the worker; `stopping`; or `over`, its time has passed
+A watcher subscribes to changes of keys and members, and a listener subscribes to messages.
+`WatchRefused` is raised if a subscription can't begin, and `WatchEnded` when it is over.
 """
 
 import asyncio
@@ -19,16 +18,19 @@ from gossip.core.errors import GossipError
 from gossip.core.replica.entries import Entry
 
 QUEUED: Final = 4 * 1_048_576
-"""Bytes that may wait for one reader: room for two or three of the largest batches of writes, each
-of which arrives at once. `gossip.runtime.watchers` bounds the sum."""
+"""The queue limit of one watcher, in bytes.
+
+All changes of a batch of writes arrive together, so this leaves room for two or three of the
+largest batches. `gossip.runtime.watchers` limits the total for all watchers.
+"""
 BATCH: Final = 65_536
-"""Bytes after which a reader gets its batch, so that no step takes long."""
+"""The approximate size limit in bytes for one `batch` result, so that it is quick to process."""
 FEW: Final = 8
-"""Changes that a reader may take without first yielding to other readers."""
+"""If more than this many items are queued, a reader lets other readers run before it takes them."""
 RECORD: Final = 350
-"""Bytes that a change and its entry take without key and value."""
+"""The memory overhead of a change and its entry in bytes, excluding the key and the value."""
 TAG: Final = 120
-"""Bytes that a tag takes without name and value: two string objects and a slot."""
+"""The memory overhead of a tag in bytes: two string objects and a dictionary slot."""
 
 
 class ChangeKind(StrEnum):
@@ -75,7 +77,7 @@ class Change(msgspec.Struct, frozen=True, weakref=True):
 
     @property
     def size(self) -> int:
-        """Bytes of memory, roughly."""
+        """The approximate memory use, in bytes."""
         value = 0 if self.entry is None or self.entry.value is None else len(self.entry.value)
         size = RECORD + len(self.subject) + len(self.detail) + value
         if self.tags:
@@ -84,15 +86,18 @@ class Change(msgspec.Struct, frozen=True, weakref=True):
 
 
 class ChangeFilter(msgspec.Struct, frozen=True):
-    """The changes that a watcher wants."""
+    """A filter that selects the changes that a watcher receives."""
 
     kinds: frozenset[ChangeKind] = frozenset(ChangeKind)
     prefix: str = ""
-    """The prefix of the keys. It does not filter changes of members."""
+    """Select only keys with this prefix. This doesn't affect changes to members."""
     internal: bool = False
-    """Whether the node itself watches. Such watchers have their own limit, and are not counted."""
+    """Whether the watcher belongs to gossipnode itself rather than to the application.
+
+    Internal watchers have a separate limit, and are left out of `WatchCounts`.
+    """
     key: str | None = None
-    """The only key of interest. It does not filter changes of members either."""
+    """If set, select only this key. This doesn't affect changes to members."""
 
     def covers(self, change: Change, /) -> bool:
         if change.kind not in self.kinds:
@@ -131,15 +136,15 @@ class SubscriptionItem(Protocol):
 
     @property
     def key(self) -> str | None:
-        """The text that prefixes select; None if they do not apply."""
+        """The key or topic that filters match against, or None if the item has neither."""
 
     @property
     def size(self) -> int:
-        """Bytes of memory, roughly."""
+        """The approximate memory use, in bytes."""
 
 
 class Filter(Protocol):
-    """The items that a reader wants: see `ChangeFilter`."""
+    """A filter that selects the items for a subscription, such as `ChangeFilter` or `Topics`."""
 
     @property
     def prefix(self) -> str: ...
@@ -177,7 +182,7 @@ class Subscription(Generic[T]):
         """
         self.interest = interest
         self.turn: Callable[[], Awaitable[None]] | None = None
-        """A reader in the node's event loop awaits this before it takes many changes."""
+        """Throttles readers in the node's event loop. It is awaited before taking many items."""
         self._bound = bound
         self._leave = leave
         self._reader_loop = reader
@@ -189,32 +194,41 @@ class Subscription(Generic[T]):
         self._ended: WatchEnded | None = None
         self._wakeup = asyncio.Event()
         self._alarm: asyncio.TimerHandle | None = None
-        """Wakes the reader at its deadline or before. Waits share it: timers are costly."""
+        """A timer that wakes the reader at or before its deadline.
+
+        Consecutive waits reuse it, because creating a timer for each would be slow.
+        """
         self._batch: deque[T] = deque()
 
     def put(self, change: T, size: int = 0) -> bool:
-        """Append a change, whose `size` may be known. If too much waits, end and return False."""
+        """Queue an item. If the queue overflows, end the subscription and return False.
+
+        Pass `size` if you already know the item's size, to avoid computing it again.
+        """
         if self._ended is not None:
-            # Items may be missing already, so the reader must not get a later one.
+            # The subscription has ended, and may have lost items. Discard this one, so that the
+            # reader never sees an item after a gap.
             return True
         self._bytes_put += size or change.size
         if self._bytes_put - self._bytes_taken > self._bound:
             return self._drop_as_slow()
         self._queue.append(change)
-        # A reader that has yet to take an earlier change finds this one behind it.
+        # Wake the reader only if the queue was empty. Otherwise, it finds this item when it takes
+        # the earlier ones.
         if len(self._queue) == 1:
             self._wake()
         return True
 
     @property
     def unread(self) -> int:
-        """Bytes that wait for the reader."""
+        """The size in bytes of the items that the reader hasn't taken yet."""
         return self._bytes_put - self._bytes_taken
 
     def sweep(self, *, strict: bool) -> bool:
-        """Find a reader that has stalled, and return False if its watch was ended for that.
+        """Check whether the reader has stalled. Return False if this ends the subscription.
 
-        With `strict`, a watch ends if one of its changes has waited since the last call.
+        The subscription ends only if `strict` is set and an item has been queued since before the
+        previous call.
         """
         if strict and self._bytes_taken < self._put_at_sweep:
             return self._drop_as_slow()
@@ -227,18 +241,18 @@ class Subscription(Generic[T]):
         return False
 
     def end(self, ended: WatchEnded) -> None:
-        """End the watch, unless it has ended. The reader still gets the changes that wait."""
+        """End the subscription, keeping any earlier reason. Queued items are still delivered."""
         self._ended = self._ended or ended
         self._wake()
 
     @property
     def has_changes(self) -> bool:
-        """Whether changes wait, so that `batch` returns at once."""
+        """Whether any items are queued for the reader."""
         return bool(self._queue)
 
     @property
     def has_ended(self) -> bool:
-        """Whether `batch` raises once the changes that wait are taken."""
+        """Whether the subscription has ended, so that `batch` raises once the queue is empty."""
         return self._ended is not None
 
     async def batch(self, deadline: float | None = None) -> list[T]:
@@ -257,8 +271,8 @@ class Subscription(Generic[T]):
         while True:
             if len(self._queue) > FEW:
                 await self.wait_for_turn()
-            # Read first, because the feed may run in another thread: what it put before the
-            # end is in the queue by now.
+            # Read `_ended` before checking the queue, because the feed may run in another thread.
+            # If the subscription has ended, all its items are then already in the queue.
             ended = self._ended
             if self._queue and (changes := self._take()):
                 return changes
@@ -269,12 +283,13 @@ class Subscription(Generic[T]):
                     return []
                 self._cancel_alarm()
                 self._alarm = self._reader_loop.call_at(deadline, self._on_alarm)
-            # Another thread notifies through the reader's event loop, so not before this waits.
+            # Clearing the event can't lose a wakeup. Other threads set it through this event loop,
+            # which can't run their callback until the `await` below.
             self._wakeup.clear()
             await self._wakeup.wait()
 
     async def wait_for_turn(self) -> None:
-        """Let other readers of the node's event loop go first, before a large piece of work."""
+        """Let other readers in the node's event loop run. Call this before lengthy work."""
         if self.turn is not None and self._reader_loop is self._node_loop:
             await self.turn()
 
@@ -284,7 +299,7 @@ class Subscription(Generic[T]):
         if asyncio.get_running_loop() is self._node_loop:
             self._leave(self)
             return
-        # The node's event loop may have ended, and its feed with it.
+        # If the node's event loop has closed, the feed is gone too, and there is nothing to leave.
         with suppress(RuntimeError):
             self._node_loop.call_soon_threadsafe(self._leave, self)
 
@@ -304,13 +319,13 @@ class Subscription(Generic[T]):
     def _take(self) -> list[T]:
         taken: list[T] = []
         if self._reader_loop is self._node_loop and self._bytes_put - self._bytes_taken <= BATCH:
-            # The usual case, which spares each reader of a change the sum of its size.
+            # Fast path: the whole queue fits into one batch, so don't add up the item sizes.
             taken += self._queue
             self._queue.clear()
             self._bytes_taken = self._bytes_put
             return taken
         size = 0
-        # The feed may empty the queue of a slow reader right now.
+        # The queue may run empty, or the feed's thread may clear it to drop a slow reader.
         with suppress(IndexError):
             while size < BATCH:
                 change = self._queue.popleft()
@@ -323,7 +338,7 @@ class Subscription(Generic[T]):
         if self._reader_loop is self._node_loop:
             self._wakeup.set()
             return
-        # If the reader's event loop has ended, the watch ends once its queue is full.
+        # Ignore a reader whose event loop has closed. It is dropped when its queue overflows.
         with suppress(RuntimeError):
             self._reader_loop.call_soon_threadsafe(self._wakeup.set)
 
@@ -358,6 +373,6 @@ class Watch(Subscription[Change]):
     ) -> None:
         super().__init__(interest, leave, reader=reader, bound=QUEUED, missed=missed)
         self.start = start
-        """The id after which the watch begins."""
+        """The ID of the position at which this watch started."""
         self.resumed = missed is not None
-        """Whether the watch begins where the reader asked, without a gap."""
+        """Whether the watch continues from the requested ID without missing any changes."""

@@ -1,10 +1,11 @@
-"""The subscriptions of one process: limits on their number and memory, and an index by prefix.
+"""Tracks the subscriptions of one process, indexes them by prefix, and limits their resource use.
 
-Watchers share the changes that wait for them, so a bound for each says little about their sum. The
-sum has its own rule: a sweep comes after every `HELD / 2` bytes of changes. If more than that is
-unread, it drops each watcher that still has not read what waited for it at the previous sweep.
+Watchers share the `Change` objects in their queues, so the limit for each queue says little about
+total memory use. A separate check, the *sweep*, limits the total. It runs after every `HELD / 2`
+bytes of changes. If more than that amount is unread, the sweep drops each watcher that still hasn't
+read the changes that were in its queue at the previous sweep.
 
-The listeners to messages are a second set with the same rules.
+Message listeners are kept in a second set, with the same rules.
 """
 
 import asyncio
@@ -19,16 +20,19 @@ from gossip.runtime.watch import Filter, Subscription, T, WatchRefused
 from gossip.utils.log import ThrottledWarnings, get_logger
 
 WATCHERS: Final = 1_024
-"""Maximum number of watchers: a thousand services, and some status pages."""
+"""The maximum number of watchers, enough for a thousand services and a few status pages."""
 INTERNAL: Final = 64
-"""Maximum number of internal watchers, which come on top: one for each process."""
+"""The maximum number of internal watchers, in addition to `WATCHERS`. Each process needs one."""
 DESCRIPTORS: Final = 4
-"""The process needs this many file descriptors for each watcher. A watcher of a web process takes
-two, and the other half is left to peers, clients and files."""
+"""One watcher is allowed for every this many file descriptors in the process's limit.
+
+A watcher in a web process uses two descriptors. This leaves the other half for peers, clients and
+files.
+"""
 HELD: Final = 64 * 1_048_576
-"""Bytes of changes that may wait for all readers together."""
+"""The limit in bytes for the unread changes of all watchers together."""
 AT_ONCE: Final = 16
-"""Readers that take a large batch in one iteration of the event loop."""
+"""The most readers that can take a large batch in one event loop iteration."""
 
 _log = get_logger()
 
@@ -45,7 +49,7 @@ class WatchCounts(msgspec.Struct, frozen=True):
 
 
 class ReaderKind(NamedTuple):
-    """A kind of reader: its name in logs and refusals, and its `DESCRIPTORS`."""
+    """Describes watchers or listeners: their name in messages, and file descriptors for each."""
 
     name: str
     descriptors: int
@@ -55,7 +59,7 @@ OF_CHANGES: Final = ReaderKind("watcher", DESCRIPTORS)
 
 
 class Watchers(Generic[T]):
-    """A set of watches in one event loop. It calls `leave` for a watch that it drops."""
+    """A set of subscriptions in one event loop. It calls `leave` when it drops a slow one."""
 
     def __init__(
         self,
@@ -69,7 +73,7 @@ class Watchers(Generic[T]):
         self._bytes_since_sweep = 0
         self._all: dict[Subscription[T], None] = {}
         self._by_prefix: dict[str, dict[Filter, dict[Subscription[T], None]]] = {}
-        """By the prefix of their keys, so that a change costs only its own watchers."""
+        """The watchers, indexed by key prefix so that a change visits only those that may match."""
         self._lengths: Counter[int] = Counter()
         """How many watchers have a prefix of each length."""
         self._internal = 0
@@ -90,7 +94,10 @@ class Watchers(Generic[T]):
         return WatchCounts(len(self._all) - self._internal, self._refused, self._dropped)
 
     def admit(self, interest: Filter, beginning: int = 0) -> None:
-        """Raise `WatchRefused` if there is no room. `beginning` counts watches not yet added."""
+        """Raise `WatchRefused` if the limit on subscriptions has been reached.
+
+        `beginning` is the number of subscriptions that were admitted but haven't been added yet.
+        """
         limit = INTERNAL if interest.internal else _max_watchers(self._kind.descriptors)
         if (self._internal if interest.internal else self.counts.watching + beginning) < limit:
             return
@@ -142,11 +149,12 @@ class Watchers(Generic[T]):
         for watch in matching:
             if not watch.put(change, size):
                 self.drop(watch)
-        # Also if nobody wants it: a watcher that resumes may.
+        # Count the change even if no watcher matched, because a watcher that resumes may queue it
+        # later.
         self.count_change(change)
 
     def count_change(self, change: T) -> None:
-        """Count the memory of a change, once for all its watchers."""
+        """Count a change's size once, however many watchers share it, and sweep if one is due."""
         self._bytes_since_sweep += change.size
         if self._bytes_since_sweep >= self._between_sweeps:
             self._bytes_since_sweep = 0
@@ -163,7 +171,7 @@ class Watchers(Generic[T]):
         self._leave(watch)
 
     async def _throttle(self) -> None:
-        """Keep a thousand readers with much to send from blocking the event loop together."""
+        """Let only `AT_ONCE` readers continue per iteration, so they don't block the event loop."""
         if len(self._all) > AT_ONCE:
             async with self._slots:
                 await asyncio.sleep(0)

@@ -1,8 +1,9 @@
-"""WebSocket limits and time-outs for both ends of a link, and the read budget.
+"""Limits and timeouts for incoming and outgoing WebSockets, and the shared read budget.
 
-In each iteration the event loop reads once from every socket that has data, and parses all of it. A
-request needs several iterations. So the links that have more to read share one budget: many
-flooding links then delay others no more than one does.
+In each iteration, the event loop reads once from every socket that has data, and parses everything
+that it has read. An HTTP request needs several iterations, so large reads would slow it down.
+Connections with more data waiting therefore share one budget of bytes per iteration. Many flooding
+connections then cause no more delay than a single one.
 """
 
 import asyncio
@@ -14,23 +15,38 @@ from gossip.core.members.admission_rules import Admission
 from gossip.utils.log import ThrottledWarnings
 
 PATH: Final = "/ws"
-"""The path at which a node accepts links."""
+"""The URL path at which a node accepts connections from peers."""
 NOT_A_LINK: Final = "gossip.not_a_link"
-"""A key in the ASGI messages of the project's own consumers, whose clients bring no proof."""
+"""Marks the ASGI messages that the Django project's own consumers send.
+
+Their clients aren't peers and don't authenticate as such, so `UNPROVEN_LIMIT` doesn't apply.
+"""
 MESSAGE_LIMIT: Final = Limits().frame_accepted_plain
-"""Bytes of an incoming message: a legacy node sends its whole state in one. The core has lower
-limits for other peers."""
+"""The size limit for an incoming WebSocket message, in bytes.
+
+It is high because a legacy node sends all its data in one message. The core applies lower limits to
+other peers.
+"""
 UNPROVEN_LIMIT: Final = 4 * Limits().frame_of_stranger
-"""Bytes that a peer may send in all before its proof is accepted. It needs two frames. The rest is
-room for their headers and for pings, and lets the core refuse a frame that is a little too long."""
+"""The total number of bytes that a peer may send before it has authenticated.
+
+Authentication takes two frames. The rest is room for frame headers and pings, and lets a slightly
+oversized frame reach the core, which then rejects it.
+"""
 PING_INTERVAL: Final = 20.0
 """Seconds between pings of a quiet socket."""
 PING_TIMEOUT: Final = 20.0
 """Seconds to wait for a pong; then the socket is dropped."""
 BUDGET: Final = 16_384
-"""Bytes that the flooding links read together in one iteration: about 100 short frames."""
+"""The bytes that all flooding connections together may read per event loop iteration.
+
+That is about 100 short frames.
+"""
 LEAST: Final = 2_048
-"""Bytes that every link may read in one iteration. Shorter reads cost more than their frames."""
+"""The bytes that every connection may read per iteration, even if the budget is used up.
+
+With smaller reads, the overhead of reading would exceed the cost of handling the frames.
+"""
 
 _REASON_BYTES: Final = 123
 _flooding: Final["WeakSet[BudgetedReads]"] = WeakSet()
@@ -38,24 +54,29 @@ _warnings: Final = ThrottledWarnings()
 
 
 def message_limit(admission: Admission) -> int:
-    """Return the bytes that a server may buffer for one message of a peer that dialed us.
+    """Return the size limit in bytes for one message on an incoming connection.
 
-    Only legacy nodes send large messages, and `require` admits none of them.
+    The limit is lower in the admission mode `require`, because only legacy nodes send large
+    messages, and that mode doesn't admit them.
     """
     return Limits().frame_accepted if admission is Admission.REQUIRE else MESSAGE_LIMIT
 
 
 def truncate_reason(reason: str) -> str:
-    """Cut a reason to what a close frame has room for, in whole characters (RFC 6455, 5.5)."""
+    """Truncate a reason to fit in a close frame, at a character boundary (RFC 6455, 5.5)."""
     return reason.encode()[:_REASON_BYTES].decode(errors="ignore")
 
 
 class UnprovenInput:
-    """Under `require`, bounds what one WebSocket reads until the peer has proved itself.
+    """Limits how much a peer can send before it authenticates, in the admission mode `require`.
 
-    The core sees only whole frames, so it cannot bound one that never ends. What the node sends
-    shows when the proof is accepted. A stranger that dialed us gets only a challenge, and one that
-    we dialed only our greeting and our proof. A member waits for our next frame before it goes on.
+    The core sees only complete frames, so it can't defend against a frame that never ends. This
+    class counts raw bytes instead.
+
+    It detects authentication by counting the frames that our node sends. An unauthenticated peer
+    receives only one frame (the challenge) on an incoming connection, or two (our greeting and our
+    proof) on an outgoing one. Any further frame means that the peer was accepted. A real member
+    waits for that frame before it sends more.
     """
 
     def __init__(self, admission: Admission, *, dialed: bool = False) -> None:
@@ -64,12 +85,12 @@ class UnprovenInput:
         self._frames_sent = self._bytes_read = 0
 
     def count_sent(self) -> None:
-        """Count a frame of the node. Call it before the peer can respond."""
+        """Count a frame that our node sends. Call this before the peer can respond to the frame."""
         self._frames_sent += 1
         self._proven |= self._frames_sent > self._frames_for_strangers
 
     def waive(self) -> None:
-        """Lift the bound, because the WebSocket is no link."""
+        """Remove the limit, because this WebSocket isn't a connection to a peer."""
         self._proven = True
 
     def admit(self, nbytes: int) -> bool:
@@ -82,19 +103,23 @@ class UnprovenInput:
 
 
 class BudgetedReads(asyncio.Protocol):
-    """Gives `data_received` of a protocol its share of `BUDGET`.
+    """A protocol mixin that limits each socket read to the connection's share of `BUDGET`.
 
-    List it as the first base, and `asyncio.BufferedProtocol` as the last.
+    List it as the first base class, and `asyncio.BufferedProtocol` as the last.
     """
 
     def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002
-        """Return where to read to. TLS reads into slices, and those of a bytearray are copies."""
+        """Return a buffer for the next read, sized to this connection's share of the budget.
+
+        It must be a `memoryview`, because the TLS layer reads into slices of the buffer, and slices
+        of a `bytearray` are copies.
+        """
         share = BUDGET // len(_flooding) if self in _flooding else 0
         self._read_into = memoryview(bytearray(max(LEAST, share)))
         return self._read_into
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Pass on what was read. A link floods as long as it fills its buffer."""
+        """Pass the data on. A connection counts as flooding while its reads fill the buffer."""
         if nbytes == len(self._read_into):
             _flooding.add(self)
         else:
@@ -102,6 +127,6 @@ class BudgetedReads(asyncio.Protocol):
         self.data_received(bytes(self._read_into[:nbytes]))
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Leave the budget to the others."""
+        """Release this connection's share of the read budget."""
         _flooding.discard(self)
         super().connection_lost(exc)

@@ -1,4 +1,4 @@
-"""Senders wait while the node is congested, in order and within bounds."""
+"""Tests how `Senders` blocks, orders and limits outgoing messages during congestion."""
 
 import asyncio
 
@@ -11,12 +11,12 @@ from tests.support.runtime import until
 
 
 class Node:
-    """A node whose state the test sets, and its senders."""
+    """A fake node whose congestion the test controls, together with its `Senders`."""
 
     def __init__(self) -> None:
         self.congested = False
         self.free: set[str] = set()
-        """The destinations that congestion does not hold up."""
+        """The destinations that stay unblocked while the node is congested."""
         self.gone: set[str] = set()
         self.announced: list[None] = []
         self.senders = Senders(self, lambda: self.announced.append(None))
@@ -45,7 +45,7 @@ async def refusal(sending: asyncio.Task[None]) -> str:
     return refused.value.reason
 
 
-async def test_messages_of_one_turn_are_one_event_of_bounded_size() -> None:
+async def test_messages_are_batched_into_one_event_up_to_size_limit() -> None:
     node = Node()
     await node.senders.send([Outgoing("a", b"1")])
     await node.senders.send([Outgoing("b", b"1" * backpressure.BATCH_BYTES)])
@@ -55,7 +55,7 @@ async def test_messages_of_one_turn_are_one_event_of_bounded_size() -> None:
     await later
 
 
-async def test_senders_wait_in_order_and_only_those_that_succeed_send() -> None:
+async def test_blocked_sends_resume_in_order_skipping_cancelled_and_failed() -> None:
     node = Node()
     node.congested = True
     first, cancelled = await node.waiting("first"), await node.waiting("cancelled")
@@ -69,7 +69,7 @@ async def test_senders_wait_in_order_and_only_those_that_succeed_send() -> None:
     assert await refusal(too_late) == "unreachable"
 
 
-async def test_senders_wait_only_for_their_own_destinations() -> None:
+async def test_congested_destination_does_not_block_sends_to_others() -> None:
     node = Node()
     node.congested, node.free = True, {"b"}
     slow = await node.waiting("slow", "c", b"1" * (backpressure.WAITING - 2_000))
@@ -83,7 +83,7 @@ async def test_senders_wait_only_for_their_own_destinations() -> None:
     await asyncio.gather(slow, both, short)
 
 
-async def test_destinations_take_turns() -> None:
+async def test_blocked_destinations_are_served_round_robin() -> None:
     node = Node()
     node.congested = True
     waiting = [await node.waiting(to, to, b"1" * backpressure.BATCH_BYTES) for to in "bbbc"]
@@ -92,7 +92,7 @@ async def test_destinations_take_turns() -> None:
     await asyncio.gather(*waiting)
 
 
-async def test_the_senders_for_all_destinations_are_bounded_together() -> None:
+async def test_send_is_rejected_when_total_of_blocked_sends_exceeds_limit() -> None:
     node = Node()
     node.congested = True
     third = b"1" * (backpressure.ALL_WAITING // 3)
@@ -103,7 +103,7 @@ async def test_the_senders_for_all_destinations_are_bounded_together() -> None:
     assert [await refusal(each) for each in waiting] == ["stopping"] * 2
 
 
-async def test_a_sender_that_waits_too_long_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_blocked_send_times_out_as_overloaded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(backpressure, "SEND_TIMEOUT", 0.01)
     node = Node()
     node.congested = True
@@ -113,7 +113,7 @@ async def test_a_sender_that_waits_too_long_is_refused(monkeypatch: pytest.Monke
     assert (node.taken(), len(node.senders), node.senders.refused) == ([], 0, 1)
 
 
-async def test_too_many_senders_are_refused_at_once_and_the_rest_at_a_stop() -> None:
+async def test_full_destination_queue_rejects_send_and_close_fails_blocked_sends() -> None:
     node = Node()
     node.congested = True
     half = b"1" * (backpressure.WAITING // 2)

@@ -1,4 +1,4 @@
-"""Large batches take turns, and wait for congested links."""
+"""Tests how `Writers` serializes large batches and limits pending writes."""
 
 import asyncio
 
@@ -14,7 +14,7 @@ from tests.support.runtime import until
 LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
 
 
-async def test_large_batches_wait_for_their_turn_and_small_ones_pass_them() -> None:
+async def test_large_batches_are_serialized_and_small_batches_skip_queue() -> None:
     asked: list[WriteRequested] = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10)
     batches = [*[LARGE] * LARGE_WAITING, LARGE[:SMALL_KEYS]]
@@ -31,7 +31,7 @@ async def test_large_batches_wait_for_their_turn_and_small_ones_pass_them() -> N
 
 
 @pytest.mark.parametrize("drains", [True, False])
-async def test_a_large_batch_waits_for_a_congested_link_but_not_for_ever(
+async def test_large_batch_waits_until_congestion_clears_or_timeout(
     drains: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(backpressure, "PAUSE", 600 if drains else 0.05)
@@ -50,7 +50,7 @@ async def test_a_large_batch_waits_for_a_congested_link_but_not_for_ever(
     await writing
 
 
-async def test_a_batch_takes_room_by_its_size() -> None:
+async def test_pending_batch_limit_counts_size_not_number_of_batches() -> None:
     def answer(asked: WriteRequested) -> None:
         asyncio.get_running_loop().call_soon(writers.reply, Reply(asked.request))
 
@@ -59,7 +59,7 @@ async def test_a_batch_takes_room_by_its_size() -> None:
     assert {each.result for each in await asyncio.gather(*crowd)} == {()}
 
 
-async def test_large_batches_wait_for_their_copies_side_by_side() -> None:
+async def test_large_batches_wait_for_replication_concurrently() -> None:
     asked: list[WriteRequested] = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10)
     first, second = (asyncio.create_task(writers.write(LARGE, 3)) for _ in range(2))
@@ -75,7 +75,7 @@ async def test_large_batches_wait_for_their_copies_side_by_side() -> None:
     assert late.value.copies == 2
 
 
-async def test_a_stop_tells_each_writer_how_far_its_write_got() -> None:
+async def test_shutdown_error_type_depends_on_progress_of_each_write() -> None:
     asked: list[WriteRequested] = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10, copies="all")
     tasks = [asyncio.create_task(writers.write(LARGE[:1])) for _ in range(3)]
@@ -88,7 +88,7 @@ async def test_a_stop_tells_each_writer_how_far_its_write_got() -> None:
     assert list(map(type, errors)) == [WriteUnconfirmed, WriteUnanswered, WriteRefused]
 
 
-async def test_single_writes_are_bounded_in_bytes_even_if_their_writers_leave(monkeypatch):
+async def test_cancelled_write_counts_towards_pending_byte_limit_until_reply(monkeypatch):
     monkeypatch.setattr(backpressure, "SUBMITTED", 2_000)
     asked = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10)

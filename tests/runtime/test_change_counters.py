@@ -1,4 +1,4 @@
-"""The driver raises the counters of other processes before anybody hears of a change."""
+"""The driver must invalidate other processes' read caches before it reports a change."""
 
 import os
 from collections.abc import AsyncIterator
@@ -38,7 +38,9 @@ async def world() -> AsyncIterator[World]:
     made.driver.counters.close()
 
 
-async def test_all_keys_of_an_event_are_counted_before_the_first_is_announced(world: World) -> None:
+async def test_all_changed_keys_are_invalidated_before_first_watcher_notification(
+    world: World,
+) -> None:
     first, second = Entry("a", 1, b"1"), Entry("b", 1, b"1")
     world.node.script = lambda _: [NotifyWatchers(first), StoreEntry(second, notified=True)]
     before, seen = world.count("any"), []
@@ -50,7 +52,9 @@ async def test_all_keys_of_an_event_are_counted_before_the_first_is_announced(wo
 
 
 @pytest.mark.parametrize(("doubt", "value"), [("catching_up", True), ("stale", "minority")])
-async def test_a_new_doubt_counts_for_every_key(world: World, doubt: str, value: object) -> None:
+async def test_becoming_stale_or_catching_up_invalidates_all_cached_keys(
+    world: World, doubt: str, value: object
+) -> None:
     before = world.count("any")
     setattr(world.node, doubt, value)
     world.driver.enqueue(LinksWanted())

@@ -13,7 +13,7 @@ DIAL = Dial("ws://peer.example/ws", loopback_allowed=False)
 
 
 class RecordingHub:
-    """A hub that is its own only link and records what happens to it."""
+    """A fake `Hub` that also acts as the opened link, and records opens and closes."""
 
     def __init__(self) -> None:
         self.dialed: list[str | None] = []
@@ -44,13 +44,13 @@ class RecordingHub:
 
 
 async def dialed(dialer: Dialer) -> tuple[RecordingHub, list[DialFailed]]:
-    """Run one dial; return what the hub saw, and the failures."""
+    """Run one connection attempt, and return the hub and the reported failures."""
     hub, failures = RecordingHub(), list[DialFailed]()
     await DialRunner(dialer, hub, failures.append).run(DIAL)
     return hub, failures
 
 
-async def test_a_refused_dial_reports_its_cause() -> None:
+async def test_refused_connection_reports_dial_failed_with_cause() -> None:
     async def dialer(dial: Dial, hub: Hub) -> None:
         raise DialRefused("nothing listens", refused=True)
 
@@ -58,7 +58,7 @@ async def test_a_refused_dial_reports_its_cause() -> None:
     assert failures == [DialFailed(DIAL.url, refused=True, detail="nothing listens")]
 
 
-async def test_an_exception_in_the_dialer_is_logged_and_fails_the_dial() -> None:
+async def test_dialer_exception_is_logged_and_reported_as_dial_failed() -> None:
     async def dialer(dial: Dial, hub: Hub) -> None:
         raise ValueError("a bug")
 
@@ -68,7 +68,7 @@ async def test_an_exception_in_the_dialer_is_logged_and_fails_the_dial() -> None
     assert [line["event"] for line in logs] == ["dialer_failed"]
 
 
-async def test_a_dialer_that_opens_no_link_is_reported_as_a_failed_dial() -> None:
+async def test_dialer_returning_without_connection_reports_dial_failed() -> None:
     async def dialer(dial: Dial, hub: Hub) -> None:
         return
 
@@ -76,7 +76,7 @@ async def test_a_dialer_that_opens_no_link_is_reported_as_a_failed_dial() -> Non
     assert failures == [DialFailed(DIAL.url, refused=False)]
 
 
-async def test_a_dial_that_opened_a_link_reports_no_failure() -> None:
+async def test_dialer_exception_after_connecting_does_not_report_dial_failed() -> None:
     async def dialer(dial: Dial, hub: Hub) -> None:
         hub.opened(MemoryWire(), dialed=dial.url)
         raise ValueError("a bug, later")
@@ -87,7 +87,7 @@ async def test_a_dial_that_opened_a_link_reports_no_failure() -> None:
     assert failures == []
 
 
-async def test_a_cancelled_dial_closes_its_link() -> None:
+async def test_cancelling_dial_task_closes_connection() -> None:
     async def dialer(dial: Dial, hub: Hub) -> None:
         hub.opened(MemoryWire(), dialed=dial.url)
         await asyncio.Event().wait()

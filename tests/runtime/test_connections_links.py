@@ -28,7 +28,7 @@ def drain(inbox: Inbox) -> list[Event]:
     return events
 
 
-async def test_the_events_of_a_link_keep_their_order(inbox: Inbox, link: LinkConnection) -> None:
+async def test_connection_events_keep_arrival_order(inbox: Inbox, link: LinkConnection) -> None:
     link.received("a")
     link.received(b"b")
     link.closed(1001)
@@ -40,14 +40,16 @@ async def test_the_events_of_a_link_keep_their_order(inbox: Inbox, link: LinkCon
     ]
 
 
-async def test_a_closed_link_has_no_more_events(inbox: Inbox, link: LinkConnection) -> None:
+async def test_closed_connection_queues_no_further_events(
+    inbox: Inbox, link: LinkConnection
+) -> None:
     link.closed(None)
     link.closed(1000)
     link.received("late")
     assert drain(inbox) == [LinkOpened(ID), LinkClosed(ID, None)]
 
 
-async def test_the_socket_waits_one_frame_past_the_bound(
+async def test_reading_pauses_when_receive_queue_exceeds_frame_limit(
     inbox: Inbox, link: LinkConnection
 ) -> None:
     inbox.next()
@@ -61,7 +63,9 @@ async def test_the_socket_waits_one_frame_past_the_bound(
     await asyncio.wait_for(over, 5)
 
 
-async def test_the_socket_waits_one_byte_past_the_bound(inbox: Inbox, link: LinkConnection) -> None:
+async def test_reading_pauses_when_receive_queue_exceeds_size_limit(
+    inbox: Inbox, link: LinkConnection
+) -> None:
     assert link.received("x" * WAITING_SIZE)
     assert not link.received("x")
     over = asyncio.create_task(link.room())
@@ -71,9 +75,7 @@ async def test_the_socket_waits_one_byte_past_the_bound(inbox: Inbox, link: Link
     await asyncio.wait_for(over, 5)
 
 
-async def test_a_waiting_socket_continues_when_its_link_closes(
-    inbox: Inbox, link: LinkConnection
-) -> None:
+async def test_closing_connection_wakes_paused_reader(inbox: Inbox, link: LinkConnection) -> None:
     assert not link.received("x" * (WAITING_SIZE + 1))
     over = asyncio.create_task(link.room())
     await asyncio.sleep(0)
@@ -83,12 +85,12 @@ async def test_a_waiting_socket_continues_when_its_link_closes(
     assert len(drain(inbox)) == 2
 
 
-async def test_the_socket_does_not_wait_while_its_link_has_room(link: LinkConnection) -> None:
+async def test_reading_does_not_pause_while_receive_queue_has_room(link: LinkConnection) -> None:
     link.received("x")
     await asyncio.wait_for(link.room(), 5)
 
 
-async def test_a_lost_link_sends_no_more_frames(inbox: Inbox) -> None:
+async def test_broken_connection_discards_queued_outgoing_frames(inbox: Inbox) -> None:
     wire = MemoryWire(stuck=True)
     link = LinkConnection(LinkOpened(ID), wire, inbox)
     link.send("a")

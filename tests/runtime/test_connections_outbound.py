@@ -11,7 +11,7 @@ def outbound(wire: MemoryWire) -> tuple[Outbound, list[bool]]:
     return Outbound(wire, pressure.append), pressure
 
 
-async def test_frames_are_sent_in_order_and_before_the_close() -> None:
+async def test_queued_frames_are_sent_in_order_before_close() -> None:
     wire = MemoryWire()
     queue, _ = outbound(wire)
     for frame in ("a", "b", "c"):
@@ -23,7 +23,7 @@ async def test_frames_are_sent_in_order_and_before_the_close() -> None:
     assert wire.closed_with == (4409, "duplicate")
 
 
-async def test_only_the_first_close_counts() -> None:
+async def test_second_close_does_not_change_close_code() -> None:
     wire = MemoryWire()
     queue, _ = outbound(wire)
     queue.close(4400, "faults")
@@ -32,7 +32,7 @@ async def test_only_the_first_close_counts() -> None:
     assert wire.closed_with == (4400, "faults")
 
 
-async def test_pressure_is_reported_once_when_it_begins_and_once_when_it_ends() -> None:
+async def test_backpressure_start_and_end_are_each_reported_once() -> None:
     wire = MemoryWire(stuck=True)
     queue, pressure = outbound(wire)
     queue.send("x" * HIGH_WATER)
@@ -46,7 +46,7 @@ async def test_pressure_is_reported_once_when_it_begins_and_once_when_it_ends() 
     queue.abandon()
 
 
-async def test_one_byte_past_the_hard_bound_closes_the_link_of_a_slow_reader() -> None:
+async def test_send_queue_overflow_closes_connection_as_slow_reader() -> None:
     wire = MemoryWire(stuck=True)
     queue, _ = outbound(wire)
     queue.send("x" * HARD_BOUND)
@@ -57,7 +57,7 @@ async def test_one_byte_past_the_hard_bound_closes_the_link_of_a_slow_reader() -
     assert wire.closed_with == (4413, "slow reader")
 
 
-async def test_a_close_does_not_wait_forever_for_unread_frames() -> None:
+async def test_close_times_out_if_peer_does_not_read() -> None:
     wire = MemoryWire(stuck=True)
     queue, _ = outbound(wire)
     queue.send("never read")
@@ -67,7 +67,7 @@ async def test_a_close_does_not_wait_forever_for_unread_frames() -> None:
     assert wire.closed_with == (1000, "stopping")
 
 
-async def test_an_exception_in_the_wire_is_logged_and_closes_it() -> None:
+async def test_send_exception_is_logged_and_closes_socket() -> None:
     class Broken(MemoryWire):
         async def send(self, frame: str) -> None:
             raise ValueError(frame)

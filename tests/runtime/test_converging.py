@@ -1,4 +1,4 @@
-"""Real nodes, each behind its driver, connected by wires in memory."""
+"""Tests real nodes and drivers that are connected in memory instead of by sockets."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -84,7 +84,7 @@ async def write(driver: Driver, key: str, value: bytes | None) -> Entry:
     return entry
 
 
-async def test_two_nodes_find_each_other_and_share_writes_and_deletes() -> None:
+async def test_two_nodes_connect_and_replicate_writes_and_deletes() -> None:
     net = Net()
     async with net.node(1) as (one, first), net.node(2, 1) as (two, second):
         await until(lambda: active(one) == ["node-2"] and active(two) == ["node-1"])
@@ -95,7 +95,7 @@ async def test_two_nodes_find_each_other_and_share_writes_and_deletes() -> None:
         assert tombstone.version > written.version
 
 
-async def test_two_nodes_exchange_a_thousand_concurrent_writes() -> None:
+async def test_two_nodes_converge_after_thousand_concurrent_writes() -> None:
     net = Net()
     async with net.node(1) as (one, first), net.node(2, 1) as (two, second):
         await until(lambda: active(one) and active(two))
@@ -107,7 +107,7 @@ async def test_two_nodes_exchange_a_thousand_concurrent_writes() -> None:
         assert list(one.entries()) == list(two.entries())
 
 
-async def test_a_new_node_gets_the_whole_state_and_a_stopped_node_is_inactive() -> None:
+async def test_new_node_downloads_all_data_and_is_inactive_after_stopping() -> None:
     net = Net()
     async with net.node(1) as (one, first):
         for number in range(20):

@@ -81,7 +81,7 @@ def make(node: ScriptedNode, journal: MemoryJournal | None = None, **bounds: int
 
 @asynccontextmanager
 async def running(driver: Driver) -> AsyncIterator[None]:
-    """Run the driver while the body lasts, then stop it in order."""
+    """Run the driver for the duration of the block, and then shut it down cleanly."""
     task = asyncio.create_task(driver.run())
     try:
         yield
@@ -93,11 +93,11 @@ async def running(driver: Driver) -> AsyncIterator[None]:
 
 
 def once(effects: list[Effect]) -> Callable[[Event], list[Effect]]:
-    """Return the script of a node that has these effects when it starts."""
+    """Return a `ScriptedNode` script that produces these effects on the `Started` event."""
     return lambda event: effects if isinstance(event, Started) else []
 
 
-async def test_the_node_gets_the_events_of_a_link_in_order() -> None:
+async def test_node_receives_connection_events_in_order() -> None:
     node = ScriptedNode()
     driver = make(node)
     async with running(driver):
@@ -116,7 +116,7 @@ async def test_the_node_gets_the_events_of_a_link_in_order() -> None:
     ]
 
 
-async def test_the_time_of_events_never_decreases() -> None:
+async def test_event_timestamps_never_decrease() -> None:
     node = ScriptedNode()
     driver = make(node)
     async with running(driver):
@@ -127,7 +127,7 @@ async def test_the_time_of_events_never_decreases() -> None:
     assert node.instants == sorted(node.instants)
 
 
-async def test_frames_go_to_their_links_in_the_order_of_the_effects() -> None:
+async def test_frames_are_sent_to_target_connections_in_effect_order() -> None:
     first, second = LinkId(1), LinkId(2)
 
     def script(event: Event) -> list[Effect]:
@@ -151,7 +151,7 @@ async def test_frames_go_to_their_links_in_the_order_of_the_effects() -> None:
     assert wires[1].closed_with == (4409, "duplicate")
 
 
-async def test_a_slow_wire_does_not_delay_other_wires() -> None:
+async def test_slow_connection_does_not_delay_sends_on_others() -> None:
     def echo(event: Event) -> list[Effect]:
         return [Send((LinkId(1), LinkId(2)), b"x")] if isinstance(event, FrameReceived) else []
 
@@ -167,7 +167,7 @@ async def test_a_slow_wire_does_not_delay_other_wires() -> None:
         slow.reads.set()
 
 
-async def test_a_flooding_link_leaves_other_links_their_turns() -> None:
+async def test_flooding_connection_does_not_starve_other_connections() -> None:
     node = ScriptedNode()
     driver = make(node)
     flood, modest = driver.opened(MemoryWire()), driver.opened(MemoryWire())
@@ -179,7 +179,7 @@ async def test_a_flooding_link_leaves_other_links_their_turns() -> None:
     assert node.frames.index("modest") <= 1
 
 
-async def test_a_flood_leaves_other_tasks_of_the_event_loop_their_turns() -> None:
+async def test_driver_yields_to_event_loop_during_frame_flood() -> None:
     node = ScriptedNode()
     driver = make(node)
     link = driver.opened(MemoryWire())
@@ -193,7 +193,7 @@ async def test_a_flood_leaves_other_tasks_of_the_event_loop_their_turns() -> Non
     assert max(after - before for before, after in itertools.pairwise(seen)) <= SLICE_EVENTS
 
 
-async def test_a_link_is_blocked_until_its_full_wire_is_read() -> None:
+async def test_full_send_queue_reports_link_blocked_then_writable_after_draining() -> None:
     def script(event: Event) -> list[Effect]:
         frame = b"x" * (HIGH_WATER + 1)
         return [Send((LinkId(1),), frame)] if isinstance(event, LinkOpened) else []
@@ -208,7 +208,7 @@ async def test_a_link_is_blocked_until_its_full_wire_is_read() -> None:
         await until(lambda: LinkWritable(LinkId(1)) in node.events)
 
 
-async def test_a_link_waits_until_the_work_of_its_frame_is_done() -> None:
+async def test_next_frame_of_connection_waits_until_previous_frame_is_fully_processed() -> None:
     left = 3
 
     def script(event: Event) -> list[Effect]:
@@ -230,8 +230,9 @@ async def test_a_link_waits_until_the_work_of_its_frame_is_done() -> None:
     assert kinds[:6] == ["big", "light", Resumed(), Resumed(), Resumed(), "next"]
 
 
-async def test_a_busy_link_does_not_wait_for_the_work_of_another(monkeypatch) -> None:
-    # A slow machine would need more slices for the frames than the work has steps.
+async def test_unfinished_work_from_one_connection_does_not_pause_another(monkeypatch) -> None:
+    # Disable the time limit of slices. On a slow machine, reading the frames would otherwise take
+    # more slices than the three in which the unfinished work is resumed.
     monkeypatch.setattr("gossip.runtime.driver.SLICE_SECONDS", math.inf)
     left = 3
 
@@ -246,7 +247,8 @@ async def test_a_busy_link_does_not_wait_for_the_work_of_another(monkeypatch) ->
     driver = make(node)
     heavy, light = driver.opened(MemoryWire()), driver.opened(MemoryWire())
     heavy.received("big")
-    # So many that a slice ends, and the work goes on, before all of them are read.
+    # Queue more frames than fit into one time slice, so that the unfinished work is resumed before
+    # all of them are handled.
     for _ in range(2 * SLICE_EVENTS):
         light.received("light")
     async with running(driver):
@@ -254,7 +256,7 @@ async def test_a_busy_link_does_not_wait_for_the_work_of_another(monkeypatch) ->
         assert node.events[-1] == Resumed()
 
 
-async def test_a_timer_that_was_set_again_fires_with_its_latest_generation() -> None:
+async def test_rescheduled_timer_fires_with_latest_generation() -> None:
     node = ScriptedNode(once([SetTimer("round", 1, 0.0), SetTimer("round", 2, 0.0)]))
     driver = make(node)
     driver.start(STARTED)
@@ -263,7 +265,7 @@ async def test_a_timer_that_was_set_again_fires_with_its_latest_generation() -> 
     assert node.events[1] == TimerFired("round", 2)
 
 
-async def test_entries_and_members_reach_the_journal_in_order() -> None:
+async def test_storage_effects_reach_journal_in_order() -> None:
     peer = PeerRecord(node_id="p")
     effects = [
         StoreEntry(ENTRY),
@@ -282,7 +284,7 @@ async def test_entries_and_members_reach_the_journal_in_order() -> None:
     assert journal.closed
 
 
-async def test_the_node_learns_that_a_commit_failed() -> None:
+async def test_journal_failure_sends_commit_failed_event_to_node() -> None:
     journal = MemoryJournal()
     journal.held = True
     node = ScriptedNode(once([Commit(RequestId(9), (ENTRY,))]))
@@ -293,7 +295,7 @@ async def test_the_node_learns_that_a_commit_failed() -> None:
         await until(lambda: CommitFailed((RequestId(9),), "disk full") in node.events)
 
 
-async def test_a_full_journal_pauses_frames_but_not_writes_and_timers() -> None:
+async def test_full_journal_pauses_frames_but_not_writes_or_timers() -> None:
     journal = MemoryJournal()
     journal.full = True
 
@@ -315,7 +317,7 @@ async def test_a_full_journal_pauses_frames_but_not_writes_and_timers() -> None:
         await until(lambda: node.frames == ["x"])
 
 
-async def test_a_journal_with_room_pauses_nothing() -> None:
+async def test_frames_are_not_paused_while_journal_has_room() -> None:
     node = ScriptedNode()
     driver = make(node)
     async with running(driver):
@@ -325,12 +327,12 @@ async def test_a_journal_with_room_pauses_nothing() -> None:
             await until(partial(lambda wanted: len(node.frames) == wanted, count))
 
 
-async def test_a_write_returns_the_entry_that_the_node_replies() -> None:
+async def test_write_returns_entry_from_node_reply() -> None:
     async with running(driver := make(ScriptedNode(writing))):
         assert await write_one(driver) == ENTRY
 
 
-async def test_a_refused_write_raises_an_error_with_the_reason() -> None:
+async def test_rejected_write_raises_write_refused_with_reason() -> None:
     def refuse(event: Event) -> list[Effect]:
         if isinstance(event, WriteRequested):
             return [Reply(event.request, (), "clock", "an hour ahead")]
@@ -342,7 +344,7 @@ async def test_a_refused_write_raises_an_error_with_the_reason() -> None:
     assert refusal.value.reason == "clock"
 
 
-async def test_one_pending_write_past_the_bound_is_refused() -> None:
+async def test_write_beyond_pending_limit_is_rejected_as_overloaded() -> None:
     journal = MemoryJournal()
     journal.held = True
     driver = make(ScriptedNode(writing), journal, pending_writes=3)
@@ -374,7 +376,7 @@ async def test_settle_waits_for_pending_writes_and_refuses_new_ones() -> None:
         assert write.result() == ENTRY
 
 
-async def test_a_write_still_in_the_journal_at_a_stop_may_still_happen() -> None:
+async def test_shutdown_during_commit_raises_write_unanswered() -> None:
     journal = MemoryJournal()
     journal.held = True
     async with running(driver := make(ScriptedNode(writing), journal)):
@@ -384,7 +386,7 @@ async def test_a_write_still_in_the_journal_at_a_stop_may_still_happen() -> None
         await write
 
 
-async def test_a_write_that_never_reached_the_journal_is_refused_at_a_stop() -> None:
+async def test_shutdown_rejects_write_not_yet_passed_to_journal() -> None:
     async with running(driver := make(ScriptedNode())):
         write = asyncio.create_task(write_one(driver))
         await driver.settle()
@@ -393,7 +395,7 @@ async def test_a_write_that_never_reached_the_journal_is_refused_at_a_stop() -> 
     assert refusal.value.reason == "stopping"
 
 
-async def test_the_node_gets_the_answers_of_fetches_until_a_stop_cancels_them() -> None:
+async def test_fetch_results_reach_node_and_shutdown_cancels_pending_fetches() -> None:
     quick, slow = (f"http://{host}.example/gossip/state" for host in ("quick", "slow"))
     cancelled = asyncio.Event()
 
@@ -416,7 +418,7 @@ async def test_the_node_gets_the_answers_of_fetches_until_a_stop_cancels_them() 
     assert [(answer.url, answer.body) for answer in answers] == [(quick, b"{}")]
 
 
-async def test_the_node_learns_that_a_dial_failed() -> None:
+async def test_failed_connection_attempt_sends_dial_failed_event_to_node() -> None:
     node = ScriptedNode(once([Dial("ws://a.example/ws", loopback_allowed=False)]))
     driver = make(node)
     driver.start(STARTED)
@@ -425,7 +427,7 @@ async def test_the_node_learns_that_a_dial_failed() -> None:
         await until(lambda: failed in node.events)
 
 
-async def test_a_stop_sends_the_last_frames_and_closes_all_links() -> None:
+async def test_shutdown_flushes_frames_and_closes_all_connections() -> None:
     def script(event: Event) -> list[Effect]:
         return [Send((LinkId(1),), b"leave")] if isinstance(event, StopRequested) else []
 
@@ -439,7 +441,7 @@ async def test_a_stop_sends_the_last_frames_and_closes_all_links() -> None:
     await until(lambda: late.closed_with == (1000, "stopping"))
 
 
-async def test_a_node_that_is_about_to_stop_does_not_learn_of_new_links() -> None:
+async def test_connection_opened_during_shutdown_is_closed_and_hidden_from_node() -> None:
     node, late = ScriptedNode(), MemoryWire()
     async with running(driver := make(node)):
         await driver.settle()
@@ -448,7 +450,7 @@ async def test_a_node_that_is_about_to_stop_does_not_learn_of_new_links() -> Non
     assert node.events == [StopRequested()]
 
 
-async def test_an_exception_in_the_node_ends_the_run_and_closes_links() -> None:
+async def test_node_exception_stops_driver_and_closes_connections() -> None:
     def explode(event: Event) -> list[Effect]:
         if isinstance(event, FrameReceived):
             raise ZeroDivisionError
@@ -468,11 +470,11 @@ async def test_an_exception_in_the_node_ends_the_run_and_closes_links() -> None:
 
 
 @pytest.mark.parametrize("effect", Effect.__subclasses__())
-def test_every_effect_is_carried_out(effect: type[Effect]) -> None:
+def test_every_effect_type_has_handler(effect: type[Effect]) -> None:
     assert effect in make(ScriptedNode())._handlers
 
 
-async def test_each_notice_is_one_line_in_the_log() -> None:
+async def test_each_notice_is_logged_as_one_line() -> None:
     notices: list[Effect] = [
         Notice(NoticeKind.PEER_JOINED, "0xpeer"),
         Notice(NoticeKind.LINK_FAULTED, "0xpeer", "json"),
@@ -489,7 +491,7 @@ def watching(driver: Driver) -> Watch:
     return driver.feed.watch(ChangeFilter(), None, asyncio.get_running_loop())
 
 
-async def test_watchers_get_the_changes_of_entries_and_members() -> None:
+async def test_watchers_receive_key_and_member_changes() -> None:
     tombstone = Entry("k", 2, None)
     effects: list[Effect] = [
         StoreEntry(ENTRY),
@@ -509,7 +511,7 @@ async def test_watchers_get_the_changes_of_entries_and_members() -> None:
     assert [change.entry for change in changes] == [ENTRY, None, tombstone]
 
 
-async def test_watchers_do_not_get_a_refused_write() -> None:
+async def test_rejected_write_is_not_reported_to_watchers() -> None:
     def script(event: Event) -> list[Effect]:
         if isinstance(event, WriteRequested):
             return [Reply(event.request, (), "clock", "an hour ahead"), StoreEntry(ENTRY)]
@@ -524,7 +526,9 @@ async def test_watchers_do_not_get_a_refused_write() -> None:
 
 
 class Guard:
-    """Its check is due when a test sets `late`, and lasts until the test sets `sure`."""
+    """A fake `OwnershipGuard`. Set `late` to trigger a check, and `sure` to let the check
+    finish.
+    """
 
     def __init__(self) -> None:
         self.late = False
@@ -540,7 +544,7 @@ class Guard:
             raise self.over
 
 
-async def test_the_node_handles_no_event_while_the_guard_checks() -> None:
+async def test_events_are_paused_during_ownership_check() -> None:
     node = ScriptedNode()
     driver, guard = make(node), Guard()
     driver.guard = guard
@@ -561,7 +565,7 @@ async def test_the_node_handles_no_event_while_the_guard_checks() -> None:
         assert guard.checks == 1
 
 
-async def test_a_guard_that_finds_the_node_taken_over_ends_the_run() -> None:
+async def test_takeover_found_by_ownership_check_stops_driver() -> None:
     node = ScriptedNode()
     driver, guard = make(node), Guard()
     driver.guard = guard

@@ -66,7 +66,7 @@ async def nobody(dial: Dial, hub: Hub) -> None:
 
 
 class World:
-    """An engine with its parts; `ended` lists the parts that stopped, in order."""
+    """An engine with a fake node, journal and database. Tests can log shutdown steps in `ended`."""
 
     def __init__(self, script: Script = writing) -> None:
         self.ended: list[str] = []
@@ -96,7 +96,7 @@ async def world() -> AsyncIterator[World]:
     assert running() is None
 
 
-async def test_the_state_is_loaded_before_the_node_starts(world: World) -> None:
+async def test_stored_data_is_loaded_before_node_starts(world: World) -> None:
     await world.engine.prepare()
     assert world.node.events == [Restored(SLICES[0]), Restored(SLICES[1])]
     assert running() is None
@@ -107,14 +107,14 @@ async def test_the_state_is_loaded_before_the_node_starts(world: World) -> None:
     assert world.engine.ready
 
 
-async def test_the_store_is_read_outside_the_event_loop(world: World) -> None:
+async def test_stored_data_is_loaded_outside_event_loop_thread(world: World) -> None:
     await world.engine.prepare()
     assert world.stored_state.threads
     assert threading.get_ident() not in world.stored_state.threads
 
 
 @pytest.mark.parametrize(("error", "reasons"), [("disk full", ("journal: disk full",)), (None, ())])
-async def test_a_failing_journal_makes_the_node_unready_and_is_a_health_reason(
+async def test_journal_error_makes_node_unready_and_appears_in_health(
     world: World, error: str | None, reasons: tuple[str, ...]
 ) -> None:
     await world.start()
@@ -123,7 +123,7 @@ async def test_a_failing_journal_makes_the_node_unready_and_is_a_health_reason(
     assert (await world.engine.port.overview()).reasons == reasons
 
 
-async def test_the_overview_lists_an_added_health_reason_once(world: World) -> None:
+async def test_duplicate_health_reason_is_listed_once(world: World) -> None:
     await world.start()
     world.engine.add_reason("unprotected server")
     world.engine.add_reason("unprotected server")
@@ -134,7 +134,7 @@ async def test_the_overview_lists_an_added_health_reason_once(world: World) -> N
     ("stored", "behind"),
     [(SyncStatus(), False), (SyncStatus(complete=False), True), (SyncStatus(shortfall=True), True)],
 )
-async def test_an_offline_node_says_if_its_copy_lacks_keys(
+async def test_node_serving_incomplete_backup_reports_behind(
     world: World, stored: SyncStatus, behind: bool
 ) -> None:
     world.stored_state.sync_status = stored
@@ -143,7 +143,7 @@ async def test_an_offline_node_says_if_its_copy_lacks_keys(
     assert any(reason.startswith("behind") for reason in world.engine.reasons) == behind
 
 
-async def test_a_second_engine_in_one_process_does_not_start(world: World) -> None:
+async def test_second_engine_in_same_process_fails_to_start(world: World) -> None:
     await world.start()
     second = World()
     await second.engine.prepare()
@@ -153,7 +153,7 @@ async def test_a_second_engine_in_one_process_does_not_start(world: World) -> No
     assert running() is world.engine
 
 
-async def test_a_stop_answers_writes_then_leaves_then_closes_journal_and_lock() -> None:
+async def test_shutdown_finishes_writes_then_leaves_then_closes_connections_and_journal() -> None:
     def script(event: Event) -> list[Effect]:
         if isinstance(event, StopRequested):
             return [Send((LinkId(1),), b"leave")]
@@ -190,7 +190,7 @@ async def test_a_stop_answers_writes_then_leaves_then_closes_journal_and_lock() 
     assert running() is None
 
 
-async def test_finish_works_in_every_state_and_any_number_of_times() -> None:
+async def test_finish_is_idempotent_at_every_startup_stage() -> None:
     for steps in range(3):
         world = World()
         if steps > 0:
@@ -203,7 +203,7 @@ async def test_finish_works_in_every_state_and_any_number_of_times() -> None:
         assert world.journal.closed == (steps > 0)
 
 
-async def test_a_cancelled_finish_completes_in_the_background(world: World) -> None:
+async def test_cancelled_finish_completes_in_background(world: World) -> None:
     await world.start()
     world.journal.held = True
     write = asyncio.create_task(world.engine.port.write("k", b"1"))
@@ -216,7 +216,7 @@ async def test_a_cancelled_finish_completes_in_the_background(world: World) -> N
     assert isinstance(write.exception(), WriteUnanswered)
 
 
-async def test_an_unreadable_store_prevents_the_start() -> None:
+async def test_damaged_database_makes_prepare_raise() -> None:
     world = World()
     engine = Engine(replace(world.parts, load=load_damaged_database))
     with pytest.raises(ConfigurationError, match="damaged"):
@@ -225,7 +225,7 @@ async def test_an_unreadable_store_prevents_the_start() -> None:
     assert world.ended == []
 
 
-async def test_a_failed_node_is_logged_and_releases_everything() -> None:
+async def test_node_crash_is_logged_and_releases_resources() -> None:
     def explode(event: Event) -> list[Effect]:
         if isinstance(event, FrameReceived):
             raise ZeroDivisionError
@@ -251,7 +251,7 @@ async def test_a_failed_node_is_logged_and_releases_everything() -> None:
     assert StopRequested() not in world.node.events
 
 
-async def test_an_unexpected_exception_in_the_journal_ends_the_node() -> None:
+async def test_journal_crash_stops_node() -> None:
     world = World()
     await world.start()
     with capture_logs() as logs:
@@ -265,7 +265,7 @@ async def test_an_unexpected_exception_in_the_journal_ends_the_node() -> None:
     assert world.ended == []
 
 
-async def test_a_node_that_was_taken_over_ends_without_leaving_and_logs_one_line() -> None:
+async def test_takeover_stops_engine_without_leaving_cluster_and_logs_once() -> None:
     world = World()
     await world.start()
     wire = MemoryWire()
@@ -292,7 +292,7 @@ async def test_a_node_that_was_taken_over_ends_without_leaving_and_logs_one_line
     write.cancel()
 
 
-async def test_a_node_that_is_taken_over_during_its_stop_does_not_leave() -> None:
+async def test_takeover_during_shutdown_skips_leaving_cluster() -> None:
     world = World()
     await world.start()
     world.journal.held = True
@@ -306,7 +306,7 @@ async def test_a_node_that_is_taken_over_during_its_stop_does_not_leave() -> Non
     assert isinstance(write.exception(), WriteUnanswered)
 
 
-async def test_a_node_that_was_taken_over_handles_no_more_frames(world: World) -> None:
+async def test_no_frames_are_handled_after_takeover(world: World) -> None:
     await world.start()
     link = world.engine.hub.opened(MemoryWire())
     world.journal.held = True
@@ -315,7 +315,8 @@ async def test_a_node_that_was_taken_over_handles_no_more_frames(world: World) -
     world.journal.fail(EpochOver(1, 2))
     with pytest.raises(EpochOver):
         await asyncio.wait_for(world.engine.wait_failed(), 5)
-    # The driver ends by itself; how many turns of the loop that takes depends on the Python.
+    # Wait for the driver to stop by itself. The number of event loop iterations that this takes
+    # depends on the Python version.
     await until(world.engine._driver_task.done)
     link.received("late")
     await world.engine.finish()
@@ -324,7 +325,7 @@ async def test_a_node_that_was_taken_over_handles_no_more_frames(world: World) -
 
 
 class Sharing:
-    """The guard of an engine that several processes share."""
+    """A fake `OwnershipGuard`, for an engine that several processes share."""
 
     late = False
 
@@ -347,7 +348,9 @@ async def start_shared(world: World) -> Sharing:
     return sharing
 
 
-async def test_a_worker_that_hands_over_does_not_leave_the_cluster(world: World) -> None:
+async def test_finish_with_leave_false_completes_writes_without_leaving_cluster(
+    world: World,
+) -> None:
     wire, late = MemoryWire(), MemoryWire()
     await start_shared(world)
     world.engine.hub.opened(wire)
@@ -365,12 +368,12 @@ async def test_a_worker_that_hands_over_does_not_leave_the_cluster(world: World)
     assert None not in (wire.closed_with, late.closed_with)
 
 
-async def test_an_engine_can_only_be_shared_after_prepare(world: World) -> None:
+async def test_share_before_prepare_raises(world: World) -> None:
     with pytest.raises(RuntimeError, match="not prepared"):
         world.engine.share(Sharing())
 
 
-async def test_a_cancelled_start_does_not_wait_for_a_slow_store() -> None:
+async def test_cancelled_startup_does_not_wait_for_slow_database() -> None:
     answers, asked = threading.Event(), threading.Event()
 
     def load_slowly() -> Iterator[Restored | Loaded]:
@@ -384,7 +387,7 @@ async def test_a_cancelled_start_does_not_wait_for_a_slow_store() -> None:
     try:
         await asyncio.to_thread(asked.wait, 5)
         preparing.cancel()
-        # If this blocked the event loop, the store could never answer.
+        # The cancelled task must finish while the loading thread is still blocked.
         await asyncio.wait((preparing,))
         assert not answers.is_set()
         await engine.finish()
@@ -393,7 +396,9 @@ async def test_a_cancelled_start_does_not_wait_for_a_slow_store() -> None:
         answers.set()
 
 
-async def test_an_engine_with_an_unfinished_guard_check_stops_without_leaving(world: World) -> None:
+async def test_shutdown_during_hung_ownership_check_finishes_without_leaving_cluster(
+    world: World,
+) -> None:
     sharing = await start_shared(world)
     checked = asyncio.Event()
 

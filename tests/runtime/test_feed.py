@@ -34,7 +34,7 @@ def kinds_and_subjects(changes: list[Change]) -> list[tuple[ChangeKind, str]]:
     return [(change.kind, change.subject) for change in changes]
 
 
-async def test_a_watcher_gets_changes_in_their_order() -> None:
+async def test_watcher_receives_changes_in_order() -> None:
     feed = Feed()
     watch = begin(feed)
     feed.entry(written(0))
@@ -54,7 +54,7 @@ async def test_a_watcher_gets_changes_in_their_order() -> None:
     ("kind", "heard"),
     [(kind, kind.value.startswith("peer_")) for kind in NoticeKind],
 )
-async def test_a_watcher_gets_only_notices_about_members(kind: NoticeKind, *, heard: bool) -> None:
+async def test_watcher_receives_only_membership_notices(kind: NoticeKind, *, heard: bool) -> None:
     feed = Feed()
     watch = begin(feed)
     feed.member(Notice(kind, "subject"))
@@ -62,7 +62,7 @@ async def test_a_watcher_gets_only_notices_about_members(kind: NoticeKind, *, he
     assert len(await watch.batch()) == 1 + heard
 
 
-async def test_a_watcher_gets_the_tags_of_a_member_and_cannot_change_the_record() -> None:
+async def test_member_change_contains_copy_of_tags() -> None:
     feed, tags = Feed(), {"role": "signer"}
     watch = begin(feed)
     feed.member(Notice(NoticeKind.PEER_UPDATED, "0xpeer", tags=tags))
@@ -71,7 +71,7 @@ async def test_a_watcher_gets_the_tags_of_a_member_and_cannot_change_the_record(
     assert change.tags is not tags
 
 
-async def test_an_interest_selects_kinds_and_its_prefix_selects_keys_only() -> None:
+async def test_filter_selects_by_kind_and_prefix_does_not_affect_member_changes() -> None:
     feed = Feed()
     kinds = frozenset({ChangeKind.DATA_SET, ChangeKind.PEER_JOINED})
     watch = begin(feed, ChangeFilter(kinds, "k1"))
@@ -87,7 +87,7 @@ async def test_an_interest_selects_kinds_and_its_prefix_selects_keys_only() -> N
 
 
 class Raced(Watch):
-    """A watch whose feed, in another thread, adds a last change just as the reader looks."""
+    """Simulates a race: another thread adds a last change and ends the watch during a read."""
 
     _end: WatchEnded | None = None
     last: Change | None = None
@@ -105,14 +105,14 @@ class Raced(Watch):
         self._end = ended
 
 
-async def test_a_change_just_before_the_end_is_not_lost() -> None:
+async def test_change_added_just_before_watch_ends_is_delivered() -> None:
     loop = asyncio.get_running_loop()
     watch = Raced(EVERYTHING, "", lambda _: None, reader=loop)
     watch.last = Change("id", ChangeKind.DATA_SET, "k", written(0))
     assert [change.subject async for change in watch] == ["k"]
 
 
-async def test_a_watcher_that_returns_gets_the_changes_it_missed() -> None:
+async def test_resumed_watch_receives_missed_changes() -> None:
     feed = Feed()
     first = begin(feed)
     assert not first.resumed
@@ -131,7 +131,7 @@ async def test_a_watcher_that_returns_gets_the_changes_it_missed() -> None:
     ]
 
 
-async def test_a_watcher_resumes_from_a_start_id_too() -> None:
+async def test_watch_can_resume_from_start_id_of_earlier_watch() -> None:
     feed = Feed()
     start = begin(feed).start
     feed.entry(written(0))
@@ -156,7 +156,7 @@ async def test_a_watcher_resumes_from_a_start_id_too() -> None:
         "{epoch}-" + "9" * 5_000,
     ],
 )
-async def test_a_watcher_with_an_unknown_id_starts_anew_at_the_present(lost: str) -> None:
+async def test_invalid_resume_id_starts_watch_at_current_position(lost: str) -> None:
     feed = Feed()
     watch = begin(feed)
     feed.entry(written(0))
@@ -166,7 +166,7 @@ async def test_a_watcher_with_an_unknown_id_starts_anew_at_the_present(lost: str
     assert again.start == f"{epoch}-1"
 
 
-async def test_the_ring_drops_the_oldest_changes_beyond_its_size() -> None:
+async def test_resume_buffer_evicts_oldest_changes_when_full() -> None:
     size = RECORD + 2 + 1
     feed = Feed(ring=3 * size)
     watch = begin(feed)
@@ -176,14 +176,14 @@ async def test_the_ring_drops_the_oldest_changes_beyond_its_size() -> None:
     assert [begin(feed, after=each).resumed for each in ids] == [False, True, True, True, True]
 
 
-async def test_a_value_larger_than_the_ring_empties_it() -> None:
+async def test_value_larger_than_resume_buffer_prevents_resuming() -> None:
     feed = Feed(ring=1_000)
     start = begin(feed).start
     feed.entry(written(0, b'"%b"' % (b"x" * 1_000)))
     assert not begin(feed, after=start).resumed
 
 
-async def test_one_watcher_past_the_bound_is_refused() -> None:
+async def test_watcher_beyond_limit_is_rejected() -> None:
     feed = Feed()
     watches = [begin(feed) for _ in range(WATCHERS)]
     with pytest.raises(WatchRefused, match=str(WATCHERS)):
@@ -194,7 +194,7 @@ async def test_one_watcher_past_the_bound_is_refused() -> None:
     assert feed.counts == WatchCounts(watching=WATCHERS, refused=1, dropped=0)
 
 
-async def test_internal_watchers_have_their_own_bound_and_are_not_counted() -> None:
+async def test_internal_watchers_have_separate_limit_and_are_not_counted() -> None:
     feed, internal = Feed(), ChangeFilter(internal=True)
     for _ in range(INTERNAL):
         begin(feed, internal)
@@ -206,7 +206,7 @@ async def test_internal_watchers_have_their_own_bound_and_are_not_counted() -> N
     assert feed.counts == WatchCounts(watching=WATCHERS, refused=0, dropped=0)
 
 
-async def test_only_a_slow_watcher_is_dropped() -> None:
+async def test_slow_watcher_is_dropped_without_affecting_others() -> None:
     feed = Feed()
     slow, idle, quick = begin(feed), begin(feed, ChangeFilter(prefix="other")), begin(feed)
     value = b'"%b"' % (b"x" * 131_000)
@@ -231,7 +231,7 @@ def written_size(value: bytes) -> int:
     return Change("", ChangeKind.DATA_SET, "k0", written(0, value)).size
 
 
-async def test_a_batch_has_a_bounded_size() -> None:
+async def test_batch_of_changes_is_limited_in_size() -> None:
     feed = Feed()
     watch = begin(feed)
     for number in range(10):
@@ -240,7 +240,7 @@ async def test_a_batch_has_a_bounded_size() -> None:
     assert sizes == [4, 4, 2]
 
 
-async def test_a_watcher_waits_for_the_next_change() -> None:
+async def test_watcher_blocks_until_next_change() -> None:
     feed = Feed()
     watch = begin(feed)
     reading = asyncio.ensure_future(anext(watch))
@@ -250,7 +250,7 @@ async def test_a_watcher_waits_for_the_next_change() -> None:
     assert (await reading).subject == "k0"
 
 
-async def test_a_stop_delivers_queued_changes_and_then_ends_every_watch() -> None:
+async def test_closing_feed_delivers_queued_changes_then_ends_watches() -> None:
     feed = Feed()
     watch, idle = begin(feed), begin(feed)
     reading = asyncio.ensure_future(idle.batch())
@@ -267,7 +267,7 @@ async def test_a_stop_delivers_queued_changes_and_then_ends_every_watch() -> Non
     assert not feed.watched
 
 
-async def test_changes_are_recorded_from_the_first_watch_until_a_while_after_the_last() -> None:
+async def test_recording_starts_with_first_watcher_and_stops_after_linger_time() -> None:
     feed = Feed(linger=0.0)
     recorded = [feed.watched]
     first, second = begin(feed), begin(feed)
@@ -283,7 +283,7 @@ async def test_changes_are_recorded_from_the_first_watch_until_a_while_after_the
     assert again.start.partition("-")[0] != first.start.partition("-")[0]
 
 
-async def test_a_watcher_that_returns_in_time_finds_the_recorded_changes() -> None:
+async def test_watcher_reconnecting_within_linger_time_resumes() -> None:
     feed = Feed(linger=0.0)
     first = begin(feed)
     first.close()
@@ -295,7 +295,7 @@ async def test_a_watcher_that_returns_in_time_finds_the_recorded_changes() -> No
     assert len(await again.batch()) == 1
 
 
-async def test_a_watcher_in_another_thread_gets_all_changes() -> None:
+async def test_watcher_in_another_thread_receives_all_changes() -> None:
     feed = Feed()
     main = asyncio.get_running_loop()
 
@@ -322,7 +322,7 @@ async def test_a_watcher_in_another_thread_gets_all_changes() -> None:
     await until(lambda: feed.counts.watching == 0)
 
 
-async def test_a_watcher_whose_thread_has_ended_is_dropped_at_the_bound() -> None:
+async def test_watcher_with_closed_event_loop_is_dropped_when_queue_overflows() -> None:
     feed = Feed()
     gone = asyncio.new_event_loop()
     feed.watch(EVERYTHING, None, gone)
@@ -333,7 +333,7 @@ async def test_a_watcher_whose_thread_has_ended_is_dropped_at_the_bound() -> Non
     assert feed.counts.dropped == 1
 
 
-async def test_a_wait_ends_at_its_own_deadline_whatever_earlier_waits_had() -> None:
+async def test_batch_deadline_is_unaffected_by_earlier_deadlines() -> None:
     feed, now = Feed(), asyncio.get_running_loop().time
     watch = begin(feed)
     for earlier, seconds in ((0.02, 0.1), (60.0, 0.02)):

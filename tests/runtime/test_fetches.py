@@ -15,28 +15,28 @@ def fetch(host: str = "peer.example") -> Fetch:
 
 
 async def answers(fetcher: Fetcher) -> tuple[str, bytes | None, str]:
-    """Return the one answer of a fetch."""
+    """Run one fetch, and return the URL, body and detail of its single `Fetched` event."""
     answered: list[Fetched] = []
     await FetchRunner(fetcher, answered.append).run(fetch())
     [answer] = answered
     return answer.url, answer.body, answer.detail
 
 
-async def test_a_fetch_answers_with_the_body() -> None:
+async def test_successful_fetch_reports_body() -> None:
     async def fetcher(fetch: Fetch) -> bytes:
         return b"{}"
 
     assert await answers(fetcher) == (fetch().url, b"{}", "")
 
 
-async def test_a_refused_fetch_answers_with_its_cause() -> None:
+async def test_failed_fetch_reports_cause() -> None:
     async def fetcher(fetch: Fetch) -> bytes:
         raise FetchRefused("status 404")
 
     assert await answers(fetcher) == (fetch().url, None, "status 404")
 
 
-async def test_an_exception_in_the_fetcher_is_logged_and_answered() -> None:
+async def test_fetcher_exception_is_logged_and_reported_as_failed_fetch() -> None:
     async def fetcher(fetch: Fetch) -> bytes:
         raise ValueError("a bug")
 
@@ -56,7 +56,7 @@ class Gate:
         return await self.under_way[fetch.url]
 
 
-async def test_fetches_past_the_bound_wait_and_then_run_in_order() -> None:
+async def test_fetches_beyond_concurrency_limit_wait_and_start_in_order() -> None:
     gate, answered, under_way = Gate(), list[Fetched](), Tasks()
     fetches = FetchRunner(gate, answered.append)
     urls = [fetch(f"peer-{number}").url for number in range(PARALLEL + 2)]

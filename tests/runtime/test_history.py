@@ -7,7 +7,7 @@ def remembered() -> tuple[History, list[Record]]:
     return History(kept.append), kept
 
 
-def test_the_numbers_of_records_continue_after_a_restart() -> None:
+def test_record_numbers_continue_after_restart() -> None:
     history, kept = remembered()
     history.restore([Record(7, 1, "started"), Record(8, 2, "stopped")])
     history.add(3, "started", "0.2.0")
@@ -15,7 +15,7 @@ def test_the_numbers_of_records_continue_after_a_restart() -> None:
     assert [record.number for record in history.page()] == [9, 8, 7]
 
 
-def test_a_page_of_records_has_one_kind_or_all_but_samples() -> None:
+def test_page_filters_by_kind_and_excludes_samples_by_default() -> None:
     history, _ = remembered()
     for kind in ("a", SAMPLE, "b", "a"):
         history.add(1, kind)
@@ -25,7 +25,7 @@ def test_a_page_of_records_has_one_kind_or_all_but_samples() -> None:
     assert [record.number for record in history.page(SAMPLE)] == [2]
 
 
-def test_a_full_history_drops_its_oldest_record() -> None:
+def test_full_history_drops_oldest_record() -> None:
     history, _ = remembered()
     for _ in range(MAX_RECORDS + 1):
         history.add(1, "a")

@@ -24,7 +24,7 @@ JOINED = Notice(NoticeKind.PEER_JOINED, "0xa", "ws://a/ws", "node1")
 
 
 class Clock:
-    """The clocks of a machine; a test can move them apart."""
+    """Fake monotonic, wall and uptime clocks, which a test can advance by different amounts."""
 
     def __init__(self) -> None:
         self.now = Instant(100.0, 1_000_000)
@@ -50,7 +50,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
 
 @pytest.fixture
 def recorder(clock: Clock) -> Recorder:
-    """The recorder of a node that has met its cluster."""
+    """A recorder whose `JOIN_WINDOW` has passed, so that each join is recorded separately."""
     recorder = Recorder(History(lambda _: None))
     recorder.begin("0.1.0")
     recorder.poll(clock.wait(JOIN_WINDOW), ())
@@ -63,18 +63,18 @@ def recorded(recorder: Recorder) -> list[tuple[str, str, str]]:
     return [(each.kind, each.subject, each.detail) for each in records if each.kind != "started"]
 
 
-def test_the_history_records_a_notice_with_the_name_of_the_member(recorder: Recorder) -> None:
+def test_notice_is_recorded_with_member_name(recorder: Recorder) -> None:
     recorder.on_notice(JOINED)
     assert recorded(recorder) == [("peer_joined", "0xa", "ws://a/ws")]
     assert recorder.history.page(limit=1)[0].name == "node1"
 
 
-def test_the_history_leaves_out_silent_bootstrap_peers(recorder: Recorder) -> None:
+def test_unresponsive_bootstrap_peer_is_not_recorded(recorder: Recorder) -> None:
     recorder.on_notice(Notice(NoticeKind.BOOTSTRAP_SILENT, "ws://a/ws", "connection refused"))
     assert recorded(recorder) == []
 
 
-def test_members_met_after_a_start_are_one_record_with_their_number(clock: Clock) -> None:
+def test_joins_just_after_startup_are_counted_in_one_record(clock: Clock) -> None:
     recorder = Recorder(History(lambda _: None))
     recorder.begin("0.1.0")
     for number in (*range(999), 0):
@@ -86,7 +86,7 @@ def test_members_met_after_a_start_are_one_record_with_their_number(clock: Clock
     assert recorded(recorder) == [("met", "", "999")]
 
 
-def test_a_start_after_a_crash_is_recorded_as_such(clock: Clock) -> None:
+def test_start_record_mentions_previous_unclean_shutdown(clock: Clock) -> None:
     history = History(lambda _: None)
     details = []
     for stopped in (True, False, True):
@@ -98,9 +98,7 @@ def test_a_start_after_a_crash_is_recorded_as_such(clock: Clock) -> None:
     assert details == ["", "", "the time before, it ended without a stop"]
 
 
-def test_the_history_records_when_a_health_reason_appears_and_disappears(
-    recorder: Recorder, clock: Clock
-) -> None:
+def test_start_and_end_of_health_problem_are_recorded(recorder: Recorder, clock: Clock) -> None:
     for reasons in (("clock: 2 s",), ("clock: 3 s",), ("lost: node3 since …",), ()):
         recorder.poll(clock.wait(5.0), reasons)
     assert recorded(recorder) == [
@@ -113,7 +111,7 @@ def test_the_history_records_when_a_health_reason_appears_and_disappears(
 @pytest.mark.parametrize(
     ("monotonic", "up"), [(47.0, 47.0), (5.0, 47.0)], ids=["stopped", "asleep"]
 )
-def test_a_paused_process_or_sleeping_machine_is_recorded_as_a_pause(
+def test_paused_process_or_suspended_machine_is_recorded_as_pause(
     recorder: Recorder, clock: Clock, monotonic: float, up: float
 ) -> None:
     recorder.poll(clock.wait(monotonic, up=up), ())
@@ -121,14 +119,12 @@ def test_a_paused_process_or_sleeping_machine_is_recorded_as_a_pause(
     assert recorded(recorder) == [("paused", "", "42")]
 
 
-def test_a_clock_that_is_set_is_no_pause(recorder: Recorder, clock: Clock) -> None:
+def test_wall_clock_jump_is_not_recorded_as_pause(recorder: Recorder, clock: Clock) -> None:
     recorder.poll(clock.wait(5.0, wall=3_600.0), ())
     assert recorded(recorder) == []
 
 
-def test_a_flood_of_notices_leaves_room_for_what_else_happened(
-    recorder: Recorder, clock: Clock
-) -> None:
+def test_recorded_notices_are_limited_per_kind_and_hour(recorder: Recorder, clock: Clock) -> None:
     for _ in range(3 * NOTICES_PER_HOUR):
         recorder.on_notice(Notice(NoticeKind.LINK_FAULTED, "not joined", "size"))
     assert len(recorded(recorder)) == NOTICES_PER_HOUR
@@ -138,7 +134,7 @@ def test_a_flood_of_notices_leaves_room_for_what_else_happened(
     assert len(recorded(recorder)) == NOTICES_PER_HOUR + 2
 
 
-def test_tags_that_change_all_the_time_take_little_of_the_history(recorder: Recorder) -> None:
+def test_recorded_tag_changes_have_lower_hourly_limit(recorder: Recorder) -> None:
     for _ in range(TAG_CHANGES_PER_HOUR + 1):
         recorder.on_notice(Notice(NoticeKind.PEER_UPDATED, "0xa", "load=3"))
     assert len(recorded(recorder)) == TAG_CHANGES_PER_HOUR
@@ -149,7 +145,9 @@ def figures(commits: Histogram, stats: Stats) -> tuple[Overview, Vitals]:
     return seen, vitals(commits)
 
 
-def test_a_sample_has_the_averages_of_a_minute(recorder: Recorder, clock: Clock) -> None:
+def test_sample_contains_rates_and_percentiles_for_last_minute(
+    recorder: Recorder, clock: Clock
+) -> None:
     commits, stats = Histogram(), Stats(writes=10, messages_received=5)
     commits.observe(4.0)
     recorder.sample(clock.now, *figures(commits, stats))
@@ -162,7 +160,7 @@ def test_a_sample_has_the_averages_of_a_minute(recorder: Recorder, clock: Clock)
     assert summed == Sample(writes=2.0, frames=0.5, commit=2.5, lag=None, members=4, keys=7)
 
 
-def test_refused_writes_are_one_record_a_minute_for_each_reason(
+def test_rejected_writes_are_summarized_per_minute_and_reason(
     recorder: Recorder, clock: Clock
 ) -> None:
     recorder.sample(clock.now, *figures(Histogram(), Stats()))

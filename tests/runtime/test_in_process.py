@@ -1,4 +1,4 @@
-"""Listings take turns, so that a crowd of them leaves the event loop to others."""
+"""Concurrent `entries` listings are throttled, so that they don't monopolize the event loop."""
 
 import asyncio
 
@@ -10,7 +10,7 @@ from tests.contracts.test_port import in_process
 CROWD = 10 * STEPS_AT_ONCE
 
 
-async def test_a_crowd_of_listings_takes_few_steps_in_one_iteration() -> None:
+async def test_concurrent_listings_yield_limited_chunks_per_loop_iteration() -> None:
     async with in_process() as made:
         await made.port.batch([KeyWrite(str(number), b"1") for number in range(2 * STEP)])
         steps: list[int] = []
@@ -27,7 +27,7 @@ async def test_a_crowd_of_listings_takes_few_steps_in_one_iteration() -> None:
         assert sum(steps) == CROWD * 2 * STEP
 
 
-async def test_readers_that_stall_or_leave_keep_no_turn() -> None:
+async def test_stalled_or_cancelled_listings_do_not_block_new_listings() -> None:
     async with in_process() as made, asyncio.timeout(10):
         await made.port.write("k", b"1")
         listings = [made.port.entries() for _ in range(CROWD)]
@@ -39,7 +39,7 @@ async def test_readers_that_stall_or_leave_keep_no_turn() -> None:
         assert len([step async for step in made.port.entries()]) == 1
 
 
-async def test_no_batch_falls_into_a_step_that_waits_for_its_turn() -> None:
+async def test_throttled_chunk_excludes_writes_committed_while_waiting() -> None:
     async with in_process() as made:
         await made.port.write("b", b"1")
         firsts = [asyncio.ensure_future(anext(made.port.entries())) for _ in range(20 * CROWD)]

@@ -49,14 +49,14 @@ def drain(inbox: Inbox) -> list[Event]:
     return events
 
 
-def test_links_take_turns() -> None:
+def test_connections_are_served_round_robin() -> None:
     inbox = Inbox()
     for source in (Frames(1, 4), Frames(2, 1), Frames(3, 2)):
         inbox.enlist(source)
     assert links(drain(inbox)) == [1, 2, 3, 1, 3, 1, 1]
 
 
-def test_urgent_events_go_first() -> None:
+def test_urgent_events_precede_frames() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 2))
     assert links([inbox.next() or Resumed()]) == [1]
@@ -67,7 +67,7 @@ def test_urgent_events_go_first() -> None:
 TIMER = TimerFired("round", 1)
 
 
-def test_a_timer_waits_for_the_frames_before_it_and_for_no_later_ones() -> None:
+def test_timer_waits_only_for_number_of_frames_queued_before_it() -> None:
     inbox, later = Inbox(), Frames(3, 5)
     inbox.enlist(Frames(1, 3))
     inbox.enlist(Frames(2, 1))
@@ -76,14 +76,14 @@ def test_a_timer_waits_for_the_frames_before_it_and_for_no_later_ones() -> None:
     assert drain(inbox).index(TIMER) == 4
 
 
-def test_a_flood_puts_a_timer_off_by_a_bounded_number_of_frames() -> None:
+def test_frame_flood_delays_timer_by_limited_number_of_frames() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 10 * AHEAD_OF_TIMERS))
     inbox.enqueue(TIMER)
     assert drain(inbox).index(TIMER) == AHEAD_OF_TIMERS
 
 
-def test_a_timer_does_not_wait_for_links_that_are_paused() -> None:
+def test_timer_does_not_wait_for_paused_connections() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 3))
     inbox.enqueue(TIMER)
@@ -91,7 +91,7 @@ def test_a_timer_does_not_wait_for_links_that_are_paused() -> None:
     assert (inbox.waiting, len(inbox), drain(inbox)) == (True, 1, [TIMER])
 
 
-def test_writes_and_links_alternate() -> None:
+def test_local_writes_alternate_with_received_frames() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 3))
     for number in range(3):
@@ -100,7 +100,7 @@ def test_writes_and_links_alternate() -> None:
     assert kinds == ["W", "F", "W", "F", "W", "F"]
 
 
-def test_a_source_is_enlisted_once() -> None:
+def test_enlisting_source_twice_does_not_duplicate_events() -> None:
     inbox = Inbox()
     source = Frames(1, 2)
     inbox.enlist(source)
@@ -110,7 +110,7 @@ def test_a_source_is_enlisted_once() -> None:
     assert not inbox.waiting
 
 
-def test_writes_and_urgent_events_pass_while_links_are_paused() -> None:
+def test_writes_and_urgent_events_are_delivered_while_connections_are_paused() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 1))
     inbox.pause_links()
@@ -122,7 +122,7 @@ def test_writes_and_urgent_events_pass_while_links_are_paused() -> None:
     assert links(drain(inbox)) == [1]
 
 
-def test_a_held_link_waits_while_other_links_continue() -> None:
+def test_hold_suspends_one_connection_while_others_continue() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 3))
     inbox.enlist(Frames(2, 2))
@@ -133,7 +133,7 @@ def test_a_held_link_waits_while_other_links_continue() -> None:
     assert links(drain(inbox)) == [1, 1]
 
 
-def test_a_held_link_delivers_a_frame_that_arrived_meanwhile() -> None:
+def test_frame_arriving_on_suspended_connection_is_delivered_after_release() -> None:
     inbox = Inbox()
     source = Frames(1, 1)
     inbox.enlist(source)
@@ -146,7 +146,7 @@ def test_a_held_link_delivers_a_frame_that_arrived_meanwhile() -> None:
     assert links(drain(inbox)) == [1]
 
 
-def test_hold_after_an_urgent_event_holds_no_link() -> None:
+def test_hold_after_urgent_event_suspends_no_connection() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 2))
     inbox.next()

@@ -1,11 +1,11 @@
-"""Durations counted by upper bounds."""
+"""Tests the histogram of durations."""
 
 import pytest
 
 from gossip.runtime.instruments import Histogram
 
 
-def test_a_duration_counts_in_every_bucket_with_a_bound_no_lower() -> None:
+def test_histogram_buckets_are_cumulative_with_inclusive_bounds() -> None:
     histogram = Histogram((0.1, 1.0))
     for seconds in (0.05, 0.1, 0.2, 5.0):
         histogram.observe(seconds)
@@ -14,7 +14,7 @@ def test_a_duration_counts_in_every_bucket_with_a_bound_no_lower() -> None:
     assert observed.sum == pytest.approx(5.35)
 
 
-def test_later_durations_do_not_change_an_earlier_reading() -> None:
+def test_histogram_snapshot_is_unaffected_by_later_observations() -> None:
     histogram = Histogram()
     before = histogram.read()
     histogram.observe(1.0)

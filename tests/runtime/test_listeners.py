@@ -1,4 +1,4 @@
-"""The feed of messages."""
+"""Tests the delivery of messages to listeners."""
 
 import asyncio
 
@@ -11,7 +11,7 @@ from gossip.runtime.watch import WatchRefused
 from gossip.runtime.watchers import HELD
 
 
-async def test_stalled_listeners_are_bounded_together_and_a_prompt_one_stays() -> None:
+async def test_total_memory_limit_drops_stalled_listeners_and_keeps_active_one() -> None:
     listeners, loop, value = Listeners(), asyncio.get_running_loop(), b"1" * 131_072
     stalled = [listeners.listen(Topics(topic), loop) for topic in "abcdefgh"]
     prompt = listeners.listen(Topics(), loop)
@@ -22,7 +22,7 @@ async def test_stalled_listeners_are_bounded_together_and_a_prompt_one_stays() -
     assert (listeners.counts.watching, listeners.counts.dropped) == (1, len(stalled))
 
 
-async def test_expired_queries_are_logged_at_a_bounded_rate(
+async def test_expired_query_warnings_are_rate_limited(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     listeners, lines = Listeners(), []
@@ -37,7 +37,7 @@ async def test_expired_queries_are_logged_at_a_bounded_rate(
     assert lines == [[("query_expired", "late")] * 3, []]
 
 
-async def test_at_a_stop_listeners_get_what_waits_and_new_ones_are_refused() -> None:
+async def test_close_delivers_queued_messages_and_rejects_new_listeners() -> None:
     listeners, loop = Listeners(), asyncio.get_running_loop()
     listener = listeners.listen(Topics(), loop)
     listeners.deliver([DeliveredMessage("b", "a", b"1")])

@@ -1,4 +1,4 @@
-"""The format of the log. Each test has a process of its own, since the setup is global."""
+"""Tests the log output. Each test runs in a subprocess, because the logging setup is global."""
 
 import subprocess
 import sys
@@ -28,7 +28,7 @@ def logged(code: str, level: str = "info") -> list[str]:
 
 
 def test_each_event_is_one_line_of_key_value_pairs() -> None:
-    """This holds for messages of libraries too, and after a second `configure`."""
+    """The format also applies to messages from libraries, and after a second `configure` call."""
     ours, theirs, defect = logged(
         "logs.configure('info')\n"
         "log.info('peer_joined', subject='0x1 2', links=3)\n"
@@ -45,7 +45,7 @@ def test_each_event_is_one_line_of_key_value_pairs() -> None:
     assert "ZeroDivisionError" in defect
 
 
-def test_text_from_strangers_cannot_direct_a_terminal_or_look_like_a_line() -> None:
+def test_terminal_escapes_and_line_breaks_in_log_values_are_escaped() -> None:
     hostile = "a\x1b[2J\r\u2028b"
     ours = f"log.info('peer_joined', subject={hostile!r})"
     [line] = logged(ours)
@@ -54,13 +54,13 @@ def test_text_from_strangers_cannot_direct_a_terminal_or_look_like_a_line() -> N
     assert line == r"event=peer_joined subject=a\u001b[2J\u000d\u2028b"
 
 
-def test_events_below_the_log_level_are_left_out() -> None:
+def test_events_below_log_level_are_omitted() -> None:
     code = "log.info('a'); logging.error('b')"
     assert len(logged(code, "error")) == 1
     assert len(logged(code, "info")) == 2
 
 
-def test_of_requests_and_connections_only_errors_are_logged() -> None:
+def test_request_and_connection_loggers_log_only_errors() -> None:
     names = ["daphne.ws_protocol", "django.request", "uvicorn.access", "websockets.client"]
     [line] = logged(
         f"for name in {names}: logging.getLogger(name).warning('noise')\n"
@@ -72,7 +72,7 @@ def test_of_requests_and_connections_only_errors_are_logged() -> None:
     assert "ZeroDivisionError" in line
 
 
-def test_a_project_gets_each_event_as_a_line_and_as_fields() -> None:
+def test_project_handler_receives_formatted_message_and_structured_fields() -> None:
     code = (
         "logging.basicConfig(format='%(message)s; %(gossip)s', force=True)\n"
         "log.warning('peer_joined', subject='0x1 2')"
@@ -82,7 +82,7 @@ def test_a_project_gets_each_event_as_a_line_and_as_fields() -> None:
     assert literal_eval(fields) == {"event": "peer_joined", "subject": "0x1 2"}
 
 
-def test_a_project_that_has_configured_structlog_gets_the_events_there() -> None:
+def test_events_go_to_structlog_if_project_configured_it() -> None:
     done = run(
         "structlog.configure(processors=[structlog.processors.JSONRenderer()])\n"
         "log.info('peer_joined')"
@@ -90,7 +90,7 @@ def test_a_project_that_has_configured_structlog_gets_the_events_there() -> None
     assert (done.stdout, done.stderr) == ('{"event": "peer_joined"}\n', "")
 
 
-def test_in_a_project_only_the_nodes_own_events_get_its_format() -> None:
+def test_embedded_node_does_not_reformat_project_logs() -> None:
     done = run(
         "logs.configure('info', embedded=True)\n"
         "log.info('peer_joined', links=3); log.debug('dial_failed')\n"
@@ -103,7 +103,7 @@ def test_in_a_project_only_the_nodes_own_events_get_its_format() -> None:
     assert "order_paid" in done.stdout
 
 
-def test_a_handler_of_the_project_is_the_only_one_for_the_nodes_events() -> None:
+def test_embedded_node_adds_no_handler_if_project_has_one() -> None:
     done = run(
         "logging.basicConfig(format='shop: %(message)s'); logs.configure('info', embedded=True)\n"
         "log.info('peer_joined'); log.warning('peer_lost')"
@@ -111,7 +111,7 @@ def test_a_handler_of_the_project_is_the_only_one_for_the_nodes_events() -> None
     assert done.stderr == "shop: event=peer_lost\n"
 
 
-def test_a_record_names_the_code_that_logged_it():
+def test_log_record_has_file_and_function_of_caller():
     done = run(
         "logging.basicConfig(format='%(filename)s %(funcName)s')\n"
         "from gossip.utils.log import Outage, ThrottledWarnings\n"
@@ -135,7 +135,7 @@ def flooding(embedded, then):
 
 
 @pytest.mark.parametrize("embedded", [False, True])
-def test_a_reader_that_stalls_loses_old_lines_learns_how_many_and_gets_the_last(embedded):
+def test_blocked_stderr_drops_old_lines_reports_count_and_keeps_newest(embedded):
     with flooding(embedded, "input()") as process:
         dropped = int(process.stdout.readline())
         lines = process.communicate("\n", timeout=60)[1].splitlines()
@@ -146,7 +146,7 @@ def test_a_reader_that_stalls_loses_old_lines_learns_how_many_and_gets_the_last(
 
 
 @pytest.mark.parametrize("closes", [False, True])
-def test_a_process_ends_although_its_log_is_never_read(closes):
+def test_process_exits_even_if_stderr_is_never_read(closes):
     with flooding(False, "") as process:
         if closes:
             process.stderr.close()
@@ -154,7 +154,7 @@ def test_a_process_ends_although_its_log_is_never_read(closes):
         assert int(process.stdout.read()) > 0
 
 
-def test_a_change_of_a_member_does_not_wait_for_the_log_but_a_warning_behind_it_does():
+def test_info_notice_does_not_block_on_stderr_but_warning_does():
     joined, removed = logged(
         "import os, threading; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
         "from gossip.core.effects import Notice, NoticeKind\n"
@@ -168,7 +168,7 @@ def test_a_change_of_a_member_does_not_wait_for_the_log_but_a_warning_behind_it_
     assert "event=peer_removed" in removed
 
 
-def test_a_log_that_flows_has_the_last_line_of_a_process_that_ends_at_once():
+def test_last_log_line_is_written_before_abrupt_exit():
     [line] = logged(
         "import os; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
         "log.error('last'); os._exit(0)"
@@ -176,7 +176,7 @@ def test_a_log_that_flows_has_the_last_line_of_a_process_that_ends_at_once():
     assert line.endswith("event=last")
 
 
-def test_logging_that_is_configured_by_hand_keeps_its_handlers_and_levels():
+def test_manual_logging_configuration_keeps_handlers_and_levels():
     done = run(
         "logs.settings.LOGGING_CONFIG = None\n"
         "logging.basicConfig(format='own: %(message)s')\n"

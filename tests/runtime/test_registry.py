@@ -7,7 +7,7 @@ from tests.api.conftest import FakeNode
 from tests.support.fake_port import FakePort
 
 
-async def test_a_process_registers_one_node_at_a_time() -> None:
+async def test_only_one_node_can_be_registered_at_once() -> None:
     first, second = FakeNode(FakePort()), FakeNode(FakePort())
     assert registry.running() is None
     registry.register(first)
@@ -19,7 +19,7 @@ async def test_a_process_registers_one_node_at_a_time() -> None:
     assert registry.running() is None
 
 
-async def test_a_process_goes_on_draining_when_another_node_registers(
+async def test_draining_flag_persists_when_another_node_registers(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(registry, "_draining", False)

@@ -27,7 +27,7 @@ sys.exit(server.exit_code)
 
 
 @pytest.mark.parametrize(("end", "code"), [("signal", 0), ("failure", 1)])
-def test_the_deprecated_server_warns_and_runs_its_lifecycle(end: str, code: int) -> None:
+def test_deprecated_server_warns_and_calls_lifecycle_methods(end: str, code: int) -> None:
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM, end],
         cwd=ROOT,

@@ -1,4 +1,4 @@
-"""Which of the tags that other processes offer an engine takes."""
+"""Tests how an engine inherits run-time tags after a takeover, and passes them on at exit."""
 
 from time import monotonic
 
@@ -19,7 +19,7 @@ def begun(carried: TagTable) -> SharedTags:
     return shared
 
 
-def test_the_latest_table_of_an_earlier_engine_wins() -> None:
+def test_newest_offered_tag_table_of_earlier_engine_is_adopted() -> None:
     shared = begun(table((3, 9), "removed", "kept"))
     for offered in table((4, 2), "kept", "new", "refused"), table((4, 1), "removed"):
         shared.offer(offered)
@@ -27,7 +27,7 @@ def test_the_latest_table_of_an_earlier_engine_wins() -> None:
     assert shared.table.tags.keys() == {"kept", "new"}
 
 
-async def test_an_offer_undoes_no_change_of_this_engine() -> None:
+async def test_offered_tags_do_not_override_changes_made_after_takeover() -> None:
     shared = begun(TagTable())
     await shared.changed(TagRequested("removed", None, None))
     await shared.changed(TagRequested("changed", "ours", None))
@@ -36,11 +36,11 @@ async def test_an_offer_undoes_no_change_of_this_engine() -> None:
     assert shared.table.tags == {"changed": ("ours", None), "added": ("ours", None)}
 
 
-def test_a_tag_that_ended_during_the_takeover_stays_away() -> None:
+def test_tag_that_expired_during_takeover_is_not_restored() -> None:
     assert begun(TagTable((4, 1), {"over": ("v", monotonic() - 1)})).table.tags == {}
 
 
-def test_an_engine_goes_once_a_carrier_knows_that_it_is_relied_on() -> None:
+def test_engine_may_exit_only_after_follower_confirms_orphaned_tag_table() -> None:
     shared = begun(table((4, 1), "kept"))
     assert not shared.release()
     with shared.copy() as copy:
@@ -51,7 +51,7 @@ def test_an_engine_goes_once_a_carrier_knows_that_it_is_relied_on() -> None:
         assert shared.release()
 
 
-async def test_an_engine_waits_only_with_tags_and_for_a_process_that_left_lately(
+async def test_engine_delays_exit_only_if_it_has_tags_and_follower_left_recently(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     assert begun(table((4, 1))).release()
@@ -65,12 +65,12 @@ async def test_an_engine_waits_only_with_tags_and_for_a_process_that_left_lately
     assert shared.release()
 
 
-def test_a_late_offer_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tags_offered_after_deadline_are_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shared_tags, "OFFERS_WITHIN", -1.0)
     assert begun(table((4, 1), "late")).table.tags == {}
 
 
-async def test_after_too_many_names_to_remember_no_offer_is_taken() -> None:
+async def test_offered_tags_are_ignored_after_too_many_local_tag_changes() -> None:
     shared = begun(TagTable())
     for number in range(1_001):
         await shared.changed(TagRequested(f"name{number}", None, None))

@@ -7,7 +7,7 @@ import pytest
 from gossip.runtime.tasks import Tasks, cancel, in_thread
 
 
-async def test_stop_waits_until_its_tasks_have_cleaned_up() -> None:
+async def test_stop_waits_for_task_cleanup() -> None:
     begun, cleaned = asyncio.Event(), asyncio.Event()
 
     async def work() -> None:
@@ -25,7 +25,7 @@ async def test_stop_waits_until_its_tasks_have_cleaned_up() -> None:
     assert cleaned.is_set()
 
 
-async def test_stop_does_not_wait_forever_for_a_task_that_does_not_end() -> None:
+async def test_stop_times_out_if_task_ignores_cancellation() -> None:
     begun, let_go, ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     async def stubborn() -> None:
@@ -67,7 +67,7 @@ async def test_ended_waits_for_running_tasks() -> None:
     assert done == [1]
 
 
-async def test_a_task_that_swallows_a_cancellation_is_cancelled_again() -> None:
+async def test_cancel_repeats_if_task_swallows_cancellation() -> None:
     swallowed = 0
 
     async def stubborn() -> None:
@@ -88,13 +88,13 @@ async def test_a_task_that_swallows_a_cancellation_is_cancelled_again() -> None:
     await cancel()
 
 
-async def test_a_call_in_a_thread_returns_or_raises_what_it_would_here() -> None:
+async def test_in_thread_propagates_result_and_exception() -> None:
     assert await in_thread(lambda: 1) == 1
     with pytest.raises(ZeroDivisionError):
         await in_thread(lambda: 1 // 0)
 
 
-def test_a_process_ends_although_a_call_in_a_thread_does_not() -> None:
+def test_hung_in_thread_call_does_not_block_process_exit() -> None:
     program = """
 import asyncio, threading
 from gossip.runtime.tasks import in_thread

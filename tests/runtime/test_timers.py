@@ -9,7 +9,7 @@ from gossip.runtime.timers import Timers, instant
 from tests.support.runtime import until
 
 
-async def test_a_timer_fires_once_and_not_before_its_time() -> None:
+async def test_timer_fires_once_and_not_early() -> None:
     fired: list[Event] = []
     timers = Timers(fired.append)
     due = instant().monotonic + 0.01
@@ -19,7 +19,7 @@ async def test_a_timer_fires_once_and_not_before_its_time() -> None:
     assert instant().monotonic >= due
 
 
-async def test_a_timer_replaces_an_earlier_one_of_the_same_name() -> None:
+async def test_timer_replaces_earlier_timer_with_same_name() -> None:
     fired: list[Event] = []
     timers = Timers(fired.append)
     now = instant().monotonic
@@ -41,7 +41,7 @@ async def test_cleared_timers_do_not_fire() -> None:
     assert fired == [TimerFired("kept", 1)]
 
 
-async def test_the_lag_of_timers_is_measured() -> None:
+async def test_timer_lag_is_recorded_in_histogram() -> None:
     fired: list[Event] = []
     timers = Timers(fired.append)
     timers.set(SetTimer("round", 1, instant().monotonic - 3600))
@@ -50,7 +50,7 @@ async def test_the_lag_of_timers_is_measured() -> None:
     assert timers.lag.read().sum >= 3600
 
 
-async def test_a_loop_that_is_held_up_is_reported_once_with_the_cure(monkeypatch):
+async def test_blocked_event_loop_logs_one_warning_with_remedy(monkeypatch):
     fired = asyncio.Queue()
     subject = Timers(fired.put_nowait)
     with capture_logs() as logs:

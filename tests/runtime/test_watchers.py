@@ -1,4 +1,4 @@
-"""The bounds on all watchers of a process, and who gets a change."""
+"""Tests the limits on all watchers of a process, and which watchers receive each change."""
 
 import asyncio
 import resource
@@ -16,7 +16,7 @@ from tests.runtime.test_feed import begin
 VALUE = b"1" * 10_000
 
 
-async def test_each_watcher_gets_its_own_keys_while_others_come_and_go() -> None:
+async def test_watchers_receive_matching_keys_after_others_with_same_filter_close() -> None:
     feed = Feed()
     wanted = {
         ChangeFilter(): ["a", "ab", "abc", "b"],
@@ -33,7 +33,7 @@ async def test_each_watcher_gets_its_own_keys_while_others_come_and_go() -> None
         assert [change.subject for change in await watch.batch()] == wanted[watch.interest]
 
 
-async def test_the_largest_batch_drops_nobody_and_can_be_resumed() -> None:
+async def test_maximum_size_batch_fits_in_watcher_queue_and_resume_buffer() -> None:
     feed = Feed()
     watch = begin(feed)
     for number in range(LIMITS.batch_keys):
@@ -42,7 +42,7 @@ async def test_the_largest_batch_drops_nobody_and_can_be_resumed() -> None:
     assert begin(feed, after=watch.start).resumed
 
 
-async def test_many_readers_of_many_changes_take_turns_with_other_tasks() -> None:
+async def test_watchers_with_large_backlogs_are_throttled_per_loop_iteration() -> None:
     feed = Feed()
     watches = [begin(feed) for _ in range(5 * AT_ONCE)]
     for number in range(100):
@@ -54,7 +54,7 @@ async def test_many_readers_of_many_changes_take_turns_with_other_tasks() -> Non
     assert {len(changes) for changes in await asyncio.gather(*reading)} == {100}
 
 
-async def test_stalled_watchers_of_different_keys_share_one_bound() -> None:
+async def test_stalled_watchers_of_different_keys_share_total_memory_limit() -> None:
     held = 20 * len(VALUE)
     feed = Feed(held=held)
     prompt = begin(feed)
@@ -67,7 +67,7 @@ async def test_stalled_watchers_of_different_keys_share_one_bound() -> None:
         await stalled[0].batch()
 
 
-async def test_a_watcher_that_holds_little_outlasts_a_flood_of_other_keys() -> None:
+async def test_watcher_with_small_backlog_is_not_dropped_by_flood_of_other_keys() -> None:
     feed = Feed(held=20 * len(VALUE))
     watch = begin(feed, ChangeFilter(key="quiet"))
     for key in ("quiet", *["busy"] * 100):
@@ -75,7 +75,7 @@ async def test_a_watcher_that_holds_little_outlasts_a_flood_of_other_keys() -> N
     assert len(await watch.batch()) == 1
 
 
-async def test_few_descriptors_admit_few_watchers_and_the_log_says_so_once(
+async def test_low_file_descriptor_limit_rejects_watchers_and_logs_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(resource, "getrlimit", lambda _: (8, 8))

@@ -10,23 +10,25 @@ from tests.support.meeting import ACCEPTOR, DIALER, Meeting, rules
     [
         ("x" * 123, "x" * 123),
         ("x" * 124, "x" * 123),
-        # The last character does not fit whole.
+        # The two-byte character would cross the limit, so it is dropped entirely.
         ("x" * 122 + "é", "x" * 122),
     ],
 )
-def test_a_close_reason_is_cut_at_whole_characters_to_123_bytes(reason: str, sent: str) -> None:
+def test_close_reason_is_truncated_to_123_bytes_at_character_boundary(
+    reason: str, sent: str
+) -> None:
     assert truncate_reason(reason) == sent
 
 
-def test_a_stranger_may_send_up_to_the_limit_in_all() -> None:
+def test_unauthenticated_peer_is_limited_in_total_bytes() -> None:
     unproven = UnprovenInput(Admission.REQUIRE)
     assert [unproven.admit(size) for size in (UNPROVEN_LIMIT - 1, 1, 1)] == [True, True, False]
 
 
 @pytest.mark.parametrize("end", [ACCEPTOR, DIALER])
 @pytest.mark.parametrize("proves", [False, True])
-def test_what_the_core_sends_lifts_the_limit_only_after_a_proof(end: str, proves: bool) -> None:
-    """The peer's proof is withheld, and its earlier frames come twice in its place."""
+def test_input_limit_is_lifted_only_after_peer_authenticates(end: str, proves: bool) -> None:
+    """Unless `proves` is set, the peer's proof is replaced by two copies of its previous frame."""
     proof = 2 if end == ACCEPTOR else 3
     seen: list[bytes] = []
 

@@ -1,4 +1,4 @@
-"""Links that flood a node share what it reads in one turn of the event loop."""
+"""Flooding connections share one budget of bytes to read per event loop iteration."""
 
 import asyncio
 import socket
@@ -25,7 +25,7 @@ class Reader(BudgetedReads, asyncio.BufferedProtocol):
 
 
 async def flooded(links: int) -> list[Reader]:
-    """Readers that have read `STREAM` at the same time."""
+    """Send `STREAM` over this many connections at once, and return their finished readers."""
     loop, readers = asyncio.get_running_loop(), [Reader() for _ in range(links)]
     with ExitStack() as senders:
         ends = []
@@ -41,7 +41,7 @@ async def flooded(links: int) -> list[Reader]:
 
 
 @pytest.mark.parametrize("links", [8, 4, 1])
-async def test_flooding_links_share_one_budget_and_lose_nothing(links: int) -> None:
+async def test_flooding_connections_share_read_budget_without_losing_data(links: int) -> None:
     readers = await flooded(links)
     assert {b"".join(reader.reads) for reader in readers} == {STREAM}
     turns = zip(*(reader.reads[:-1] for reader in readers), strict=True)

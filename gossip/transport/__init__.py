@@ -1,5 +1,6 @@
-"""Outgoing connections to peers. Incoming ones reach `gossip.consumers`.
+"""Opens outgoing connections to peers. Incoming connections are handled by `gossip.consumers`.
 
-`client` dials WebSockets, and `fetcher` reads from legacy nodes over HTTP. Both use `resolver` (DNS
-and the address filter), `connecting` (Happy Eyeballs) and `tls`.
+Start with `client`, which opens WebSockets. `fetcher` downloads data from legacy nodes over HTTP.
+Both use `resolver` for DNS and address filtering, `connecting` to try several addresses (Happy
+Eyeballs), and `tls` for certificates.
 """

@@ -1,4 +1,4 @@
-"""The WebSocket client for the links that this node dials."""
+"""The WebSocket client for this node's outgoing connections to peers."""
 
 import asyncio
 import ipaddress
@@ -28,10 +28,12 @@ from gossip.transport.resolver import Resolver
 from gossip.transport.tls import PeerTls
 
 OPEN_TIMEOUT: Final = 5.0
-"""Seconds for connection and handshake together; the look-up has its own time-out. A guess: TCP
-sends a lost first packet again after one and three seconds."""
+"""The timeout in seconds for connecting and the handshake together. DNS has its own timeout.
+
+The value is a guess. It allows for TCP resending a lost first packet after one and three seconds.
+"""
 CLOSE_TIMEOUT: Final = 1.5
-"""Seconds for the peer to return a close frame (`Wire.close` has two in all)."""
+"""Seconds to wait for the peer's close frame, out of the two that `Wire.close` may take."""
 
 
 class WebsocketDialer:
@@ -53,7 +55,8 @@ class WebsocketDialer:
     async def __call__(self, dial: Dial, hub: Hub) -> None:
         """Connect, register the connection with the hub, and serve it until it closes.
 
-        Raises `DialRefused` if there is no connection to register, and nothing after that.
+        Raises `DialRefused` if connecting fails. Once the connection is registered, this raises no
+        errors.
         """
         host = urlsplit(dial.url).hostname or ""
         found = await self._resolver(host, loopback_allowed=dial.loopback_allowed)
@@ -83,11 +86,11 @@ class SocketWire:
         self._connection = connection
 
     async def send(self, frame: str | bytes) -> None:
-        """Send a text or binary frame. Waits while the peer does not read. No-op once closed."""
+        """Send a text or binary frame, waiting if the peer is slow. Do nothing if closed."""
         try:
             await self._connection.send(frame)
         except ConnectionClosed:
-            # The receiving half notifies the link.
+            # Ignore the error, because `read_loop` reports the closed connection to the node.
             return
 
     async def close(self, code: int, reason: str) -> None:
@@ -100,14 +103,17 @@ class SocketWire:
 
 
 class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
-    """A connection that is dropped if nothing at all arrives, not even a pong.
+    """A connection that times out only if no data at all arrives, not even a pong.
 
-    The time-out of `websockets` waits for the pong itself. On a slow line that is queued behind
-    frames that keep arriving.
+    This replaces the ping timeout of `websockets`, which waits for the pong itself. On a slow
+    network, the pong can be stuck behind other frames although the peer is alive.
     """
 
     unproven: UnprovenInput | None = None
-    """Set after the HTTP handshake, whose response may be a long error page."""
+    """Limits input until the peer authenticates.
+
+    It is set only after the HTTP handshake, because the response may be a long error page.
+    """
 
     async def send(self, message: Any, *args: Any, **options: Any) -> None:
         if self.unproven is not None:
@@ -138,14 +144,17 @@ class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
 
 
 class _Connect(connect):
-    """A connection attempt that follows no redirect, because its target was not checked."""
+    """A `connect` that doesn't follow redirects, whose targets would bypass the address filter."""
 
     def process_redirect(self, exc: Exception) -> Exception | str:
         return exc
 
 
 async def _open(url: str, tls: PeerTls, connected: socket.socket) -> _Connection:
-    """Do the handshake on this connection, with TLS name, `Host` and path from the URL."""
+    """Perform the WebSocket handshake on a connected socket.
+
+    The TLS server name, the `Host` header and the path come from the URL.
+    """
     try:
         connection = await _Connect(
             url,
@@ -162,7 +171,8 @@ async def _open(url: str, tls: PeerTls, connected: socket.socket) -> _Connection
             create_connection=_Connection,
         )
     except InvalidStatus as error:
-        # Most redirects lead from a plain port to the one with TLS.
+        # Include a redirect's target in the error. It is usually the TLS URL that the operator
+        # should have used.
         target = error.response.headers.get("Location")
         raise ConnectionError(f"{error}{f' to {target}' if target else ''}") from error
     except InvalidHandshake as error:
@@ -172,7 +182,7 @@ async def _open(url: str, tls: PeerTls, connected: socket.socket) -> _Connection
 
 
 async def read_loop(link: OpenLink, connection: Connection) -> None:
-    """Pass what arrives to the link until the connection closes."""
+    """Pass incoming messages to `link` until the connection closes."""
     code: int | None = None
     try:
         while True:
@@ -182,6 +192,6 @@ async def read_loop(link: OpenLink, connection: Connection) -> None:
         frame = closed.rcvd or closed.sent
         code = None if frame is None else frame.code
     finally:
-        # Also after a cancellation, when the connection is still open.
+        # Abort the socket, which is still open if this task was cancelled.
         connection.transport.abort()
         link.closed(code)

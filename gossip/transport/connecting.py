@@ -13,7 +13,7 @@ from gossip.core.errors import GossipError
 from gossip.transport.resolver import Address, Candidates, cause, errnos
 
 NEXT_AFTER: Final = 0.25
-"""Seconds that an address has before the next one is tried as well (RFC 8305, section 8)."""
+"""Seconds to wait for one address before also trying the next (RFC 8305, section 8)."""
 
 _MAX_CAUSES = 3
 
@@ -21,7 +21,10 @@ T = TypeVar("T")
 
 
 class ConnectFailed(GossipError):
-    """No address was reached. `refused`: each host reported that nothing listens there."""
+    """Connecting failed for all addresses.
+
+    `refused` is True if every host reported that nothing is listening on the port.
+    """
 
     def __init__(self, causes: Iterable[str], *, refused: bool = False) -> None:
         # Sorted, so that the order of the addresses does not change the text.
@@ -64,10 +67,10 @@ async def connect_first(
 
 
 def _shuffled(addresses: list[Address]) -> list[Address]:
-    """Shuffle the addresses of each family; the family that the system prefers comes first.
+    """Shuffle the addresses within each IP version, with the system's preferred version first.
 
-    A name may stand for many nodes. The system's order is the same each time, and often begins with
-    this node, but each dial should reach another one.
+    One host name may resolve to many nodes. The system returns them in the same order every time,
+    often with this node first. Shuffling lets repeated attempts reach different nodes.
     """
     shuffled = random.sample(addresses, len(addresses))
     return sorted(shuffled, key=lambda address: address.version != addresses[0].version)

@@ -8,9 +8,10 @@ from functools import partial
 from typing import Final
 from urllib.parse import SplitResult, urlsplit, urlunsplit
 
-# Only a parser: our own streams connect to the checked address, and end when cancelled. A whole
-# client (httpx) also reads proxies from the environment, follows redirects and unpacks responses
-# unless told not to; http.client blocks in a thread that no time-out or stop can end.
+# h11 is only an HTTP parser. We manage the socket ourselves, so that we connect to the address that
+# was checked, and can cancel the request. A full client such as httpx would also use proxies from
+# the environment, follow redirects and decompress responses unless told not to. http.client would
+# block in a thread that neither a timeout nor a shutdown could interrupt.
 import h11
 
 from gossip.core.effects import Fetch
@@ -21,15 +22,21 @@ from gossip.transport.resolver import Candidates, Resolver
 from gossip.transport.tls import PeerTls
 
 TIMEOUT: Final = 10.0
-"""Seconds for connection, request and response together; the look-up has its own time-out."""
+"""The timeout in seconds for connecting, the request and the response. DNS has its own timeout."""
 SLOWEST: Final = 262_144
-"""Bytes that extend the time-out by one second: a large state may come over a slow line."""
+"""The timeout grows by one second for every this many bytes received.
+
+This lets a large download finish on a slow network.
+"""
 LARGE: Final = 1_048_576
-"""Bytes beyond which a response is large. `LARGE_AT_ONCE` of these are read at a time."""
+"""A response counts as large above this many bytes. `LARGE_AT_ONCE` limits such responses."""
 LARGE_AT_ONCE: Final = 2
-"""Large responses read at a time: each may take 100 MiB (`Fetch.most`)."""
+"""The most large responses that are read concurrently. Each can use 100 MiB (`Fetch.most`)."""
 READ_SIZE: Final = 4_096
-"""Bytes parsed before yielding to other tasks: few, because one-byte chunks are slow to parse."""
+"""The number of bytes to parse before yielding to other tasks.
+
+It is small because a response that consists of one-byte chunks is slow to parse.
+"""
 
 
 class HttpFetcher:
@@ -44,9 +51,9 @@ class HttpFetcher:
         self._large_slots = asyncio.Semaphore(LARGE_AT_ONCE)
 
     async def __call__(self, fetch: Fetch) -> bytes:
-        """Return the body, not decoded, of a response with status 200 and a JSON content type.
+        """Return the raw body of a response that has status 200 and a JSON content type.
 
-        Raises `FetchRefused` for everything else.
+        Raises `FetchRefused` for any other response, and if the request fails.
         """
         host = urlsplit(fetch.url).hostname or ""
         found = await self._resolver(host, loopback_allowed=fetch.loopback_allowed)
@@ -73,13 +80,14 @@ class HttpFetcher:
         except OSError as error:
             raise FetchRefused(f"broke off: {error.strerror or error}") from error
         finally:
-            # Nothing is left to send, and a peer that does not respond must not hold the socket.
+            # Abort instead of closing gracefully. There is nothing left to send, and an
+            # unresponsive peer must not keep the socket open.
             writer.transport.abort()
 
     async def _read(
         self, chunks: AsyncIterator[bytes], deadline: asyncio.Timeout, slot: AsyncExitStack
     ) -> bytes:
-        """Collect the body. The time-out does not count the wait for a slot of `LARGE_AT_ONCE`."""
+        """Read the whole body. Time spent waiting for other large downloads isn't timed."""
         body = bytearray()
         async for data in chunks:
             if len(body) <= LARGE < len(body) + len(data):
@@ -131,7 +139,7 @@ def _request(url: SplitResult) -> h11.Request:
     headers = [
         ("Host", url.netloc),
         ("Accept", "application/json"),
-        # A small compressed response could unpack into a large one.
+        # Ask for no compression, because a small compressed response could expand to a huge one.
         ("Accept-Encoding", "identity"),
         ("Connection", "close"),
     ]
@@ -141,7 +149,7 @@ def _request(url: SplitResult) -> h11.Request:
 
 async def _next_event(http: h11.Connection, reader: asyncio.StreamReader) -> object:
     while (event := http.next_event()) is h11.NEED_DATA:
-        # A read of data that has already arrived does not yield to other tasks.
+        # Yield to other tasks explicitly, because `read` doesn't yield if data is already buffered.
         await asyncio.sleep(0)
         http.receive_data(await reader.read(READ_SIZE))
     return event

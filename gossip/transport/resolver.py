@@ -1,10 +1,11 @@
-"""Resolves host names, and filters their addresses by the dial rules.
+"""Resolves host names, and filters out the addresses that this node must not connect to.
 
-Always connect to one of these addresses, never to the name: a second look-up could return another.
+Always connect to one of the returned addresses, never to the name. A second lookup could return a
+different address that hasn't been checked.
 
-Look-ups run in threads that nothing else waits for. The event loop has `getaddrinfo` too, but runs
-it in its default executor, which pages and logins also use: ten names and a silent name server
-would block it for half a minute.
+Each lookup runs in its own daemon thread. The event loop's `getaddrinfo` would use the default
+executor, which also serves web pages and logins. With an unresponsive name server, ten lookups
+would block that executor for half a minute.
 """
 
 import asyncio
@@ -22,13 +23,17 @@ from gossip.core.wire.addresses import forbidden
 from gossip.runtime.tasks import in_thread
 
 MAX_PENDING: Final = 256
-"""Names that may be looked up at once. There are more only if the name servers are silent."""
+"""The limit on concurrent lookups. It is reached only if the name servers don't respond."""
 TIMEOUT: Final = 10.0
-"""Seconds to wait for a result: the system asks a second name server after five."""
+"""The lookup timeout in seconds.
+
+It leaves time for a second name server, which the system tries after five seconds.
+"""
 
 _MAX_TEXT = 200
 _ERRNO = re.compile(r"\[Errno (\d+)\]")
-# Errors of a machine without IPv6 for such an address. They say nothing about the other end.
+# The errors that a machine without IPv6 reports for an IPv6 address. They say nothing about the
+# remote host.
 _LOCAL_ERRNOS = frozenset({EADDRNOTAVAIL, EAFNOSUPPORT, ENETUNREACH})
 # OpenSSL's codes for a certificate whose issuer we do not trust.
 _UNTRUSTED = frozenset({18, 19, 20, 21})
@@ -37,7 +42,7 @@ Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 def cause(error: Exception) -> str:
-    """Return the system's or the library's text, without parts that differ between tries."""
+    """Describe a connection error briefly, without the details that vary between attempts."""
     if isinstance(error, ssl.SSLCertVerificationError):
         hint = "; GOSSIP_CA_FILE can name its authority" if error.verify_code in _UNTRUSTED else ""
         return f"{error.verify_message}{hint}"
@@ -47,22 +52,26 @@ def cause(error: Exception) -> str:
         return "; ".join(sorted(os.strerror(number).lower() for number in numbers))
     if isinstance(error, socket.gaierror):
         return str(error.strerror).lower()
-    # The text may contain what the other end sent.
+    # Truncate and sanitize the message, because it may contain data from the remote host.
     text = "".join(each if each.isprintable() else "?" for each in str(error)[:_MAX_TEXT])
     return text or "the other end broke off the connection"
 
 
 def errnos(error: Exception) -> set[int]:
-    """Return the error numbers in the text, which joins the errors of several addresses."""
+    """Return the errno values in an error's message, which may cover several addresses.
+
+    Errors in `_LOCAL_ERRNOS` are left out, unless there are no others.
+    """
     found = {int(number) for number in _ERRNO.findall(str(error))}
     return found - _LOCAL_ERRNOS or found
 
 
 class Lookups:
-    """Runs look-ups, one at a time for each name.
+    """Runs DNS lookups in threads, with at most one lookup in progress for each name.
 
-    A look-up goes on when nobody waits for it any more, and the next caller gets its result. So a
-    name is found in the end, however many silent name servers there are.
+    A lookup continues after its caller has timed out, and the next caller waits for the same
+    lookup. So a name is eventually resolved, even if the system first has to try many unresponsive
+    name servers.
     """
 
     def __init__(
@@ -76,16 +85,18 @@ class Lookups:
         self._pending: dict[str, asyncio.Future[list[Any]]] = {}
 
     async def __call__(self, host: str) -> list[str]:
-        """Return the addresses of this name, each once, in the system's order.
+        """Return the distinct addresses of this name, in the system's order.
 
-        Raises `OSError` or `UnicodeError` if it has none, and `TimeoutError`.
+        Raises `OSError` or `UnicodeError` if the name can't be resolved, and `TimeoutError` if the
+        lookup is too slow or too many are in progress.
         """
         if host not in self._pending:
             if len(self._pending) >= MAX_PENDING:
                 raise TimeoutError
             started = in_thread(lambda: self._getaddrinfo(host, None, type=socket.SOCK_STREAM))
             self._pending[host] = started
-            # Nobody may wait any more; asyncio logs errors that nobody retrieves.
+            # Retrieve the exception here, since all callers may have timed out. asyncio would
+            # otherwise log it as never retrieved.
             started.add_done_callback(lambda _: self._pending.pop(host).exception())
         lookup = self._pending[host]
         await asyncio.wait((lookup,), timeout=self._timeout)
@@ -103,9 +114,9 @@ class Candidates(NamedTuple):
 
 
 class Resolver:
-    """Looks names up, and filters by `addresses.forbidden` and by the operator's lists.
+    """Resolves names, and filters the addresses by `addresses.forbidden`, `allow` and `deny`.
 
-    An empty `allow` admits everything; `deny` wins over `allow`.
+    An empty `allow` list permits everything. `deny` takes precedence over `allow`.
     """
 
     def __init__(
@@ -120,7 +131,7 @@ class Resolver:
         self._look_up = look_up or Lookups()
 
     async def __call__(self, host: str, *, loopback_allowed: bool) -> Candidates:
-        """Resolve a host name in lower case, or an address, which needs no look-up."""
+        """Resolve and filter `host`, which is either a lowercase host name or an IP address."""
         try:
             addresses = [_address(host)]
         except ValueError:
@@ -154,7 +165,8 @@ class Resolver:
 
 
 def _address(text: str) -> Address:
-    # A scope id, as in fe80::1%eth0, is only for link-local addresses, which are forbidden.
+    # Drop the scope ID, as in fe80::1%eth0. Only link-local addresses have one, and those are
+    # forbidden anyway.
     return ipaddress.ip_address(text.partition("%")[0])
 
 

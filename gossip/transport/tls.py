@@ -1,6 +1,6 @@
-"""TLS contexts: for connections to peers, and for the port of `rungossip`.
+"""TLS contexts for outgoing connections to peers, and for the `rungossip` server.
 
-Both follow their files, so that a renewed certificate needs no restart.
+Both are reloaded when their files change, so a renewed certificate doesn't require a restart.
 """
 
 import asyncio
@@ -21,14 +21,17 @@ from gossip.utils.log import get_logger
 from gossip.utils.secrecy import named_file
 
 if TYPE_CHECKING:
-    # Loaded late, because most nodes have no certificate.
+    # At run time, this is imported only when needed, because most nodes have no certificate.
     from cryptography import x509
 
 WARN_SHARE: Final = 0.1
-"""The final fraction of a certificate's lifetime in which health warns. Tools renew when a third is
-left, so a fixed time would warn of every short-lived certificate."""
+"""The health check warns during this final fraction of a certificate's lifetime.
+
+Renewal tools typically act when a third of the lifetime is left. A fixed warning period would cause
+false alarms for short-lived certificates.
+"""
 WARN_BEFORE: Final = timedelta(days=30)
-"""The longest time for which health warns before a certificate expires."""
+"""The health check never warns earlier than this before a certificate expires."""
 
 _KEY_FAULTS: Final = {
     "KEY_VALUES_MISMATCH": "the key does not belong to the certificate",
@@ -59,7 +62,7 @@ class _Validity(NamedTuple):
 
 
 class _Loaded(NamedTuple):
-    """A context, and the certificates that it presents: its own, then those of the issuers."""
+    """A loaded TLS context and its certificate chain: our certificate first, then its issuers."""
 
     context: ssl.SSLContext
     chain: "list[x509.Certificate]"
@@ -72,8 +75,8 @@ class _Loaded(NamedTuple):
 
     @property
     def warning(self) -> str:
-        """Why clients refuse the chain, or soon will; empty if all is well."""
-        # One that is invalid matters more than one that only expires soon.
+        """A message if a certificate in the chain is invalid or expires soon, and otherwise ""."""
+        # Report an invalid certificate in preference to one that merely expires soon.
         invalid = [each for each in self.chain if not _is_valid(each)]
         for certificate in invalid or self.chain:
             validity = _Validity(certificate.not_valid_before_utc, certificate.not_valid_after_utc)
@@ -93,12 +96,15 @@ def _is_valid(certificate: "x509.Certificate") -> bool:
 
 
 class FollowedTls:
-    """A context that is replaced when its files change. Open connections keep the old one."""
+    """A TLS context that is reloaded when its files change. Open connections keep the old one."""
 
     def __init__(
         self, name: str, paths: Iterable[Path | None], load: Callable[[], _Loaded]
     ) -> None:
-        """`name`: the variable and the file of our certificate. Raises `ConfigurationError`."""
+        """Load the files, or raise `ConfigurationError`.
+
+        `name` identifies our certificate in messages, in the form `SETTING=path`.
+        """
         self._name = name
         self._in_use: _Loaded | None = None
         self._files = WatchedFiles([path for path in paths if path], partial(self._renew, load))
@@ -117,7 +123,7 @@ class FollowedTls:
         return self._files.content.context
 
     def problems(self) -> tuple[str, ...]:
-        """Return why changed files are not used, and whether a certificate expires soon."""
+        """Return health problems: files that couldn't be reloaded, and expiring certificates."""
         loaded = self._files.content
         found = [self._files.problem]
         if warning := loaded.warning:
@@ -159,17 +165,17 @@ class PeerTls:
 
     @property
     def context(self) -> ssl.SSLContext:
-        """Trusts the authorities of the system and of the file, and presents our certificate."""
+        """A context that trusts the system's CAs and `GOSSIP_CA_FILE`, and has our certificate."""
         return self._system_context if self._followed is None else self._followed.context
 
     @cached_property
     def _system_context(self) -> ssl.SSLContext:
-        # Created late and once: reading the system's authorities takes tens of milliseconds, and
-        # many nodes never need them.
+        # Create this context lazily and only once. Loading the system's certificate authorities
+        # takes tens of milliseconds, and many nodes never need them.
         return ssl.create_default_context()
 
     async def follow(self) -> None:
-        """See `FollowedTls.follow`. Returns at once if there are no files."""
+        """Reload the files when they change, until cancelled. Without files, return immediately."""
         if self._followed is not None:
             await self._followed.follow()
 
@@ -221,18 +227,19 @@ def _chain(file: Path) -> "list[x509.Certificate]":
     try:
         with suppress(ValueError, x509.InvalidVersion):
             return x509.load_pem_x509_certificates(file.read_bytes())
-        # Perhaps only an issuer cannot be read.
+        # The unreadable certificate may be an issuer's, so try to parse just the first one.
         return [x509.load_pem_x509_certificate(file.read_bytes())]
     except (OSError, ValueError, x509.InvalidVersion):
-        # OpenSSL reads more forms than `cryptography` does, and we serve them all the same.
+        # OpenSSL accepts more formats than `cryptography` does. Use the certificate anyway, but
+        # warn that its expiry can't be checked.
         _log.warning("tls_problem", detail=f"{file}: cannot tell when its certificate expires")
         return []
 
 
 def _refuse_wrong_order(file: Path, name: str) -> None:
-    """Raise a clear error if an issuer comes before the node's own certificate.
+    """Raise a clear error if an issuer's certificate comes before the node's own.
 
-    OpenSSL compares the key with the first certificate, and would blame the key.
+    OpenSSL compares the key with the first certificate, so its error would wrongly blame the key.
     """
     from cryptography import x509
 

@@ -1,4 +1,4 @@
-"""The dialer with real servers."""
+"""Tests `WebsocketDialer` against real WebSocket servers."""
 
 import asyncio
 import contextlib
@@ -40,7 +40,7 @@ async def peer(handler: Handler = echo, **options: Any) -> AsyncIterator[int]:
 async def dialed(
     port: int, host: str = "127.0.0.1", admission: Admission = Admission.OFF
 ) -> AsyncIterator[tuple[Link, asyncio.Task[None]]]:
-    """Dial a server on this machine; yield the link and the task that serves it."""
+    """Connect to a local server, and yield the link and the task that serves it."""
     hub = Listening()
     dialer = WebsocketDialer(Resolver(), admission=admission)
     serving = asyncio.create_task(dialer(dial(f"ws://{host}:{port}/ws"), hub))
@@ -65,7 +65,7 @@ async def refusal(effect: Dial) -> DialRefused:
     return refused.value
 
 
-async def test_a_link_carries_frames_both_ways() -> None:
+async def test_connection_carries_frames_in_both_directions() -> None:
     async with peer() as port, dialed(port) as (link, _):
         assert link.dialed == f"ws://127.0.0.1:{port}/ws"
         assert link.remote_is_loopback
@@ -79,7 +79,7 @@ async def test_a_link_carries_frames_both_ways() -> None:
     [(Admission.REQUIRE, 2, False), (Admission.REQUIRE, 3, True), (Admission.ACCEPT, 1, True)],
     ids=["greeting and proof", "and then the join", "no proof required"],
 )
-async def test_a_dialed_peer_may_send_much_only_after_its_proof(
+async def test_large_frame_from_peer_is_accepted_only_after_required_authentication(
     admission: Admission, frames: int, arrives: bool
 ) -> None:
     async def respond(connection: ServerConnection) -> None:
@@ -95,7 +95,7 @@ async def test_a_dialed_peer_may_send_much_only_after_its_proof(
         assert (bool(link.frames), bool(link.codes)) == (arrives, not arrives)
 
 
-async def test_the_handshake_names_the_host_and_has_no_credentials() -> None:
+async def test_handshake_has_host_header_and_no_credentials() -> None:
     requests: list[Request] = []
 
     def remember(_: ServerConnection, request: Request) -> None:
@@ -108,7 +108,7 @@ async def test_the_handshake_names_the_host_and_has_no_credentials() -> None:
         assert not {"Authorization", "Origin", "Sec-WebSocket-Extensions"} & set(request.headers)
 
 
-async def test_the_dialer_ignores_proxies_of_the_environment(
+async def test_dialer_ignores_proxy_environment_variables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{free_port()}")
@@ -116,7 +116,7 @@ async def test_the_dialer_ignores_proxies_of_the_environment(
         assert link.codes == []
 
 
-async def test_the_link_gets_the_close_code_of_the_peer() -> None:
+async def test_peer_close_code_is_reported() -> None:
     async def leave(connection: ServerConnection) -> None:
         await connection.close(4409, "duplicate")
 
@@ -125,7 +125,7 @@ async def test_the_link_gets_the_close_code_of_the_peer() -> None:
         assert link.codes == [4409]
 
 
-async def test_the_link_gets_no_close_code_if_the_connection_breaks() -> None:
+async def test_broken_connection_is_reported_without_close_code() -> None:
     async def break_off(connection: ServerConnection) -> None:
         connection.transport.abort()
 
@@ -134,7 +134,7 @@ async def test_the_link_gets_no_close_code_if_the_connection_breaks() -> None:
         assert link.codes == [None]
 
 
-async def test_a_close_follows_all_earlier_frames_and_only_the_first_counts() -> None:
+async def test_close_frame_follows_earlier_frames_and_second_close_is_ignored() -> None:
     received: list[object] = []
 
     async def collect(connection: ServerConnection) -> None:
@@ -153,7 +153,7 @@ async def test_a_close_follows_all_earlier_frames_and_only_the_first_counts() ->
         assert link.codes == [1000]
 
 
-async def test_a_close_does_not_wait_forever_for_a_silent_peer() -> None:
+async def test_close_times_out_if_peer_does_not_respond() -> None:
     connected: list[ServerConnection] = []
 
     async def freeze(connection: ServerConnection) -> None:
@@ -168,7 +168,7 @@ async def test_a_close_does_not_wait_forever_for_a_silent_peer() -> None:
         assert link.codes == [4413]
 
 
-async def test_a_message_larger_than_a_legacy_nodes_state_closes_the_link() -> None:
+async def test_message_over_size_limit_closes_connection() -> None:
     async def state(connection: ServerConnection) -> None:
         await connection.send("x" * MESSAGE_LIMIT)
         await connection.send("x" * (MESSAGE_LIMIT + 1))
@@ -179,7 +179,7 @@ async def test_a_message_larger_than_a_legacy_nodes_state_closes_the_link() -> N
         assert link.codes == [1009]
 
 
-async def test_the_dialer_stops_reading_while_the_node_is_busy() -> None:
+async def test_reading_pauses_while_receive_queue_is_full() -> None:
     sent = 0
 
     async def flood(connection: ServerConnection) -> None:
@@ -205,7 +205,8 @@ async def test_the_dialer_stops_reading_while_the_node_is_busy() -> None:
         before = 0
         while sent != before:
             before = sent
-            # Give every task of both ends many turns; in the end no frame is read any more.
+            # Run the event loop many times. The outer loop ends once the server can't send any
+            # more.
             for _ in range(1_000):
                 await asyncio.sleep(0)
         assert 0 < sent * 65_536 < 16 * 1_048_576
@@ -213,7 +214,7 @@ async def test_the_dialer_stops_reading_while_the_node_is_busy() -> None:
         await asyncio.wait([serving])
 
 
-async def test_a_cancelled_dial_closes_its_connection() -> None:
+async def test_cancelling_dialer_closes_connection() -> None:
     ended = asyncio.Event()
 
     async def wait(connection: ServerConnection) -> None:
@@ -227,12 +228,12 @@ async def test_a_cancelled_dial_closes_its_connection() -> None:
         assert link.codes == [None]
 
 
-async def test_a_closed_port_counts_as_refused() -> None:
+async def test_closed_port_is_reported_as_connection_refused() -> None:
     refused = await refusal(dial(f"ws://127.0.0.1:{free_port()}/ws"))
     assert refused.refused
 
 
-async def test_an_http_error_does_not_count_as_refused() -> None:
+async def test_http_error_is_not_reported_as_connection_refused() -> None:
     def not_found(connection: ServerConnection, _: Request) -> Response:
         return connection.respond(http.HTTPStatus.NOT_FOUND, "")
 
@@ -242,7 +243,7 @@ async def test_an_http_error_does_not_count_as_refused() -> None:
     assert "404" in str(refused)
 
 
-async def test_the_dialer_follows_no_redirect_but_reports_its_target() -> None:
+async def test_redirect_is_not_followed_and_error_includes_target() -> None:
     paths: list[str] = []
 
     def away(connection: ServerConnection, request: Request) -> Response | None:
@@ -259,7 +260,7 @@ async def test_the_dialer_follows_no_redirect_but_reports_its_target() -> None:
     assert str(refused).endswith("HTTP 302 to /elsewhere/ws")
 
 
-async def test_the_dialer_contacts_no_address_that_the_resolver_refuses() -> None:
+async def test_dialer_does_not_connect_to_forbidden_address() -> None:
     asked: list[ServerConnection] = []
     async with peer(asked.append) as port:
         refused = await refusal(dial(f"ws://localhost:{port}/ws", loopback_allowed=False))
@@ -269,7 +270,7 @@ async def test_the_dialer_contacts_no_address_that_the_resolver_refuses() -> Non
 
 
 @pytest.mark.parametrize("talks", [True, False])
-async def test_a_peer_without_pongs_is_dropped_only_if_nothing_else_arrives(
+async def test_peer_without_pongs_is_dropped_only_if_no_other_data_arrives(
     monkeypatch: pytest.MonkeyPatch, talks: bool
 ) -> None:
     monkeypatch.setattr(client, "PING_INTERVAL", 0.1)
@@ -281,7 +282,7 @@ async def test_a_peer_without_pongs_is_dropped_only_if_nothing_else_arrives(
         while not over.is_set():
             if talks:
                 await connection.send("more")
-            # The pace of a slow line.
+            # Simulate a slow network.
             await asyncio.sleep(0.02)
         connection.transport.abort()
 

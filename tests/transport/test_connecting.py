@@ -30,7 +30,7 @@ THERE = "127.0.9.2"
 
 @asynccontextmanager
 async def node(address: str, port: int = 0, **options: object) -> AsyncIterator[int]:
-    """A peer that accepts links."""
+    """Run a WebSocket server that keeps connections open, and yield its port."""
 
     async def stay(connection: ServerConnection) -> None:
         await connection.wait_closed()
@@ -48,7 +48,7 @@ async def linked(
     tls: PeerTls | None = None,
     **options: float,
 ) -> AsyncIterator[Link]:
-    """Dial this name and yield the link."""
+    """Connect to this host name, and yield the open link."""
     hub = Listening()
     dial = Dial(f"ws{'s' if tls else ''}://{host}:{port}/ws", loopback_allowed=True)
     serving = asyncio.create_task(WebsocketDialer(resolver, tls, **options)(dial, hub))
@@ -72,7 +72,7 @@ async def refusal(
     return refused.value
 
 
-async def test_a_silent_address_does_not_delay_the_dial_of_another() -> None:
+async def test_unresponsive_address_does_not_delay_connecting_to_another() -> None:
     async with node(HERE) as port:
         with silent(THERE, port):
             began = time.monotonic()
@@ -80,7 +80,7 @@ async def test_a_silent_address_does_not_delay_the_dial_of_another() -> None:
                 assert time.monotonic() - began < 3
 
 
-async def test_a_silent_address_does_not_delay_a_fetch() -> None:
+async def test_unresponsive_address_does_not_delay_fetch() -> None:
     async with http_peer(sized(b"{}")) as peer:
         with silent(THERE, peer.port):
             effect = Fetch(f"http://all.example:{peer.port}/", loopback_allowed=True, most=100)
@@ -88,23 +88,23 @@ async def test_a_silent_address_does_not_delay_a_fetch() -> None:
             assert await fetcher(effect) == b"{}"
 
 
-async def test_a_slow_look_up_does_not_count_towards_the_timeout_of_the_dial() -> None:
+async def test_slow_dns_lookup_does_not_count_towards_connect_timeout() -> None:
     async with node(HERE) as port, linked(leading_to(HERE, after=1.2), port, timeout=1.0) as link:
         assert link.codes == []
 
 
-async def test_the_dialer_skips_an_address_where_no_node_answers() -> None:
+async def test_dialer_tries_next_address_after_failed_handshake() -> None:
     def not_found(connection: ServerConnection, _: Request) -> Response:
         return connection.respond(404, "")  # type: ignore[arg-type]
 
     async with node(HERE) as port, node(THERE, port, process_request=not_found):
-        # The order of the addresses is random, so one dial would not show it.
+        # Connect several times, because the addresses are tried in random order.
         for _ in range(8):
             async with linked(leading_to(THERE, HERE), port) as link:
                 assert link.codes == []
 
 
-async def test_repeated_dials_of_a_name_reach_all_its_nodes() -> None:
+async def test_repeated_connections_to_host_name_reach_all_addresses() -> None:
     met: set[str] = set()
 
     def remember(connection: ServerConnection, _: Request) -> None:
@@ -124,13 +124,13 @@ async def test_repeated_dials_of_a_name_reach_all_its_nodes() -> None:
     pytest.fail(f"only {met}")
 
 
-async def test_a_dial_of_hundreds_of_addresses_fails_with_one_short_cause() -> None:
+async def test_hundreds_of_refused_addresses_produce_one_short_error() -> None:
     addresses = [f"127.0.8.{number}" for number in range(1, 255)]
     refused = await refusal(f"ws://all.example:{free_port()}/ws", leading_to(*addresses))
     assert (str(refused), refused.refused) == ("connection refused", True)
 
 
-async def test_the_host_header_omits_the_final_dot_of_a_name() -> None:
+async def test_host_header_omits_trailing_dot() -> None:
     hosts: list[str] = []
 
     def remember(_: ServerConnection, request: Request) -> None:
@@ -142,7 +142,7 @@ async def test_the_host_header_omits_the_final_dot_of_a_name() -> None:
         assert hosts == [f"node1.example:{port}"]
 
 
-# The causes of failed dials, as the log and health show them
+# Error messages for failed connection attempts, as shown in the log and the health report
 
 
 @pytest.mark.parametrize(
@@ -152,18 +152,18 @@ async def test_the_host_header_omits_the_final_dot_of_a_name() -> None:
         ("a..example", "no host name: a part of it is empty or too long"),
     ],
 )
-async def test_a_dial_of_an_unusable_host_names_the_cause(host: str, cause: str) -> None:
+async def test_unresolvable_host_error_includes_cause(host: str, cause: str) -> None:
     refused = await refusal(f"ws://{host}:{free_port()}/ws")
     assert (str(refused), refused.refused) == (cause, False)
 
 
-async def test_a_dial_without_an_answer_names_the_timeout() -> None:
+async def test_connect_timeout_error_includes_duration() -> None:
     port = free_port()
     with silent(THERE, port):
         assert str(await refusal(f"ws://{THERE}:{port}/ws", within=0.2)) == "no answer within 0.2 s"
 
 
-async def test_a_dial_answered_by_another_protocol_says_so() -> None:
+async def test_non_http_server_is_reported_as_invalid_http_response() -> None:
     async with http_peer(b"220 mail.example ESMTP\r\n") as peer:
         said = str(await refusal(f"ws://{HERE}:{peer.port}/ws"))
     assert said.startswith("did not receive a valid HTTP response")
@@ -192,7 +192,7 @@ def distrusted(monkeypatch: pytest.MonkeyPatch, file: Path) -> None:
         ),
     ],
 )
-async def test_a_dial_names_what_is_wrong_with_a_certificate(
+async def test_connection_error_describes_certificate_problem(
     trust: Callable[[pytest.MonkeyPatch, Path], None],
     host: str,
     cause: str,
@@ -207,6 +207,6 @@ async def test_a_dial_names_what_is_wrong_with_a_certificate(
         assert str(await refusal(f"wss://{host}:{port}/ws", leading_to(HERE))) == cause
 
 
-async def test_a_tls_dial_to_a_plain_port_fails() -> None:
+async def test_tls_connection_to_plaintext_port_fails() -> None:
     async with node(HERE) as port:
         assert await refusal(f"wss://{HERE}:{port}/ws")

@@ -1,4 +1,4 @@
-"""The fetcher with a real server."""
+"""Tests `HttpFetcher` against a real HTTP server."""
 
 import asyncio
 import ipaddress
@@ -55,24 +55,24 @@ async def refusal(effect: Fetch, fetcher: HttpFetcher | None = None) -> str:
     ],
     ids=["sized", "chunked", "closed", "charset", "informed", "old"],
 )
-async def test_a_fetch_returns_the_whole_body_in_every_valid_framing(said: bytes) -> None:
+async def test_fetch_returns_whole_body_for_each_http_framing(said: bytes) -> None:
     async with http_peer(said) as peer:
         assert await HttpFetcher(Resolver())(fetch(peer.port)) == BODY
 
 
-async def test_a_fetch_closes_a_connection_that_the_peer_keeps_open() -> None:
+async def test_fetch_closes_connection_that_server_keeps_open() -> None:
     async with http_peer(sized(BODY), stays=True) as peer:
         assert await HttpFetcher(Resolver())(fetch(peer.port)) == BODY
         await asyncio.wait_for(peer.gone.wait(), 5)
 
 
-async def test_a_fetch_sends_the_query_of_its_url() -> None:
+async def test_fetch_sends_query_string() -> None:
     async with http_peer(sized(BODY)) as peer:
         await HttpFetcher(Resolver())(Fetch(f"http://127.0.0.1:{peer.port}/a?b=c", True, MOST))
     assert peer.requests[0].startswith(b"GET /a?b=c HTTP/1.1\r\n")
 
 
-async def test_a_fetch_sends_no_headers_beyond_those_it_needs() -> None:
+async def test_fetch_sends_only_required_headers() -> None:
     async with http_peer(sized(BODY)) as peer:
         await HttpFetcher(Resolver())(fetch(peer.port, "localhost"))
     [request] = peer.requests
@@ -86,20 +86,20 @@ async def test_a_fetch_sends_no_headers_beyond_those_it_needs() -> None:
     ]
 
 
-async def test_a_fetch_connects_to_the_address_that_the_resolver_checked() -> None:
+async def test_fetch_connects_to_address_returned_by_resolver() -> None:
     async with http_peer(sized(BODY)) as peer:
         fetcher = HttpFetcher(Pinned("127.0.0.1"))
         assert await fetcher(fetch(peer.port, "peer.invalid")) == BODY
     assert f"\r\nHost: peer.invalid:{peer.port}\r\n".encode() in peer.requests[0]
 
 
-async def test_a_fetch_tries_the_next_address_if_a_port_is_closed() -> None:
+async def test_fetch_tries_next_address_if_port_is_closed() -> None:
     async with http_peer(sized(BODY)) as peer:
         fetcher = HttpFetcher(Pinned("::1", "127.0.0.1"))
         assert await fetcher(fetch(peer.port, "peer.invalid")) == BODY
 
 
-async def test_the_fetcher_ignores_proxies_of_the_environment(
+async def test_fetcher_ignores_proxy_environment_variables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     for name in ("http_proxy", "all_proxy"):
@@ -109,12 +109,12 @@ async def test_the_fetcher_ignores_proxies_of_the_environment(
 
 
 @pytest.mark.parametrize("status", ["204 No Content", "404 Not Found", "500 Oops", "206 Partial"])
-async def test_a_fetch_refuses_any_status_but_200(status: str) -> None:
+async def test_fetch_rejects_status_other_than_200(status: str) -> None:
     async with http_peer(answer(b"", status=status)) as peer:
         assert await refusal(fetch(peer.port)) == f"status {status[:3]}"
 
 
-async def test_a_fetch_follows_no_redirect() -> None:
+async def test_fetch_does_not_follow_redirects() -> None:
     async with http_peer(answer(b"", "Location: /elsewhere", status="302 Found")) as peer:
         assert await refusal(fetch(peer.port)) == "status 302"
     assert len(peer.requests) == 1
@@ -140,7 +140,7 @@ async def test_a_fetch_follows_no_redirect() -> None:
         *("bad-length", "switching", "large-head"),
     ],
 )
-async def test_a_fetch_refuses_an_answer_that_is_not_complete_json_over_http(
+async def test_fetch_rejects_malformed_truncated_or_non_json_response(
     said: bytes, reason: str
 ) -> None:
     async with http_peer(said) as peer:
@@ -148,14 +148,14 @@ async def test_a_fetch_refuses_an_answer_that_is_not_complete_json_over_http(
 
 
 @pytest.mark.parametrize("frame", [sized, chunked, answer])
-async def test_a_body_one_byte_past_the_limit_is_refused(frame: Callable[[bytes], bytes]) -> None:
+async def test_body_one_byte_over_limit_is_rejected(frame: Callable[[bytes], bytes]) -> None:
     async with http_peer(frame(b"x" * MOST)) as peer:
         assert await HttpFetcher(Resolver())(fetch(peer.port)) == b"x" * MOST
     async with http_peer(frame(b"x" * (MOST + 1))) as peer:
         assert await refusal(fetch(peer.port)) == f"over {MOST} bytes"
 
 
-async def test_a_content_length_past_the_limit_is_refused_before_the_body() -> None:
+async def test_content_length_over_limit_is_rejected_before_reading_body() -> None:
     head = answer(b"", f"Content-Length: {MOST + 1}")
     async with http_peer(head, stays=True) as peer:
         assert await refusal(fetch(peer.port)) == f"over {MOST} bytes"
@@ -170,7 +170,7 @@ async def test_a_content_length_past_the_limit_is_refused_before_the_body() -> N
     ],
     ids=["chunked", "closed"],
 )
-async def test_an_endless_body_is_cut_off_at_the_limit(head: bytes, endless: bytes) -> None:
+async def test_endless_body_is_aborted_at_size_limit(head: bytes, endless: bytes) -> None:
     async with http_peer(head, endless=endless) as peer:
         assert await refusal(fetch(peer.port)) == f"over {MOST} bytes"
         await asyncio.wait_for(peer.gone.wait(), 5)
@@ -185,14 +185,14 @@ async def test_an_endless_body_is_cut_off_at_the_limit(head: bytes, endless: byt
     ],
     ids=["nothing", "not-all", "hints"],
 )
-async def test_a_fetch_times_out_and_closes_the_connection(said: bytes, endless: bytes) -> None:
+async def test_fetch_timeout_closes_connection(said: bytes, endless: bytes) -> None:
     async with http_peer(said, stays=True, endless=endless) as peer:
         fetcher = HttpFetcher(Resolver(), timeout=0.1)
         assert await refusal(fetch(peer.port), fetcher) == "timed out"
         await asyncio.wait_for(peer.gone.wait(), 5)
 
 
-async def test_a_connection_reset_by_the_peer_is_reported_as_such() -> None:
+async def test_connection_reset_is_reported_as_broken_off() -> None:
     async def reset(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
         # With a linger time of zero, a close sends a reset.
@@ -205,7 +205,7 @@ async def test_a_connection_reset_by_the_peer_is_reported_as_such() -> None:
         assert (await refusal(fetch(port))).startswith("broke off: ")
 
 
-async def test_a_cancelled_fetch_closes_its_connection() -> None:
+async def test_cancelled_fetch_closes_connection() -> None:
     async with http_peer(b"", stays=True) as peer:
         fetching = asyncio.ensure_future(HttpFetcher(Resolver())(fetch(peer.port)))
         await until(lambda: peer.requests)
@@ -215,7 +215,7 @@ async def test_a_cancelled_fetch_closes_its_connection() -> None:
         await asyncio.wait_for(peer.gone.wait(), 5)
 
 
-async def test_a_body_in_many_chunks_leaves_other_tasks_their_turns() -> None:
+async def test_parsing_many_small_chunks_yields_to_event_loop() -> None:
     turns = 0
 
     async def count() -> None:
@@ -237,7 +237,7 @@ async def test_a_body_in_many_chunks_leaves_other_tasks_their_turns() -> None:
     ("loopback_allowed", "deny", "reason"),
     [(False, [], "loopback"), (True, ["localhost"], "GOSSIP_DIAL_DENY")],
 )
-async def test_the_fetcher_contacts_no_address_that_the_resolver_refuses(
+async def test_fetcher_does_not_connect_to_forbidden_address(
     loopback_allowed: bool, deny: list[HostRule], reason: str
 ) -> None:
     async with http_peer(sized(BODY)) as peer:

@@ -1,4 +1,4 @@
-"""Fetches of a large state over a slow line."""
+"""Tests large downloads over a slow network."""
 
 import asyncio
 
@@ -9,7 +9,7 @@ from tests.support.http_peer import answer, sized
 from tests.support.runtime import until
 
 
-async def test_the_timeout_of_a_fetch_grows_with_the_size_of_the_answer() -> None:
+async def test_fetch_timeout_grows_with_bytes_received() -> None:
     part = b"x" * SLOWEST
     head = answer(b"", f"Content-Length: {2 * len(part)}")
 
@@ -28,7 +28,7 @@ async def test_the_timeout_of_a_fetch_grows_with_the_size_of_the_answer() -> Non
         assert await HttpFetcher(Resolver(), timeout=0.5)(fetch) == 2 * part
 
 
-async def test_large_answers_take_turns_and_do_not_delay_a_small_one() -> None:
+async def test_stalled_large_downloads_do_not_block_small_fetch() -> None:
     go_on, size = asyncio.Event(), LARGE + 2 * SLOWEST
     arrived = 0
 

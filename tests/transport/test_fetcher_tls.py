@@ -1,4 +1,4 @@
-"""The fetcher with a real server that has a certificate."""
+"""Tests `HttpFetcher` against a real HTTPS server."""
 
 import ssl
 from pathlib import Path
@@ -23,7 +23,7 @@ def tls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ssl.SSLContext:
     return context
 
 
-async def test_a_tls_fetch_sends_the_host_name_of_the_url(tls: ssl.SSLContext) -> None:
+async def test_https_fetch_sends_url_host_name_as_sni(tls: ssl.SSLContext) -> None:
     names: list[str | None] = []
 
     def remember(_: ssl.SSLObject, name: str | None, __: ssl.SSLContext) -> None:
@@ -37,7 +37,7 @@ async def test_a_tls_fetch_sends_the_host_name_of_the_url(tls: ssl.SSLContext) -
 
 
 @pytest.mark.parametrize("host", ["other.invalid", "127.0.0.1"])
-async def test_a_certificate_for_another_name_is_refused(tls: ssl.SSLContext, host: str) -> None:
+async def test_certificate_for_wrong_host_name_is_rejected(tls: ssl.SSLContext, host: str) -> None:
     async with http_peer(sized(BODY), tls=tls) as peer:
         effect = Fetch(f"https://{host}:{peer.port}/", loopback_allowed=True, most=MOST)
         with pytest.raises(FetchRefused, match="certificate"):

@@ -15,13 +15,13 @@ async def resolve(
     return await Resolver(**lists)(host, loopback_allowed=loopback_allowed)
 
 
-async def test_a_host_name_resolves_to_its_addresses() -> None:
+async def test_host_name_resolves_to_addresses() -> None:
     admitted, _ = await resolve("localhost")
     assert admitted
     assert all(address.is_loopback for address in admitted)
 
 
-async def test_an_ip_address_needs_no_look_up() -> None:
+async def test_ip_address_skips_dns_lookup() -> None:
     async def look_up(host: str) -> list[str]:
         raise AssertionError(host)
 
@@ -30,7 +30,7 @@ async def test_an_ip_address_needs_no_look_up() -> None:
         assert found == ([ipaddress.ip_address(host)], [])
 
 
-async def test_a_rule_for_a_name_covers_the_name_with_a_final_dot() -> None:
+async def test_deny_rule_matches_host_name_with_trailing_dot() -> None:
     async def look_up(host: str) -> list[str]:
         assert host == "peer.example."
         return ["192.0.2.1"]
@@ -40,7 +40,7 @@ async def test_a_rule_for_a_name_covers_the_name_with_a_final_dot() -> None:
 
 
 @pytest.mark.parametrize("host", ["node.invalid", "a" * 64 + ".example", "a..example"])
-async def test_a_name_without_addresses_is_refused(host: str) -> None:
+async def test_unresolvable_name_is_rejected(host: str) -> None:
     admitted, [refusal] = await resolve(host)
     assert admitted == []
     assert refusal
@@ -63,23 +63,23 @@ async def test_link_local_multicast_and_unspecified_addresses_are_always_refused
 
 
 @pytest.mark.parametrize("denied", [LOOPBACK, "127.0.0.1"])
-async def test_an_address_in_gossip_dial_deny_is_refused(denied: HostRule) -> None:
+async def test_address_in_gossip_dial_deny_is_rejected(denied: HostRule) -> None:
     admitted, refusals = await resolve("127.0.0.1", allow=["127.0.0.1", LOOPBACK], deny=[denied])
     assert (admitted, refusals) == ([], ["127.0.0.1: in GOSSIP_DIAL_DENY"])
 
 
-async def test_a_denied_ipv4_network_covers_its_ipv4_mapped_ipv6_addresses() -> None:
+async def test_denied_ipv4_network_covers_ipv4_mapped_ipv6_addresses() -> None:
     admitted, [refusal] = await resolve("::ffff:127.0.0.1", deny=[LOOPBACK])
     assert admitted == []
     assert "GOSSIP_DIAL_DENY" in refusal
 
 
 @pytest.mark.parametrize("allowed", [ELSEWHERE, "other.example"])
-async def test_an_address_outside_gossip_dial_allow_is_refused(allowed: HostRule) -> None:
+async def test_address_outside_gossip_dial_allow_is_rejected(allowed: HostRule) -> None:
     admitted, refusals = await resolve("127.0.0.1", allow=[allowed])
     assert (admitted, refusals) == ([], ["127.0.0.1: not in GOSSIP_DIAL_ALLOW"])
 
 
 @pytest.mark.parametrize("allowed", [LOOPBACK, "127.0.0.1"])
-async def test_an_address_in_gossip_dial_allow_is_admitted(allowed: HostRule) -> None:
+async def test_address_in_gossip_dial_allow_is_accepted(allowed: HostRule) -> None:
     assert (await resolve("127.0.0.1", allow=[ELSEWHERE, allowed])).refusals == []

@@ -1,4 +1,4 @@
-"""The causes of failed dials, as an operator reads them."""
+"""Tests the error messages that operators see for failed connection attempts."""
 
 import socket
 
@@ -32,7 +32,7 @@ from gossip.transport.resolver import cause
         (ConnectionError("said \x1b[31m" + "x" * 1_000), "said ?[31m" + "x" * 190),
     ],
 )
-def test_a_cause_is_short_without_addresses_or_control_characters(
+def test_connection_error_text_is_short_without_addresses_or_control_characters(
     error: Exception, said: str
 ) -> None:
     assert cause(error) == said

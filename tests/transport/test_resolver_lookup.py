@@ -13,7 +13,7 @@ from tests.support.runtime import until
 
 
 class Server:
-    """A name server that answers when the test says so."""
+    """A fake `getaddrinfo` that blocks until the test sets `answers`."""
 
     def __init__(self) -> None:
         self.asked: list[str] = []
@@ -25,18 +25,18 @@ class Server:
         return [(2, 1, 6, "", ("192.0.2.1", 0)), (2, 1, 6, "", ("192.0.2.1", 0))]
 
 
-async def test_a_look_up_returns_each_address_once() -> None:
+async def test_lookup_removes_duplicate_addresses() -> None:
     server = Server()
     server.answers.set()
     assert await Lookups(server)("a.example") == ["192.0.2.1"]
 
 
-async def test_silent_name_servers_do_not_block_the_default_thread_pool() -> None:
+async def test_unresponsive_name_servers_do_not_block_default_thread_pool() -> None:
     server = Server()
     look_up = Lookups(server)
     pending = [asyncio.create_task(look_up(f"{number}.example")) for number in range(MAX_PENDING)]
     await until(lambda: len(server.asked) == MAX_PENDING)
-    # The default thread pool prepares pages, logins and static files.
+    # The default thread pool must stay available, because it serves pages, logins and static files.
     assert await asyncio.wait_for(asyncio.to_thread(lambda: "served"), 5) == "served"
     with pytest.raises(TimeoutError):
         await look_up("one.too.many.example")
@@ -45,7 +45,7 @@ async def test_silent_name_servers_do_not_block_the_default_thread_pool() -> Non
     assert await look_up("one.too.many.example") == ["192.0.2.1"]
 
 
-async def test_a_repeated_look_up_gets_the_answer_that_came_too_late_before() -> None:
+async def test_retry_after_timeout_reuses_lookup_in_progress() -> None:
     server = Server()
     look_up = Lookups(server, timeout=0.05)
     for _ in range(3):
@@ -64,7 +64,7 @@ async def test_a_repeated_look_up_gets_the_answer_that_came_too_late_before() ->
     assert await asyncio.wait_for(found(), 5) == ["192.0.2.1"]
 
 
-async def test_a_name_is_looked_up_again_after_the_system_had_no_thread_for_it(
+async def test_lookup_can_be_retried_after_thread_fails_to_start(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     server = Server()
@@ -81,7 +81,7 @@ async def test_a_name_is_looked_up_again_after_the_system_had_no_thread_for_it(
     assert await look_up("a.example") == ["192.0.2.1"]
 
 
-def test_an_unfinished_look_up_does_not_delay_the_end_of_the_process() -> None:
+def test_hung_lookup_does_not_delay_process_exit() -> None:
     program = """
 import asyncio, time
 from gossip.transport.resolver import Lookups

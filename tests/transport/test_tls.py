@@ -1,4 +1,4 @@
-"""Peers with a certificate from an authority that the system does not trust."""
+"""Tests private certificate authorities, client certificates, reloading and expiry warnings."""
 
 import asyncio
 import datetime as dt
@@ -69,25 +69,21 @@ async def peer(file: Path) -> AsyncIterator[int]:
         yield port
 
 
-async def test_links_trust_the_authorities_of_the_file_and_of_the_system(
-    known: Path, own: Path
-) -> None:
+async def test_websocket_trusts_ca_file_and_system_authorities(known: Path, own: Path) -> None:
     tls = PeerTls(own)
     for name, file in (("own.example", own), ("known.example", known)):
         async with peer(file) as port, linked(leading_to(HERE), port, name, tls=tls) as link:
             assert link.dialed == f"wss://{name}:{port}/ws"
 
 
-async def test_a_link_to_an_unknown_authority_fails_without_the_file(own: Path) -> None:
+async def test_websocket_rejects_private_authority_without_ca_file(own: Path) -> None:
     async with peer(own) as port:
         with pytest.raises(DialRefused, match="GOSSIP_CA_FILE can name its authority"):
             async with linked(leading_to(HERE), port, "own.example", tls=PeerTls()):
                 pass
 
 
-async def test_fetches_trust_the_authorities_of_the_file_and_of_the_system(
-    known: Path, own: Path
-) -> None:
+async def test_fetch_trusts_ca_file_and_system_authorities(known: Path, own: Path) -> None:
     fetcher = HttpFetcher(leading_to(HERE), PeerTls(own))
     for name, file in (("own.example", own), ("known.example", known)):
         async with http_peer(sized(b"{}"), tls=serving(file)) as there:
@@ -95,14 +91,14 @@ async def test_fetches_trust_the_authorities_of_the_file_and_of_the_system(
             assert await fetcher(Fetch(url, loopback_allowed=True, most=100)) == b"{}"
 
 
-async def test_a_fetch_from_an_unknown_authority_fails_without_the_file(own: Path) -> None:
+async def test_fetch_rejects_private_authority_without_ca_file(own: Path) -> None:
     async with http_peer(sized(b"{}"), tls=serving(own)) as there:
         url = f"https://own.example:{there.port}/"
         with pytest.raises(FetchRefused, match="GOSSIP_CA_FILE can name its authority"):
             await HttpFetcher(leading_to(HERE))(Fetch(url, loopback_allowed=True, most=100))
 
 
-async def test_a_certificate_from_the_file_must_match_the_host_name(own: Path) -> None:
+async def test_certificate_trusted_by_ca_file_must_match_host_name(own: Path) -> None:
     async with peer(own) as port:
         with pytest.raises(DialRefused, match=r"not valid for 'other\.example'"):
             async with linked(leading_to(HERE), port, "other.example", tls=PeerTls(own)):
@@ -120,7 +116,7 @@ async def test_a_certificate_from_the_file_must_match_the_host_name(own: Path) -
         ("{whole}{damaged}", "a certificate in it is damaged"),
     ],
 )
-def test_a_ca_file_without_valid_certificates_is_refused(
+def test_ca_file_without_valid_certificates_is_rejected(
     tmp_path: Path, own: Path, content: str | None, fault: str
 ) -> None:
     file = tmp_path / "authorities.pem"
@@ -138,7 +134,7 @@ def test_a_ca_file_without_valid_certificates_is_refused(
     assert str(refused.value) == f"GOSSIP_CA_FILE={file}: {fault}"
 
 
-def test_a_client_certificate_needs_its_own_key_without_a_password(
+def test_client_certificate_requires_matching_unencrypted_key(
     tmp_path: Path, own: Path, known: Path
 ) -> None:
     key, mark, certificate = own.read_text().partition("-----BEGIN CERTIFICATE")
@@ -176,7 +172,9 @@ async def following(tls: PeerTls) -> AsyncIterator[None]:
 
 
 @pytest.mark.parametrize("renewed", ["authority", "client"])
-async def test_new_links_use_a_renewed_file(tmp_path: Path, own: Path, renewed: str) -> None:
+async def test_new_connections_use_renewed_certificate_files(
+    tmp_path: Path, own: Path, renewed: str
+) -> None:
     client = certified("client", tmp_path)
     tls = PeerTls(own, client)
     before = tls.context
@@ -205,7 +203,7 @@ async def test_new_links_use_a_renewed_file(tmp_path: Path, own: Path, renewed: 
         (2, -1, "expired"),
     ],
 )
-def test_the_last_tenth_of_a_lifetime_is_reported_but_at_most_thirty_days(
+def test_expiry_warning_covers_last_tenth_of_lifetime_up_to_thirty_days(
     tmp_path: Path, age: int, left: int, verb: str
 ) -> None:
     file = certified("localhost", tmp_path, age=age, left=left)
@@ -257,7 +255,11 @@ async def test_public_ca_bundle_loads_without_warnings() -> None:
 
 
 def chain(folder: Path, own: tuple[int, int], issuer: tuple[int, int], order: int = 1) -> Path:
-    """Write a key, its certificate and that of the issuer, each with its age and its hours left."""
+    """Write a PEM file with a key, its certificate and the issuer's certificate.
+
+    `own` and `issuer` give each certificate's age and remaining lifetime in hours. Pass `order=-1`
+    to put the issuer's certificate first.
+    """
     now, texts = dt.datetime.now(dt.UTC), []
     signer, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
     authority, name = map(x509.Name.from_rfc4514_string, ("CN=issuer", "CN=localhost"))
@@ -280,7 +282,7 @@ INVALID = {
 
 
 @pytest.mark.parametrize("fault", INVALID)
-async def test_an_invalid_chain_is_reported_and_replaces_no_valid_one(
+async def test_invalid_certificate_chain_is_reported_and_does_not_replace_valid_chain(
     tmp_path: Path, fault: str
 ) -> None:
     tls = PeerTls(certificate=chain(tmp_path, *INVALID[fault]))
@@ -294,18 +296,20 @@ async def test_an_invalid_chain_is_reported_and_replaces_no_valid_one(
         assert tls.context is good
 
 
-def test_a_chain_in_the_wrong_order_is_not_blamed_on_the_key(tmp_path: Path) -> None:
+def test_misordered_certificate_chain_error_mentions_wrong_order(tmp_path: Path) -> None:
     file = chain(tmp_path, VALID, VALID, order=-1)
     for load in (lambda: server_tls(file, file)), (lambda: PeerTls(certificate=file)):
         with pytest.raises(ConfigurationError, match=r"CERT_FILE=.*in the wrong order"):
             load()
 
 
-async def test_an_expiry_is_logged_once_and_reported_until_the_renewal(tmp_path: Path) -> None:
+async def test_expiring_certificate_is_logged_once_and_reported_until_renewed(
+    tmp_path: Path,
+) -> None:
     tls = PeerTls(certificate=certified("client", tmp_path, age=100))
     with capture_logs() as logs:
         async with following(tls):
-            # Health changes before the log has its line, so each step waits for both.
+            # The health report changes before the log line is written, so wait for both.
             await until(lambda: len(logs) == 1 and process_problems())
             certified("client", tmp_path)
             await until(lambda: len(logs) == 2 and not process_problems())
@@ -316,14 +320,14 @@ async def test_an_expiry_is_logged_once_and_reported_until_the_renewal(tmp_path:
     assert process_problems() == ()
 
 
-def test_a_certificate_that_only_openssl_reads_is_served_with_a_warning(own: Path) -> None:
+def test_certificate_that_only_openssl_can_parse_is_used_with_warning(own: Path) -> None:
     own.write_text(own.read_text().replace(" CERTIFICATE-", " TRUSTED CERTIFICATE-"))
     with capture_logs() as logs:
         assert server_tls(own, None).problems() == ()
     assert [each["detail"] for each in logs] == [f"{own}: cannot tell when its certificate expires"]
 
 
-def test_health_names_an_expiring_client_certificate_and_the_node_stays_ready(
+def test_expiring_client_certificate_appears_in_health_and_node_stays_ready(
     tmp_path: Path,
 ) -> None:
     settings = {"GOSSIP_CLIENT_CERT_FILE": str(certified("client", tmp_path, age=100))}

@@ -1,4 +1,7 @@
-"""The promises of `gossip.runtime.ports.Journal`. Add another implementation to `store`."""
+"""Contract tests for `gossip.runtime.ports.Journal`.
+
+To test another implementation, add it to the `store` fixture.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -27,7 +30,7 @@ from tests.support.frames import entry
 
 
 class Store(Protocol):
-    """The storage of a journal, as a test sees it."""
+    """The database behind a journal, with methods that let a test inspect it or make it fail."""
 
     def open(self, committed: Committed, failed: Failed, bound: int) -> Journal:
         """Open a journal on this store, in the running event loop."""
@@ -36,7 +39,7 @@ class Store(Protocol):
         """Make the store fail until the context ends."""
 
     async def take_over(self) -> None:
-        """Let another process take over the node: open journals end, new ones work."""
+        """Simulate a takeover by another process, after which only newly opened journals work."""
 
     async def entries(self) -> dict[str, Entry]:
         """Return the stored entries by key, as another process would find them now."""
@@ -51,7 +54,7 @@ class Store(Protocol):
         """Return the stored incarnation."""
 
     async def sync_status(self) -> SyncStatus:
-        """Return the standing that the next start finds. Open journals end."""
+        """Return the sync status that the next startup would load. This ends all open journals."""
 
 
 class DatabaseStore:
@@ -67,7 +70,10 @@ class DatabaseStore:
         self._epoch = (await self._begin_epoch()).epoch
 
     async def _begin_epoch(self) -> Epoch:
-        """Try again while a journal has the lock, for which these connections hardly wait."""
+        """Begin a new epoch, retrying while a journal holds the database lock.
+
+        The test connections have a very short lock timeout.
+        """
         async with asyncio.timeout(30):
             while True:
                 try:
@@ -94,7 +100,7 @@ class DatabaseStore:
 
 
 class Writers:
-    """The writers that wait for commits, and the journal that answers them."""
+    """Opens a journal, and records the result that it reports for each commit."""
 
     def __init__(self, store: Store, bound: int = 1_000) -> None:
         self.answers: list[tuple[int, str | None]] = []
@@ -121,7 +127,7 @@ FILE = "gossip.sqlite3"
 
 @pytest.fixture(scope="module")
 def migrated(tmp_path_factory: pytest.TempPathFactory, django_db_blocker: DjangoDbBlocker) -> Path:
-    """A directory with an empty SQLite database. A copy takes less time than the migrations."""
+    """A directory with a migrated SQLite database. Copying it is faster than migrating again."""
     directory = tmp_path_factory.mktemp("migrated")
     with django_db_blocker.unblock(), database_at(directory / FILE) as alias:
         prepare_database(alias=alias)
@@ -134,7 +140,8 @@ def store(
     django_db_blocker: DjangoDbBlocker,
     monkeypatch: pytest.MonkeyPatch,
 ) -> Iterator[Store]:
-    # No store hangs here, but on a busy machine `close` would give up on a slow one.
+    # Raise the close timeout. No database hangs in these tests, but on a busy machine `close` could
+    # give up on a slow one.
     monkeypatch.setattr("gossip.stores.journal.CLOSING", 30.0)
     with django_db_blocker.unblock(), ExitStack() as opened:
         if request.param == "sqlite":
@@ -149,7 +156,7 @@ def store(
             yield DatabaseStore(alias, partial(locked_on, url))
 
 
-async def test_each_commit_is_answered_once_and_in_order(store: Store) -> None:
+async def test_each_commit_is_acknowledged_once_in_order(store: Store) -> None:
     writers = Writers(store)
     for request in range(2_000):
         writers.commit(request, entry(f"key-{request % 700}", 1 + request))
@@ -160,13 +167,14 @@ async def test_each_commit_is_answered_once_and_in_order(store: Store) -> None:
     assert {stored[key].version for key in stored} == set(range(1_301, 2_001))
 
 
-async def test_the_entries_of_one_commit_are_stored_all_or_none(store: Store) -> None:
+async def test_commit_of_several_entries_is_atomic(store: Store) -> None:
     writers = Writers(store)
     many = {f"key-{number}": entry(f"key-{number}") for number in range(1_000)}
     writers.commit(1, *many.values())
     await writers.answered(1)
     assert await store.entries() == many
-    # No database takes the last version, so the transaction fails after its first row.
+    # The second entry's version overflows the integer column, so the transaction fails after its
+    # first row.
     writers.commit(2, entry("first"), entry("last", 2**63))
     await writers.answered(2)
     await writers.journal.close()
@@ -177,7 +185,7 @@ async def test_the_entries_of_one_commit_are_stored_all_or_none(store: Store) ->
     assert await store.entries() == many
 
 
-async def test_a_delete_is_stored_as_a_tombstone(store: Store) -> None:
+async def test_delete_is_stored_as_tombstone(store: Store) -> None:
     writers = Writers(store)
     writers.commit(1, entry("k", 1))
     writers.commit(2, entry("k", 2, None))
@@ -186,7 +194,7 @@ async def test_a_delete_is_stored_as_a_tombstone(store: Store) -> None:
     await writers.journal.close()
 
 
-async def test_a_commit_does_not_replace_a_later_version(store: Store) -> None:
+async def test_commit_does_not_overwrite_newer_version(store: Store) -> None:
     writers = Writers(store)
     writers.journal.store_entry(entry("k", 9))
     writers.commit(1, entry("k", 5))
@@ -195,7 +203,7 @@ async def test_a_commit_does_not_replace_a_later_version(store: Store) -> None:
     assert await store.entries() == {"k": entry("k", 9)}
 
 
-async def test_learned_entries_and_members_are_stored_in_the_background(store: Store) -> None:
+async def test_queued_entries_and_members_are_stored_in_background(store: Store) -> None:
     writers = Writers(store)
     for version in (1, 2, 3):
         writers.journal.store_entry(entry("k", version))
@@ -209,7 +217,7 @@ async def test_learned_entries_and_members_are_stored_in_the_background(store: S
     await writers.journal.close()
 
 
-async def test_a_standing_is_reported_once_it_and_all_earlier_entries_are_stored(
+async def test_sync_status_callback_runs_after_earlier_entries_are_stored(
     store: Store,
 ) -> None:
     writers, sync_status = Writers(store), SyncStatus(floor=7, contact=9, withheld=("a\x00", "ü"))
@@ -225,7 +233,7 @@ async def test_a_standing_is_reported_once_it_and_all_earlier_entries_are_stored
     assert await store.sync_status() == sync_status
 
 
-async def test_the_latest_standing_is_stored_once_the_store_works_again(store: Store) -> None:
+async def test_latest_sync_status_is_stored_after_database_recovers(store: Store) -> None:
     writers = Writers(store)
     reported: list[SyncStatus] = []
     with store.failing():
@@ -238,7 +246,7 @@ async def test_the_latest_standing_is_stored_once_the_store_works_again(store: S
     assert reported[-1] == await store.sync_status() == SyncStatus(floor=2)
 
 
-async def test_a_forgotten_member_is_removed(store: Store) -> None:
+async def test_forget_peer_deletes_stored_member(store: Store) -> None:
     writers = Writers(store)
     writers.journal.store_peer(PeerRecord(node_id="a"))
     await until(lambda: writers.journal.backlog == 0)
@@ -247,7 +255,7 @@ async def test_a_forgotten_member_is_removed(store: Store) -> None:
     assert await store.peers() == []
 
 
-async def test_the_store_drops_records_that_are_too_old_for_the_history(store: Store) -> None:
+async def test_history_records_beyond_max_records_are_deleted(store: Store) -> None:
     writers = Writers(store)
     old, last = Record(1, 5, "started"), 1 + MAX_RECORDS
     records = [Record(last - 1, 6, "trouble", "clock", "", "2 s"), Record(last, 7, "stopped")]
@@ -257,7 +265,7 @@ async def test_the_store_drops_records_that_are_too_old_for_the_history(store: S
     assert await store.history() == records
 
 
-async def test_while_the_store_fails_the_latest_records_of_the_history_wait(store: Store) -> None:
+async def test_newest_history_records_are_kept_during_database_failure(store: Store) -> None:
     writers = Writers(store)
     with store.failing():
         for number in range(1, RECORDS + 3):
@@ -267,24 +275,25 @@ async def test_while_the_store_fails_the_latest_records_of_the_history_wait(stor
     await until(lambda: writers.journal.backlog == 0)
     await writers.journal.close()
     kept = [record.number for record in await store.history()]
-    # The first records may have been on their way to the store already.
+    # Check only the newest records. The oldest may already have been in a transaction, and so have
+    # escaped being dropped.
     assert kept[-RECORDS:] == [*range(3, RECORDS + 3)]
 
 
-async def test_the_backlog_counts_each_key_and_member_once(store: Store) -> None:
+async def test_backlog_counts_each_key_and_member_once(store: Store) -> None:
     writers = Writers(store)
     with store.failing():
         for _ in range(2):
             writers.journal.store_entry(entry("k"))
             writers.journal.store_peer(PeerRecord(node_id="a"))
             writers.journal.forget_peer("b")
-        # What a transaction has taken in between counts by itself, until that has failed.
+        # Items in a running transaction are counted separately, so wait until it has failed.
         await until(lambda: writers.journal.backlog == 3)
     await writers.journal.close()
     assert writers.journal.backlog == 0
 
 
-async def test_a_write_that_fails_with_the_store_is_answered_and_never_stored(store: Store) -> None:
+async def test_commit_during_database_failure_fails_and_is_not_retried(store: Store) -> None:
     writers = Writers(store)
     with store.failing():
         writers.commit(1, entry("mine"))
@@ -298,7 +307,9 @@ async def test_a_write_that_fails_with_the_store_is_answered_and_never_stored(st
     assert await store.entries() == {"later": entry("later")}
 
 
-async def test_entries_learned_while_the_store_fails_are_stored_once_it_works(store: Store) -> None:
+async def test_entries_queued_during_database_failure_are_stored_after_recovery(
+    store: Store,
+) -> None:
     writers = Writers(store)
     with store.failing():
         writers.journal.store_entry(entry("learned"))
@@ -313,7 +324,7 @@ async def test_entries_learned_while_the_store_fails_are_stored_once_it_works(st
     await writers.journal.close()
 
 
-async def test_a_forgotten_tombstone_is_removed_unless_a_later_entry_replaced_it(
+async def test_forget_entry_deletes_tombstone_unless_newer_entry_replaced_it(
     store: Store,
 ) -> None:
     writers = Writers(store)
@@ -327,7 +338,7 @@ async def test_a_forgotten_tombstone_is_removed_unless_a_later_entry_replaced_it
     await writers.journal.close()
 
 
-async def test_tombstones_forgotten_while_the_store_fails_are_removed_once_it_works(
+async def test_forget_entry_is_retried_after_database_recovers(
     store: Store,
 ) -> None:
     writers = Writers(store)
@@ -344,7 +355,7 @@ async def test_tombstones_forgotten_while_the_store_fails_are_removed_once_it_wo
     await writers.journal.close()
 
 
-async def test_the_journal_notices_by_itself_that_the_store_works_again(store: Store) -> None:
+async def test_journal_error_clears_after_recovery_without_new_writes(store: Store) -> None:
     writers = Writers(store)
     with store.failing():
         writers.commit(1, entry("mine"))
@@ -354,7 +365,7 @@ async def test_the_journal_notices_by_itself_that_the_store_works_again(store: S
     await writers.journal.close()
 
 
-async def test_a_backlog_below_its_bound_has_room(store: Store) -> None:
+async def test_wait_for_room_returns_while_backlog_is_below_limit(store: Store) -> None:
     writers = Writers(store, bound=10)
     with store.failing():
         for number in range(9):
@@ -364,12 +375,13 @@ async def test_a_backlog_below_its_bound_has_room(store: Store) -> None:
     await writers.journal.close()
 
 
-async def test_a_backlog_at_its_bound_has_no_room_until_the_store_works(store: Store) -> None:
+async def test_wait_for_room_blocks_on_full_backlog_until_database_recovers(store: Store) -> None:
     writers = Writers(store, bound=10)
     with store.failing():
         for number in range(10):
             writers.journal.store_entry(entry(f"key-{number}"))
-        # The answer shows that the journal has tried to store them and failed.
+        # Wait for a commit to fail, which shows that the journal has also tried to store the
+        # backlog.
         writers.commit(1, entry("mine"))
         await writers.answered(1)
         waiting = asyncio.create_task(writers.journal.wait_for_room())
@@ -382,7 +394,7 @@ async def test_a_backlog_at_its_bound_has_no_room_until_the_store_works(store: S
     assert len(await store.entries()) == 10
 
 
-async def test_close_stores_the_whole_backlog_first(store: Store) -> None:
+async def test_close_flushes_entire_backlog(store: Store) -> None:
     writers = Writers(store)
     for number in range(2_500):
         writers.journal.store_entry(entry(f"key-{number}"))
@@ -393,7 +405,9 @@ async def test_close_stores_the_whole_backlog_first(store: Store) -> None:
     await asyncio.wait_for(writers.journal.wait_ended(), 20)
 
 
-async def test_close_answers_all_writes_and_ends_even_if_the_store_fails(store: Store) -> None:
+async def test_close_during_database_failure_fails_pending_commits_and_returns(
+    store: Store,
+) -> None:
     writers = Writers(store)
     with store.failing():
         writers.journal.store_entry(entry("learned"))
@@ -403,7 +417,7 @@ async def test_close_answers_all_writes_and_ends_even_if_the_store_fails(store: 
     assert await store.entries() == {}
 
 
-async def test_a_closed_journal_refuses_writes_and_can_be_closed_again(store: Store) -> None:
+async def test_closed_journal_rejects_writes_and_close_is_idempotent(store: Store) -> None:
     writers = Writers(store)
     await writers.journal.close()
     writers.commit(1, entry("k"))
@@ -437,7 +451,7 @@ async def with_a_past(store: Store) -> Writers:
 
 
 async def held(store: Store) -> object:
-    """Return all that the store has."""
+    """Return the entire contents of the database, for comparison."""
     incarnation = await store.incarnation()
     return await store.entries(), await store.peers(), await store.history(), incarnation
 
@@ -449,7 +463,7 @@ async def ended(journal: Journal) -> EpochOver:
     return over.value
 
 
-async def test_a_journal_with_an_old_epoch_changes_nothing_in_the_store(store: Store) -> None:
+async def test_journal_cannot_modify_database_after_takeover(store: Store) -> None:
     await (await with_a_past(store)).journal.close()
     old = {deed: Writers(store) for deed in DEEDS}
     await store.take_over()
@@ -466,12 +480,13 @@ async def test_a_journal_with_an_old_epoch_changes_nothing_in_the_store(store: S
         assert await held(store) == before, deed
 
 
-async def test_after_a_takeover_only_the_new_journal_stores_entries(store: Store) -> None:
+async def test_only_new_journal_stores_entries_after_takeover(store: Store) -> None:
     old = await with_a_past(store)
     await store.take_over()
     new = Writers(store)
     new.commit(1, entry("mine"))
-    # One after the other: in these tests a journal hardly waits for a lock.
+    # Let the new journal finish before the old one writes, because the lock timeout is very short
+    # in these tests.
     await new.answered(1)
     old.commit(1, entry("lost"))
     await ended(old.journal)
@@ -481,7 +496,7 @@ async def test_after_a_takeover_only_the_new_journal_stores_entries(store: Store
     assert (await store.entries()).keys() == {"there", "gone", "mine", "learned"}
 
 
-async def test_a_backlog_from_before_a_takeover_is_never_stored(store: Store) -> None:
+async def test_old_journal_does_not_flush_backlog_after_takeover(store: Store) -> None:
     writers = await with_a_past(store)
     with store.failing():
         for deed in DEEDS.values():
@@ -498,7 +513,7 @@ async def test_a_backlog_from_before_a_takeover_is_never_stored(store: Store) ->
     assert await held(store) == before
 
 
-async def test_a_journal_with_an_old_epoch_can_be_closed_and_has_room(store: Store) -> None:
+async def test_close_and_wait_for_room_do_not_hang_after_takeover(store: Store) -> None:
     writers = Writers(store, bound=2)
     await store.take_over()
     for number in range(3):

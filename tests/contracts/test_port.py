@@ -1,4 +1,4 @@
-"""The promises of `NodePort` to services, tested with each implementation."""
+"""Contract tests for `NodePort`, which run against each of its implementations."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -40,7 +40,7 @@ from tests.support.valkey import Valkey
 
 
 class Subject:
-    """A port, and the means to hold up its store."""
+    """The `NodePort` under test, with functions that pause and resume its commits."""
 
     def __init__(
         self,
@@ -54,7 +54,7 @@ class Subject:
         self.port = port
         self.hub = hub
         self.hold = hold
-        """Let all writes from now on wait for their commit."""
+        """Pause commits, so that later writes block until `release` is called."""
         self.waiting = waiting
         """Whether a write waits for its commit."""
         self.release = release
@@ -64,7 +64,7 @@ class Subject:
 
     @classmethod
     def on(cls, engine: Engine | MemoryEngine, journal: MemoryJournal) -> "Subject":
-        """Return the port of this engine, which stores its entries in this journal."""
+        """Create a `Subject` for an engine that stores its entries in this journal."""
 
         def hold() -> None:
             journal.held = True
@@ -127,13 +127,14 @@ async def in_a_test() -> AsyncIterator[Subject]:
 
 @asynccontextmanager
 async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
-    """The port of a web process, which reaches the node by its door."""
+    """The port of a web process, which finds the worker through Redis and calls it by RPC."""
 
     async def epoch_holds(epoch: int, alias: str) -> bool:
         return True
 
     async with AsyncExitStack() as held:
-        # A worker that renews its lease late asks its database, and this one has none.
+        # A worker that renews its lease late checks the epoch in its database. This worker has no
+        # database, so stub that check.
         patch = held.enter_context(pytest.MonkeyPatch.context())
         patch.setattr(lease_election, "_epoch_holds", epoch_holds)
         redis = await held.enter_async_context(open_redis(server.url))
@@ -190,7 +191,7 @@ async def fake() -> AsyncIterator[Subject]:
 
 @pytest.fixture
 def socket_path() -> Iterator[str]:
-    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
+    # Don't use `tmp_path`, which can exceed the 107-byte limit for the path of a Unix socket.
     with TemporaryDirectory() as directory:
         yield f"{directory}/door"
 
@@ -222,24 +223,24 @@ async def held(port: NodePort, prefix: str = "", after: str = "") -> list[Entry]
     return [entry async for step in port.entries(prefix, after) for entry in step]
 
 
-async def test_a_key_that_was_never_written_has_no_entry(port: NodePort) -> None:
+async def test_get_returns_none_for_unwritten_key(port: NodePort) -> None:
     assert await port.get("k") is None
     assert await held(port) == []
 
 
-async def test_the_port_of_a_running_node_is_ready_and_up_to_date(port: NodePort) -> None:
+async def test_running_node_is_ready_and_not_stale(port: NodePort) -> None:
     assert port.ready
     assert port.stale_for < 1
     assert port.loop is asyncio.get_running_loop()
 
 
-async def test_the_overview_lists_the_health_reasons_of_the_process(subject: Subject) -> None:
+async def test_overview_includes_process_health_problems(subject: Subject) -> None:
     assert (await subject.port.overview()).reasons == ()
     subject.add_reason("an unprotected server")
     assert (await subject.port.overview()).reasons == ("an unprotected server",)
 
 
-async def test_a_read_after_a_write_returns_the_written_entry(port: NodePort) -> None:
+async def test_read_after_write_returns_written_entry(port: NodePort) -> None:
     entry = (await port.write("k", b'{"a":1}')).result
     assert entry.key == "k"
     assert entry.value == b'{"a":1}'
@@ -247,12 +248,12 @@ async def test_a_read_after_a_write_returns_the_written_entry(port: NodePort) ->
     assert await held(port) == [entry]
 
 
-async def test_each_write_of_a_key_has_a_later_version(port: NodePort) -> None:
+async def test_repeated_writes_to_key_have_increasing_versions(port: NodePort) -> None:
     versions = [(await port.write("k", b"1")).result.version for _ in range(3)]
     assert versions == sorted(set(versions))
 
 
-async def test_a_delete_leaves_a_tombstone(port: NodePort) -> None:
+async def test_delete_leaves_tombstone(port: NodePort) -> None:
     await port.write("k", b"1")
     tombstone = (await port.write("k", None)).result
     assert tombstone.deleted
@@ -268,7 +269,7 @@ async def test_entries_are_ordered_by_key(port: NodePort) -> None:
     assert [entry.key for entry in await held(port)] == ["A", "a", "ab", "b", "ä"]
 
 
-async def test_entries_can_be_selected_by_prefix_and_first_key(port: NodePort) -> None:
+async def test_entries_filters_by_prefix_and_after(port: NodePort) -> None:
     for key in ("a", "a/1", "a/2", "ab", "b"):
         await port.write(key, b"1")
     for prefix, after, found in (
@@ -284,7 +285,7 @@ async def test_entries_can_be_selected_by_prefix_and_first_key(port: NodePort) -
         assert [entry.key for entry in await held(port, prefix, after)] == found, (prefix, after)
 
 
-async def test_selected_entries_are_complete_over_several_steps(port: NodePort) -> None:
+async def test_filtered_entries_are_complete_across_chunks(port: NodePort) -> None:
     keys = [f"{letter}{number:03}" for letter in "abc" for number in range(400)]
     await asyncio.gather(*(port.write(key, b"1") for key in keys))
     for prefix, after in product(("", "b", "b1", "b399"), ("", "a399", "b", "b0999", "b398", "c")):
@@ -293,7 +294,7 @@ async def test_selected_entries_are_complete_over_several_steps(port: NodePort) 
         assert found == wanted, (prefix, after)
 
 
-async def test_a_read_in_steps_returns_each_lasting_key_once_despite_new_writes(
+async def test_entries_yields_each_existing_key_once_despite_concurrent_writes(
     port: NodePort,
 ) -> None:
     keys = [f"k{number:04}" for number in range(2 * STEP + 1)]
@@ -310,14 +311,14 @@ async def test_a_read_in_steps_returns_each_lasting_key_once_despite_new_writes(
     assert changed in await held(port)
 
 
-async def test_a_step_of_a_read_of_a_real_node_has_few_large_values() -> None:
+async def test_entries_yields_smaller_chunks_for_large_values() -> None:
     async with in_process() as subject:
         for number in range(5):
             await subject.port.write(f"k{number}", b'"%b"' % (b"x" * 40_000))
         assert [len(step) async for step in subject.port.entries()] == [2, 2, 1]
 
 
-async def test_other_tasks_have_their_turn_between_two_steps_of_a_read(port: NodePort) -> None:
+async def test_entries_yields_to_event_loop_between_chunks(port: NodePort) -> None:
     await asyncio.gather(*(port.write(f"k{number}", b"1") for number in range(2 * STEP)))
     reading, turn = port.entries(), asyncio.Event()
     await anext(reading)
@@ -326,9 +327,7 @@ async def test_other_tasks_have_their_turn_between_two_steps_of_a_read(port: Nod
     assert turn.is_set()
 
 
-async def test_a_write_is_not_readable_before_it_is_durable(
-    subject: Subject, port: NodePort
-) -> None:
+async def test_write_is_invisible_to_reads_until_durable(subject: Subject, port: NodePort) -> None:
     old = (await port.write("k", b"1")).result
     subject.hold()
     writing = asyncio.create_task(port.write("k", b"2"))
@@ -340,7 +339,7 @@ async def test_a_write_is_not_readable_before_it_is_durable(
     assert await port.get("k") == written
 
 
-async def test_a_cancelled_write_does_not_affect_other_writes(
+async def test_cancelled_write_does_not_affect_other_writes(
     subject: Subject, port: NodePort
 ) -> None:
     subject.hold()
@@ -353,7 +352,7 @@ async def test_a_cancelled_write_does_not_affect_other_writes(
     assert (await port.write("k2", b"2")).result.value == b"2"
 
 
-async def test_concurrent_writes_are_all_answered(port: NodePort) -> None:
+async def test_concurrent_writes_all_succeed(port: NodePort) -> None:
     written = await asyncio.gather(*(port.write(f"k{number}", b"1") for number in range(200)))
     assert [each.result.key for each in written] == [f"k{number}" for number in range(200)]
     assert len(await held(port)) == 200
@@ -366,7 +365,7 @@ async def test_other_threads_can_read_ready_stale_for_and_watch_counts(port: Nod
     assert await asyncio.to_thread(poll) == (True, True, 0)
 
 
-async def test_a_watcher_gets_each_write_and_delete_with_its_entry(port: NodePort) -> None:
+async def test_watcher_receives_writes_and_deletes_with_entries(port: NodePort) -> None:
     watch = await port.watch(ChangeFilter(), None, port.loop)
     written = [(await port.write("k", value)).result for value in (b"1", None)]
     changes = [await anext(watch) for _ in range(2)]
@@ -378,9 +377,7 @@ async def test_a_watcher_gets_each_write_and_delete_with_its_entry(port: NodePor
     assert port.watch_counts.watching == 0
 
 
-async def test_a_watcher_gets_a_write_only_once_it_is_durable(
-    subject: Subject, port: NodePort
-) -> None:
+async def test_watcher_receives_write_only_after_commit(subject: Subject, port: NodePort) -> None:
     watch = await port.watch(ChangeFilter(), None, port.loop)
     subject.hold()
     writing = asyncio.create_task(port.write("k", b"1"))
@@ -394,11 +391,11 @@ async def test_a_watcher_gets_a_write_only_once_it_is_durable(
     watch.close()
 
 
-async def test_a_new_node_knows_no_absent_member(port: NodePort) -> None:
+async def test_new_node_has_no_absent_members(port: NodePort) -> None:
     assert await port.absent() == []
 
 
-async def test_a_batch_is_all_or_none_and_a_refusal_names_the_key(port: NodePort) -> None:
+async def test_batch_is_atomic_and_error_includes_failing_key(port: NodePort) -> None:
     nothing = KeyWrite("nothing", None, skip_absent=True)
     b, a = (
         await port.batch([KeyWrite("b", b"1"), nothing, KeyWrite("a", b"2", Absent(), 60_000)])
@@ -414,20 +411,20 @@ async def test_batch_stores_tombstone_of_missing_key_without_returning_it(port: 
     assert [(entry.key, entry.deleted) for entry in await held(port)] == [("missing", True)]
 
 
-async def test_a_merge_keeps_the_greater_entries_and_counts_them(port: NodePort) -> None:
+async def test_merge_stores_and_counts_only_newer_entries(port: NodePort) -> None:
     ours, theirs = (await port.write("a", b"1")).result, Entry("b", 5, b"2", None, 5, "elsewhere")
     assert (await port.merge([Entry("a", 5, b"2"), theirs])).result == 1
     assert await held(port) == [ours, theirs]
 
 
-async def test_many_batches_of_a_megabyte_may_come_at_once(port: NodePort) -> None:
+async def test_many_concurrent_megabyte_batches_all_succeed(port: NodePort) -> None:
     value = b'"%b"' % (b"x" * 131_000)
     writes = [KeyWrite(str(number), value) for number in range(8)]
     results = await asyncio.gather(*(port.batch(writes) for _ in range(17)))
     assert {len(written.result) for written in results} == {8}
 
 
-async def test_in_the_same_process_the_first_step_has_the_keys_from_its_start() -> None:
+async def test_in_process_listing_excludes_key_written_after_entries_call() -> None:
     async with in_process() as made:
         await made.port.write("a", b"1")
         reading = made.port.entries()
@@ -436,7 +433,7 @@ async def test_in_the_same_process_the_first_step_has_the_keys_from_its_start() 
         assert made.port.stale_for == 0
 
 
-async def test_a_stopped_node_ends_its_watches_and_refuses_new_ones() -> None:
+async def test_stopped_node_ends_watches_and_rejects_new_ones() -> None:
     async with in_process() as made:
         watch = await made.port.watch(ChangeFilter(), None, made.port.loop)
         await made.port.write("k", b"1")
@@ -445,7 +442,7 @@ async def test_a_stopped_node_ends_its_watches_and_refuses_new_ones() -> None:
         await made.port.watch(ChangeFilter(), None, made.port.loop)
 
 
-async def test_a_stopped_node_refuses_writes_and_is_not_ready() -> None:
+async def test_stopped_node_rejects_writes_and_is_not_ready() -> None:
     async with in_process() as made:
         port = made.port
     assert not port.ready
@@ -454,7 +451,7 @@ async def test_a_stopped_node_refuses_writes_and_is_not_ready() -> None:
     assert refusal.value.reason == "stopping"
 
 
-async def test_the_vitals_of_an_idle_node_show_a_working_store_and_empty_queues(
+async def test_idle_node_vitals_show_healthy_journal_and_empty_queues(
     subject: Subject,
 ) -> None:
     port = subject.port
@@ -463,12 +460,12 @@ async def test_the_vitals_of_an_idle_node_show_a_working_store_and_empty_queues(
     assert idle.events_waiting == idle.outbound_waiting == 0
 
 
-async def test_forgetting_an_unknown_member_does_nothing(port: NodePort) -> None:
+async def test_forgetting_unknown_member_does_nothing(port: NodePort) -> None:
     await port.forget("nobody")
     assert await port.members() == []
 
 
-async def test_listeners_get_their_topics_in_order_and_a_refused_batch_sends_nothing(
+async def test_listeners_receive_matching_messages_in_order_and_none_from_rejected_send(
     port: NodePort,
 ) -> None:
     me = (await port.overview()).me.node_id
@@ -492,7 +489,7 @@ async def test_listeners_get_their_topics_in_order_and_a_refused_batch_sends_not
     assert port.listener_counts.watching == 0
 
 
-async def test_a_tag_shows_when_the_call_returns(port: NodePort) -> None:
+async def test_tag_change_is_visible_in_overview_immediately(port: NodePort) -> None:
     await port.tag("role", "signer", 60_000)
     assert (await port.overview()).me.tags == {"role": "signer"}
     await port.tag("role", None, None)

@@ -1,31 +1,46 @@
-"""Membership: the member table, failure detection, and the links between members.
+"""Membership: the member table, failure detection, and the connections between members.
 
-    record             the signed record with which a node describes itself
+Start with `member_table`, which explains how the nodes agree on the list of members.
+
+These terms are used throughout the package:
+
+- A *record* is the signed description that a node publishes about itself.
+- A *verdict* is the gossiped state of a member: alive, suspected, dead or forgotten.
+- A *row* is an entry in the member table. It combines a record with a verdict.
+- An *incarnation* is a number that a node increases each time it publishes its record.
+- A *link* is a connection to another node, and to *dial* is to open one.
+
+The member table:
+
+    record             the signed record that describes a node
     member             one member: its row, verdict and status
-    member_table       merges rows, and writes verdicts into them
-    member_list        the base class of the table: queries, and notices of changes
-    timeouts           from suspected to lost, and from lost to removed
-    witnesses          doubts a member that we cannot reach once its witness has gone
-    isolation          what a node shows while it hears nobody
-    reserved_ids       ids that belong to one node key
-    unlisted           the rows of members that left or were forgotten
-    own_record         publishes our record, and refutes suspicions
-    tags               the tags in our record, and their expiry
+    member_table       merges rows from peers, and writes verdicts
+    member_list        the table's base class: lookups and change notifications
+    timeouts           marks suspected members as lost, and removes lost members
+    witnesses          suspects unreachable members when their contact in the cluster fails
+    isolation          shows all members as suspected while no peer responds
+    reserved_ids       stops other nodes from using an ID that is derived from a node's key
+    unlisted           keeps the rows of members that left or were forgotten
+    own_record         publishes this node's record, and refutes suspicions
+    tags               this node's tags and their expiry
     row_delta          delta encoding of rows
-    missing            members of the last run that this one has not met yet
+    missing            searches for members that were known before a restart
 
-    failure_detector   SWIM probes, direct and indirect, with Lifeguard's local health
-    slow_links         prevents false suspicions on slow and saturated links
-    reconnect          redials broken links, and suspects members that cannot be dialed
-    clock_skew         compares our clock with those of the peers
+Failure detection:
 
-    dial_scheduler     which address is dialed when: bootstrap, backoff, rate limit
-    sizes              the sizes of a cluster at which a rule changes
-    overlay            how many links a node keeps, and to whom
-    eager_links        the few links on which new entries are forwarded
-    join               the handshake on a new link
+    failure_detector   direct and indirect SWIM probes, with Lifeguard's local health score
+    slow_links         prevents false suspicions on slow or saturated connections
+    reconnect          reopens broken connections, and suspects members if that fails
+    clock_skew         compares this node's clock with the peers' clocks
+
+Connections:
+
+    dial_scheduler     schedules connection attempts, with backoff and rate limits
+    redirects          remembers redirects to a node's public URL
+    sizes              the cluster sizes at which behaviour changes
+    overlay            decides how many connections to keep, and to which members
+    eager_links        chooses the connections on which new entries are forwarded
+    join               the handshake on a new connection
     admission          mutual authentication before a join
-    admission_rules    cluster keys, the members file, and what a proof signs
-
-Begin with `member_table`: it explains the life cycle of a row.
+    admission_rules    cluster keys, the members file, and authentication proofs
 """

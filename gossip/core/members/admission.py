@@ -1,30 +1,36 @@
-"""Admission: the two ends of a link authenticate each other, and agree on encryption keys.
+"""Admission: both ends of a connection authenticate each other, and agree on encryption keys.
 
-Theory of operation. Once for each link, before anything else is accepted on it:
+This handshake runs once on each connection, before any other message is accepted. The *dialer* is
+the node that opened the connection, and the *acceptor* is the other node.
 
     dialer                       acceptor
       join, with a nonce      ─▶
                               ◀─ challenge, with a nonce and a share
       proof, with a share     ─▶
                               ◀─ proof
-      join                    ─▶ then everything as without admission
+      join                    ─▶ the rest is the same as without authentication
 
-A *share* is an ephemeral X25519 public key. `admission_rules` says what a proof covers. The dialer
-proves itself only to a node that says that it serves at the dialed address. Otherwise a node at an
-abandoned address could forward the proof to a member, and speak for both. Instead, the dialer
-learns where the member is, and dials that.
+A *share* is an ephemeral X25519 public key. A *proof* authenticates its sender, and is described in
+`admission_rules`.
 
-Each end encrypts all that follows its proof (`gossip.core.wire.ciphers`). Older releases neither
-offer nor take a share, and their links stay in the clear.
+The dialer sends its proof only if the challenge lists the dialed address as the acceptor's own.
+Otherwise, an attacker at a member's old address could relay the proof to that member, and
+impersonate both nodes. If the addresses differ, the dialer connects to the address in the challenge
+instead.
 
-The first `join` comes in the clear, and the proofs cover only its id and its greeting. So the
-acceptor takes nothing else from it, and waits for the second. Under `accept`, a dialer of release
-0.3.0 or before sends no second one. It joins with the signed record of its first.
+Each node encrypts everything that it sends after its proof (see `gossip.core.wire.ciphers`). Older
+releases don't exchange shares, so connections to them stay unencrypted.
 
-Under `require` we send a stranger nothing but these frames. The servers count on that to learn
-when a peer has proved itself (`gossip.runtime.websocket.UnprovenInput`).
+The first `join` is unencrypted, and the proofs cover only its node ID and its greeting. The
+acceptor therefore trusts none of its other fields, and waits for the second `join`. In `accept`
+mode, release 0.3.0 and earlier send no second `join`. For such a dialer, the acceptor uses the
+signed record from the first one.
 
-If the keys change, the acceptor sends a new challenge on the same link, which keeps its encryption.
+In `require` mode, we send only these handshake frames to an unauthenticated peer. The servers rely
+on this to detect when a peer has authenticated (see `gossip.runtime.websocket.UnprovenInput`).
+
+After a cluster key rotation, the acceptor sends a new challenge on the same connection. The
+connection keeps its encryption keys.
 
     ISO/IEC 9798-3 and 9798-4: mutual authentication in three passes; FIPS 196.
 """
@@ -62,11 +68,14 @@ from gossip.core.wire.messages import Envelope, Greeting, Join
 PROOF_TIMEOUT = 5.0
 """Seconds for a new peer to authenticate."""
 LOG_INTERVAL = 10.0
-"""Seconds between two log lines about refused peers, however many come."""
+"""The minimum number of seconds between two log messages about refused peers."""
 _NONCE_SIZE = 32
 _JOINS_AGAIN = "again-"
-"""The beginning of the nonce of a dialer that sends a second `join`. The proofs of every release
-cover the nonce, so a man in the middle cannot make us accept the first `join`."""
+"""The nonce prefix with which a dialer announces that it will send a second `join`.
+
+In every release, the proofs cover the nonce. A man in the middle therefore can't remove the prefix
+to make us accept the first, unencrypted `join`.
+"""
 _NO_KEY = "it has no cluster key that this node accepts"
 _UNLISTED = "it is not in the members file"
 _BAD_SHARE = "its key for encryption is wrong"
@@ -93,15 +102,15 @@ class AdmissionControl:
         self._logged_at = -inf
         self._changed_at = -inf
         self.on_authenticated: Callable[[Link, Join | None], None] = lambda *_: None
-        """Called with each link whose ends have exchanged their proofs. If its dialer sends no
-        second `join`, also with the signed part of the first."""
+        """A callback for each connection on which both nodes have exchanged proofs. If the dialer
+        won't send a second `join`, the second argument is the signed part of its first `join`."""
 
     @property
     def _rules(self) -> Rules:
         return self._context.rules
 
     def awaits_proof(self, link: Link) -> bool:
-        """Whether the other end must still authenticate before anything else."""
+        """Return True if the peer must authenticate before it may send other messages."""
         return link.proven is None and self._rules.mode is Admission.REQUIRE
 
     def accepts_before_proof(self, message: Envelope) -> bool:
@@ -109,10 +118,10 @@ class AdmissionControl:
         first = Join | messages.Challenge | messages.Proof
         return message.ttl == 0 and isinstance(message.body, first)
 
-    # Our first `join`
+    # Sending the first `join`
 
     def greeting(self, link: Link) -> Greeting:
-        """The part of our `join` on this link that is for admission."""
+        """Return the authentication fields for our `join` on this connection."""
         if self._rules.mode is Admission.OFF or link.dialed is None:
             return Greeting(self._rules.cluster)
         if link.id not in self._handshakes:
@@ -123,10 +132,14 @@ class AdmissionControl:
             )
         return self._handshakes[link.id].greeting
 
-    # The `join` of the other end
+    # Receiving a peer's `join`
 
     def applies_to(self, link: Link, join: Join) -> bool:
-        """Whether admission checks this `join`. A legacy node cannot authenticate."""
+        """Return True if this `join` must pass the admission checks.
+
+        Legacy nodes can't authenticate, so their `join` is checked only if authentication is
+        required.
+        """
         return bool(join.row or join.greeting.nonce) or self.awaits_proof(link)
 
     def try_admit(self, link: Link, join: Join) -> bool:
@@ -158,10 +171,10 @@ class AdmissionControl:
         return reason is None
 
     def _check_cluster(self, cluster: str) -> str | None:
-        """Why we refuse a node with this cluster name, or None.
+        """Return the reason to refuse a node with this cluster name, or None to accept it.
 
-        A node without a name is refused only if proofs are required. Otherwise the first node that
-        gets a name would leave its cluster.
+        A node without a cluster name is refused only if authentication is required. This lets an
+        operator name an existing cluster one node at a time, without disconnecting the first node.
         """
         ours, strict = self._rules.cluster, self._rules.mode is Admission.REQUIRE
         if cluster == ours or not ours or not (cluster or strict):
@@ -169,7 +182,7 @@ class AdmissionControl:
         return f"it belongs to {cluster or 'a cluster without a name'}"
 
     def _check_join(self, link: Link, join: Join) -> str | None:
-        """Why we refuse a full `join`, or None."""
+        """Return the reason to refuse a `join` that we won't challenge, or None to accept it."""
         node_id, proven = join.record.node_id, link.proven
         if self.awaits_proof(link):
             return "it proves nothing"
@@ -188,7 +201,8 @@ class AdmissionControl:
     def _challenge(self, link: Link) -> None:
         """Send a challenge to the node that dialed us."""
         rules, config, handshake = self._rules, self._context.config, self._handshakes[link.id]
-        # From another machine a loopback address leads elsewhere.
+        # Announce a loopback URL only to peers on this machine. On another machine, that URL
+        # wouldn't lead to this node.
         url = config.gossip_endpoint or ""
         serves = url and (link.loopback or not addresses.names_loopback(url))
         challenge = messages.Challenge(
@@ -225,7 +239,7 @@ class AdmissionControl:
         ):
             reason = _NO_KEY
         elif self.awaits_proof(link) and not urls:
-            # The acceptor withholds its loopback address if we came through a proxy.
+            # The acceptor omits a loopback URL from its challenge if we connected through a proxy.
             reason = (
                 "it does not say where it may be dialed: it needs GOSSIP_PUBLIC_URL, with a name"
                 " other than localhost if it is behind a proxy"
@@ -240,8 +254,9 @@ class AdmissionControl:
         elif self.awaits_proof(link):
             self._reconnector.follow_redirect(link, urls[0], challenge.id)
         else:
-            # No proof is required, so this link stays until one to the node's own address has
-            # proved itself.
+            # We reached the node at an address that isn't its public URL, so don't authenticate.
+            # Authentication is optional, so keep this connection until an authenticated one to the
+            # public URL replaces it.
             self._send_empty_proof(link)
             if urls:
                 self._dials.dial(urls[0], loopback=link.loopback, anew=True)
@@ -249,7 +264,7 @@ class AdmissionControl:
     def _respond_to_challenge(
         self, link: Link, handshake: Handshake, challenge: messages.Challenge
     ) -> None:
-        """Send our proof as the dialer, and encrypt from then on if the acceptor offers that."""
+        """Send our proof as the dialer, and start encrypting if the acceptor supports it."""
         if not challenge.share:
             self._prove(link, handshake, DIALER, challenge.keys)
             return
@@ -263,9 +278,10 @@ class AdmissionControl:
         link.send_cipher, handshake.receive_cipher = ciphers
 
     def _respond_to_proof(self, link: Link, handshake: Handshake, proof: messages.Proof) -> None:
-        """Send our proof as the acceptor, and encrypt from then on if the dialer took the offer."""
+        """Send our proof as the acceptor, and start encrypting if the dialer supports it."""
         if not proof.signature:
-            # Our proof could be passed on to the dialer whose `join` this was.
+            # The peer didn't authenticate, so don't send a real proof. The peer could be an
+            # attacker that relays our proof to the node that originally sent the `join`.
             self._send_empty_proof(link)
         elif handshake.offered is None or not handshake.share:
             self._prove(link, handshake, ACCEPTOR, (proof.key,))
@@ -276,7 +292,7 @@ class AdmissionControl:
             self.refuse(link, _BAD_SHARE, handshake.who)
 
     def _key_among(self, names: tuple[str, ...]) -> ClusterKey | None:
-        """Our first cluster key that has one of these names."""
+        """Return our first cluster key whose name is in `names`, or None."""
         return next((key for key in self._rules.keys if key.name in names), None)
 
     def _prove(self, link: Link, handshake: Handshake, role: bytes, keys: tuple[str, ...]) -> None:
@@ -288,7 +304,7 @@ class AdmissionControl:
         self._context.send([link], framed(messages.Proof()))
 
     def on_proof(self, link: Link, proof: messages.Proof) -> None:
-        """Check the proof of the other end. It is empty if that end proves nothing."""
+        """Verify the peer's proof. An empty proof means that the peer declines to authenticate."""
         handshake = self._handshakes.get(link.id)
         if handshake is None or not handshake.challenge:
             self._context.refuse("admission")
@@ -298,7 +314,8 @@ class AdmissionControl:
             handshake.share = proof.share
         self._handshakes[link.id] = handshake.finished()
         if handshake.share and link.peer is not None:
-            # Anybody could have sent that `join`, since it came in the clear.
+            # The peer joined before encryption started, so an attacker could have injected that
+            # `join`. Don't let it take over the authenticated connection.
             self.refuse(link, "it joined before its proof", handshake.who)
             return
         if proof.signature or self.awaits_proof(link):
@@ -329,13 +346,17 @@ class AdmissionControl:
             self.on_authenticated(link, join)
 
     def _signed_join(self, text: bytes) -> Join:
-        """A `join` with nothing but what a node has signed in this row. Raises `EntryFault`."""
+        """Build a `join` from only the signed fields of a member row.
+
+        Raises `EntryFault` if the row is invalid.
+        """
         if len(text) > self._context.config.limits.row:
-            # `read_row` would cache the whole text.
+            # Reject an oversized row before `read_row` keeps all of it in its cache.
             raise EntryFault("record")
         row, record = read_row(text)
         if row.expires_at is not None:
-            # Anybody can add a verdict to a row, and a node that has left does not dial.
+            # An expiry means that the row has a verdict, which anybody could have added, or that
+            # the node has left. A node that is joining would send neither.
             raise EntryFault("record")
         signed = Entry(row.key, row.version, row.value, None, self._context.now.wall, row.key)
         return Join(record, encode_entry(signed))
@@ -350,10 +371,10 @@ class AdmissionControl:
             return _ID_TAKEN
         return handshake.find_fault(role, proof, key)
 
-    # Refusing
+    # Refusing peers
 
     def refuse(self, link: Link, reason: str, who: PeerRecord | str = "") -> None:
-        """Close a link that is not admitted, and log the reason."""
+        """Close the connection to a peer that is not admitted, and log the reason."""
         self._log_refusal(link, reason, who)
         self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
 
@@ -370,7 +391,7 @@ class AdmissionControl:
         context.notice(NoticeKind.NOT_ADMITTED, who or link.dialed or "a stranger", reason, name)
 
     def closed(self, link: Link, code: int | None) -> None:
-        """Forget a link that is gone. Log it if the node that dialed us refused us."""
+        """Discard the handshake of a closed connection, and log if the dialer refused us."""
         handshake = self._handshakes.pop(link.id, None)
         if handshake is None or link.dialed is not None or link.closed_with is not None:
             return
@@ -382,8 +403,8 @@ class AdmissionControl:
         """Apply new admission rules."""
         self._context.rules = rules
         self._changed_at = self._context.now.monotonic
-        # First close the links of excluded nodes. Otherwise our new row tells them that no member
-        # they know shares a key with them.
+        # Disconnect newly excluded nodes before publishing our new row. Otherwise, the row would
+        # show them that no member that they know still shares a key with them.
         self.tick()
         if rules.key_names != self._context.me.cluster_keys:
             self._context.me = msgspec.structs.replace(
@@ -392,13 +413,17 @@ class AdmissionControl:
             self._table.own.renew()
 
     def tick(self) -> None:
-        """Close the links of peers that did not authenticate in time, or whose proof is void."""
+        """Close connections whose authentication has timed out or is no longer valid.
+
+        After a key rotation, this also asks peers to authenticate again with the new key.
+        """
         if self._rules.mode is Admission.OFF:
             return
         cutoff = self._context.now.monotonic - PROOF_TIMEOUT
         for link in self._context.links:
             if self.awaits_proof(link) and not link.joined:
-                # A slow proof is not a wrong one. `Node` times our own dials out, as without keys.
+                # Close with `TOO_MANY` instead of refusing the peer, which may only be slow. `Node`
+                # applies the timeout for outgoing connections, as it does without authentication.
                 if link.dialed is None and link.opened <= cutoff:
                     self._context.refuse("links")
                     self._context.close(link, CloseCode.TOO_MANY, "no proof in time")
@@ -408,7 +433,7 @@ class AdmissionControl:
                 self._challenge(link)
 
     def _check_link(self, link: Link, cutoff: float) -> str | None:
-        """Why the other end of a link may no longer take part, or None."""
+        """Return the reason why the current rules exclude a connected peer, or None."""
         proven = link.proven
         if proven is None:
             return "it proves nothing" if self.awaits_proof(link) else None
@@ -418,11 +443,12 @@ class AdmissionControl:
             return _ID_TAKEN
         if not self._rules.keys or proven.cluster_key in self._rules.key_names:
             return None
-        # A peer that says that it has another of our keys gets a moment to prove it.
+        # The peer authenticated with a key that we no longer accept. If its record lists another of
+        # our keys, allow `PROOF_TIMEOUT` for it to authenticate again.
         return None if self._changed_at > cutoff and self._common_key(link) else _NO_KEY
 
     def _common_key(self, link: Link) -> str | None:
-        """The name of the cluster key with which the other end would prove itself now."""
+        """Return the name of the cluster key that the peer would use to authenticate now."""
         member = self._table.get(link.peer or "")
         return None if member is None else self._rules.accepted(member.record.cluster_keys)
 
@@ -433,7 +459,10 @@ class AdmissionControl:
         return self._common_key(link) not in (None, link.proven.cluster_key)
 
     def reasons(self) -> Iterator[str]:
-        """Yield health reasons: unauthenticated peers, and clear links beside encrypted ones."""
+        """Yield health warnings about unauthenticated peers and unencrypted connections.
+
+        Unencrypted connections are reported only if some other connection is encrypted.
+        """
         links = self._context.links.best()
         if self._rules.mode is Admission.ACCEPT:
             names = sorted(link.peer or "" for link in links if link.proven is None)
@@ -449,10 +478,11 @@ class AdmissionControl:
 
 
 def _may_challenge_again(link: Link, handshake: Handshake, challenge: messages.Challenge) -> bool:
-    """Whether to respond to a challenge that follows an earlier one, or a `join`.
+    """Return True if it is safe to respond to a challenge after an earlier one or a `join`.
 
-    A member in between could pass on the first challenge of another node. Our response would have
-    no share, and give it a link in the clear to that node, in our name.
+    Only the node that has already joined on this connection may ask again. Otherwise, a malicious
+    member could relay the first challenge of a third node. Our response would have no encryption
+    share, so the member could use it to impersonate us on an unencrypted connection to that node.
     """
     same = (challenge.id, challenge.node_key) == (handshake.node_id, handshake.node_key)
     return link.joined and same and challenge.id == link.peer and not challenge.share

@@ -1,10 +1,16 @@
-"""The admission rules (mode, cluster keys, members file), and the proofs of the handshake.
+"""The admission rules (mode, cluster keys, members file), and the authentication proofs.
 
-A proof is an HMAC with a cluster key and a signature with the node key. Both cover the id and the
-greeting of the first `join`, the challenge as it was sent, the dialer's share, and the role of the
-prover. So a proof is worthless on another link, and when it is sent back to its maker. Later proofs
-on an encrypted link cover the hash of the first exchange in place of a share, which ties them to
-the keys of that link.
+A *proof* consists of an HMAC made with a cluster key, and a signature made with the node's private
+key. Both cover:
+
+- the node ID and the greeting in the first `join`;
+- the challenge, exactly as it was sent;
+- the dialer's share, which is its ephemeral public key;
+- the sender's role, dialer or acceptor.
+
+A proof therefore can't be replayed on another connection, or reflected back to its sender. Later
+proofs on an encrypted connection cover the hash of the first exchange instead of a share, which
+binds them to the encryption keys of that connection.
 """
 
 from enum import StrEnum
@@ -19,7 +25,7 @@ from gossip.core.wire.ciphers import Cipher, Ciphers, KeyPair
 from gossip.core.wire.messages import Greeting, Proof
 
 SECRET = 32
-"""Bytes of a cluster key."""
+"""The length of a cluster key, in bytes."""
 DIALER, ACCEPTOR = b"dialer", b"acceptor"
 _LABEL = b"gossipnode admission 1"
 
@@ -28,11 +34,11 @@ class Admission(StrEnum):
     """What a node requires of its peers (`GOSSIP_ADMISSION`)."""
 
     OFF = "off"
-    """Nothing: every node that reaches it takes part."""
+    """No authentication. Any node that can connect may join."""
     ACCEPT = "accept"
-    """Proofs are exchanged if both ends can, but peers without one take part as well."""
+    """Nodes authenticate if both are able to, but unauthenticated peers may also join."""
     REQUIRE = "require"
-    """A proof: without one a peer gets nothing."""
+    """Every peer must authenticate before it can join or receive any data."""
 
 
 class ClusterKey(msgspec.Struct, frozen=True):
@@ -42,7 +48,7 @@ class ClusterKey(msgspec.Struct, frozen=True):
 
     @property
     def name(self) -> str:
-        """Its name for peers and operators: eight hexadecimal digits that do not reveal it."""
+        """An identifier of eight hexadecimal digits, which doesn't reveal the secret."""
         return digest(self.secret, b"gossipnode cluster key name", sha256).hex()[:8]
 
     def __repr__(self) -> str:
@@ -50,19 +56,24 @@ class ClusterKey(msgspec.Struct, frozen=True):
 
 
 class Rules(msgspec.Struct, frozen=True, kw_only=True):
-    """The rules about who may take part. The files may change while the node runs."""
+    """The rules that decide which nodes may join.
+
+    The rules can change while the node runs, if the operator edits the key file or the members
+    file.
+    """
 
     cluster: str = ""
-    """The cluster's name; empty: any."""
+    """The cluster's name. If it is empty, nodes with any cluster name are accepted."""
     mode: Admission = Admission.OFF
     keys: tuple[ClusterKey, ...] = ()
-    """All are accepted. We prove ourselves with the first that the peer accepts."""
+    """The cluster keys that we accept. We authenticate with the first that the peer accepts."""
     members: frozenset[tuple[str, str]] | None = None
-    """Node ids with their node keys in hexadecimal digits; None: every node with a cluster key."""
+    """The (node ID, hexadecimal public key) pairs in the members file. If this is None, there is no
+    members file, and any node with a cluster key may join."""
 
     @property
     def key_names(self) -> tuple[str, ...]:
-        """The names of the keys, which others may see."""
+        """The names of the cluster keys, which are safe to show to other nodes."""
         return tuple(key.name for key in self.keys)
 
     def accepted(self, names: tuple[str, ...]) -> str | None:
@@ -71,15 +82,15 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         return next((name for name in names if name in ours), None)
 
     def lists(self, node_id: str, node_key: str) -> bool:
-        """Whether the members file names this node; without one it names everybody."""
+        """Return True if the members file lists this node, or if there is no members file."""
         return self.members is None or (node_id, node_key) in self.members
 
     def allows(self, node_id: str, node_key: str) -> bool:
-        """Whether this node may take part, as far as the members file says."""
+        """Return False if authentication is required and the members file omits this node."""
         return self.mode is not Admission.REQUIRE or self.lists(node_id, node_key)
 
     def expels(self, node_id: str) -> bool:
-        """Whether the members file lets in no node with this id, whatever its key."""
+        """Return True if the members file excludes this node ID, regardless of its key."""
         strict = self.mode is Admission.REQUIRE
         return strict and self.members is not None and node_id not in _ids(self.members)
 
@@ -90,36 +101,39 @@ def _ids(members: frozenset[tuple[str, str]]) -> frozenset[str]:
 
 
 class Handshake(msgspec.Struct, kw_only=True):
-    """The transcript of one link's handshake, and the identity that the other end must prove."""
+    """The transcript of one authentication handshake, and the identity that the peer claims."""
 
     dialer: str
-    """Node id of the end that dialed."""
+    """The ID of the node that opened the connection."""
     greeting: Greeting
-    """The admission fields of that end's first `join`."""
+    """The authentication fields of the dialer's first `join`."""
     challenge: bytes = b""
-    """The frame as it was sent; empty unless we wait for a proof."""
+    """The challenge frame, exactly as it was sent. It is empty unless we are awaiting a proof."""
     node_id: str = ""
     node_key: str = ""
     offered: KeyPair | None = None
-    """The acceptor's key pair, from its first challenge until the response."""
+    """The acceptor's ephemeral key pair, kept from its first challenge until the dialer
+    responds."""
     share: bytes = b""
-    """The dialer's public key, during the first exchange."""
+    """The dialer's ephemeral public key. It is set only during the first exchange of proofs."""
     receive_cipher: Cipher | None = None
-    """The dialer keeps it here until the proof of the acceptor, which comes in the clear."""
+    """The dialer's cipher for incoming frames. The acceptor's proof is unencrypted, so the cipher
+    is kept here until that proof has arrived."""
     exchange_hash: bytes = b""
-    """The hash of the exchange that encrypted the link, once that is over."""
+    """The hash of the key exchange that encrypted the connection. It is set when that exchange
+    ends."""
     record: PeerRecord | None = None
-    """The dialer's unverified record, for the acceptor's log until the proof."""
+    """The dialer's unverified record. The acceptor uses it in log messages during the handshake."""
     row: bytes | None = None
-    """The row in the first `join` of a dialer that sends no second one."""
+    """The member row from the first `join`, kept only if the dialer won't send a second `join`."""
 
     @property
     def who(self) -> PeerRecord | str:
-        """The record of the other end; its id, if that is all we have."""
+        """The peer's record for log messages, or its node ID if we have no record."""
         return self.record or self.node_id
 
     def _text(self, role: bytes) -> bytes:
-        """The text that the end with this role signs."""
+        """Return the bytes that the node with this role (dialer or acceptor) must sign."""
         fields = self.dialer, self.greeting.node_key, self.greeting.cluster, self.greeting.nonce
         parts = [_LABEL, role, *(each.encode() for each in fields), self.challenge]
         if self.share or self.exchange_hash:
@@ -127,7 +141,7 @@ class Handshake(msgspec.Struct, kw_only=True):
         return b"".join(len(part).to_bytes(8) + part for part in parts)
 
     def prove(self, role: bytes, node_key: NodeKey, cluster_key: ClusterKey | None) -> Proof:
-        """The proof of our end, which has this role."""
+        """Create this node's proof. `role` is our role in the handshake, dialer or acceptor."""
         text = self._text(role)
         signature = node_key.sign(text)
         share = self.share if role == DIALER else b""
@@ -139,14 +153,14 @@ class Handshake(msgspec.Struct, kw_only=True):
         return sha256(self._text(DIALER)).digest()
 
     def agree(self, ours: KeyPair, theirs: bytes, cluster_key: ClusterKey | None) -> Ciphers | None:
-        """The ciphers of the link; None if the share of the other end is invalid."""
+        """Derive the connection's ciphers, or return None if the peer's public key is invalid."""
         try:
             return ours.agree(theirs, cluster_key.secret if cluster_key else b"", self._hash())
         except ValueError:
             return None
 
     def finished(self) -> "Handshake":
-        """What a later exchange on this link needs. It holds no secret."""
+        """Return a copy without secrets, with only the fields needed to authenticate again."""
         return Handshake(
             dialer=self.dialer,
             greeting=self.greeting,
@@ -156,7 +170,7 @@ class Handshake(msgspec.Struct, kw_only=True):
         )
 
     def find_fault(self, role: bytes, proof: Proof, cluster_key: ClusterKey | None) -> str | None:
-        """Why the proof of the other end is wrong, or None."""
+        """Return the reason why the peer's proof is invalid, or None if it is valid."""
         text = self._text(role)
         if cluster_key and not compare_digest(digest(cluster_key.secret, text, sha256), proof.mac):
             return "its proof is wrong"

@@ -1,17 +1,18 @@
-"""Clock skew: compares our wall clock with those of the peers.
+"""Clock skew: compares this node's wall clock with the peers' clocks.
 
-Theory of operation. Each peer's clock is kept as an offset to our monotonic one, so a step of our
-wall clock changes nothing that we know of the others. No clock orders entries. Clocks stamp writes,
-and decide when something may be dropped for good: that needs our clock and most others to agree.
+Each peer's clock is stored as an offset from our monotonic clock, so that a jump of our wall clock
+doesn't affect what we know about the peers. Entries are ordered by their versions, not by comparing
+clocks. Clocks are used to timestamp writes, and to decide when data may be deleted permanently.
+Such a deletion requires both our clock and the majority to agree.
 
-A reading of a peer's clock is behind by the time that its frame took, and never ahead. So the
-reading that was furthest ahead in the last minute counts, like the sample with the least delay in
-NTP's clock filter (RFC 5905, section 10). A link keeps the order of its frames, so a time that is
-earlier than the one before proves a step, and counts at once.
+Network delay makes a peer's clock appear behind, but never ahead. We therefore use the reading that
+was furthest ahead in the last minute, much as NTP's clock filter uses the sample with the least
+delay (RFC 5905, section 10). Frames arrive in order, so a timestamp that is earlier than the
+previous one proves that the peer's clock was set back. Such a reading takes effect immediately.
 
-A node whose clock is slow stamps its writes with the majority's time instead. A node whose clock is
-fast hides expiring keys from its own readers too early. It doesn't delete those keys, and it uses
-the majority's time to check the conditions of writes.
+A node whose clock is behind timestamps its writes with the majority's time instead. A node whose
+clock is ahead hides expiring keys from its own readers too early. It doesn't delete those keys, and
+it uses the majority's time to check the conditions of writes.
 """
 
 from collections.abc import Iterator
@@ -24,30 +25,33 @@ from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
 
 _TOLERANCE = 1_000
-"""Milliseconds within which clocks count as equal."""
+"""Clocks that differ by less than this many milliseconds are treated as equal."""
 _WINDOW = 60_000
-"""Milliseconds for which a reading still counts after the next one has come. Clocks hardly drift in
-that time."""
+"""How long a clock reading stays valid after the next one arrives, in milliseconds. Clock drift is
+negligible over this period."""
 _MOST_READINGS = 16
-"""Readings kept for a link. Those of a minute fit, unless the peer sends its time more often."""
+"""The maximum number of clock readings kept per connection. This normally covers a minute."""
 
 
 class Clocks:
-    """The clocks of the responsive members. All times are milliseconds of wall time."""
+    """Tracks the clocks of responsive peers. All times are Unix time in milliseconds."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
         self._config = context.config
         self._table = table
         self._alone_from = -inf
-        """Monotonic seconds from which we trust our own clock, although no peer confirms it."""
+        """The monotonic time from which we trust our own clock even if no peer confirms it."""
 
     def expect_others(self) -> None:
-        """Note that this node has a cluster, so that it doubts its clock while it is alone."""
+        """Record that other members exist, so our clock needs a peer's confirmation.
+
+        The node trusts its own clock again after `lost_for` seconds without any peer.
+        """
         self._alone_from = self._context.now.monotonic + self._config.lost_for
 
     def observe(self, member: Member, timestamp: int | None) -> None:
-        """Note the time that a member has just sent."""
+        """Update our estimate of a member's clock from a timestamp that it has just sent."""
         self.expect_others()
         if timestamp is not None:
             now = round(self._context.now.monotonic * 1000)
@@ -70,9 +74,13 @@ class Clocks:
         return self._context.now.wall + (skew if abs(skew) > _TOLERANCE else 0)
 
     def confirmed_time(self) -> int:
-        """The time that both our clock and the majority have reached; 0 while we are cut off."""
+        """Return the latest time that both our clock and the majority of clocks have reached.
+
+        Returns 0 while this node is cut off from its cluster.
+        """
         now, wall = self._context.now
-        # Legacy signers report no clock, but a link to one shows that we are not cut off.
+        # Legacy signer nodes don't report their time, but a connection to one still shows that we
+        # aren't cut off.
         connected = self._skews() or any(member.responsive for member in self._legacy())
         return min(wall, self.majority_time()) if connected or now >= self._alone_from else 0
 
@@ -81,21 +89,21 @@ class Clocks:
         return (member for member in peers if member is not None and member.heartbeats)
 
     def peer_median(self) -> int:
-        """The median time of the peers; ours if we know none."""
+        """Return the median of the peers' clocks, or our own time if we know none of them."""
         skews = self._skews()
         return self._context.now.wall + (skews[len(skews) // 2] if skews else 0)
 
     def is_skewed(self) -> bool:
-        """Whether our clock is off by more than the allowed skew from most others.
+        """Return True if our clock differs from most peers by more than `max_clock_skew`.
 
-        A single member proves nothing: its own clock may be wrong.
+        This requires at least two peers, because a single peer's own clock may be the wrong one.
         """
         skews = self._skews()
         off = sum(abs(skew) > self._config.max_clock_skew * 1000 for skew in skews)
         return len(skews) >= 2 and 2 * off > len(skews)
 
     def reasons(self) -> list[str]:
-        """The health reason about our clock, if any."""
+        """Return a health warning if our clock differs from the peers' clocks."""
         skew = self.peer_median() - self._context.now.wall
         if self.is_skewed():
             return [
@@ -109,7 +117,10 @@ class Clocks:
 
 
 def _filtered(timing: LinkTiming, sent: int, now: int) -> int:
-    """Add a reading to those of a link, and return the offset that counts. `now` is monotonic."""
+    """Record a clock reading, and return the best estimate of the peer's clock offset.
+
+    `sent` is the peer's wall time, and `now` is our monotonic time, both in milliseconds.
+    """
     kept, new = timing.clocks, ClockReading(sent, sent - now)
     if kept:
         kept[-1].followed_at = now
@@ -118,7 +129,8 @@ def _filtered(timing: LinkTiming, sent: int, now: int) -> int:
     while kept and (kept[-1].offset <= new.offset or len(kept) >= _MOST_READINGS):
         kept.pop()
     kept.append(new)
-    # On a line that stays full all readings are late, so the one from before goes on counting.
+    # Discard expired readings. While a connection is saturated, every new reading is delayed, so
+    # keep the reading from before the saturation.
     while now - max(kept[0].followed_at, timing.waited_at * 1000) >= _WINDOW:
         kept.popleft()
     return kept[0].offset

@@ -1,17 +1,17 @@
-"""Schedules outgoing connections (dials), with backoff and at most one at a time for each URL.
+"""Schedules outgoing connection attempts (dials), with backoff and one at a time per URL.
 
-Theory of operation. A member is redialed at its latest address, however often that changes. A
-`DialTarget` is an address that does not come from a member row:
+A member is always dialed at the address in its latest record. Any other address is a `DialTarget`,
+and its source determines how long we keep trying:
 
-- A bootstrap URL is dialed for ever: with backoff while its dials fail, and now and then after a
-  success. Its host name may lead to many nodes, or to the other half of a cluster that was split
-  for days.
-- Any other target is dialed only until a node joins there.
-- An address that only a peer named is dropped after one failure.
-- A stored address is dropped after a few failures. Its member is listed as lost, and `Overlay`
-  keeps dialing lost members.
-- An overdue member (see `missing`) is not listed, so its address is dialed here until the member
-  is forgotten.
+- A bootstrap URL is dialed forever: with backoff after a failure, and occasionally after a success.
+  Its host name may resolve to many nodes, or lead to the other half of a cluster that has been
+  partitioned for days.
+- Any other target is dropped as soon as a node joins at that address.
+- An address that we only learned from a peer is dropped after one failure.
+- An address that was stored before a restart is dropped after a few failures. Its member is listed
+  as lost, and `Overlay` continues to dial lost members.
+- An overdue member (see `missing`) isn't listed, so `Overlay` doesn't dial it. This module dials
+  its address until the member is forgotten.
 """
 
 from collections.abc import Iterable
@@ -32,53 +32,54 @@ from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.wire import addresses
 
 MAX_BACKOFF = 300.0
-"""The most seconds between two dials of an address that fails, however large the cluster."""
+"""The maximum number of seconds between retries of a failing address, for any cluster size."""
 OURSELVES = "this node itself answers there"
 """The cause that is reported for a URL that leads back to this node."""
 _MAX_CAUSES = 8
-"""Causes of failures remembered for one URL, so that each is reported only once."""
+"""How many distinct failure causes to remember per URL, so that each is logged only once."""
 _STORED_TRIES = 5
-"""Dials of a stored address, within a few seconds: nodes that start together find each other."""
+"""How many times to try an address that was stored before a restart. The retries take a few
+seconds, which lets nodes that start at the same time find each other."""
 _MAX_URLS = 100
 """The most URLs that each of `own_urls` and `refused` holds."""
 
 
 class AddressSource(IntEnum):
-    """Where an address comes from. Of two sources, the greater one wins."""
+    """Where we learned an address. If there are several sources, the greatest value applies."""
 
     HINT = 1
-    """A peer named it."""
+    """A peer told us about the address."""
     STORED = 2
-    """An earlier run of this node stored it for a member."""
+    """This node stored the address of a member before it restarted."""
     OVERDUE = 3
-    """It is stored for a member that we are about to forget."""
+    """The stored address of a member that has been lost for so long that we will soon forget it."""
     BOOTSTRAP = 4
 
 
 class DialTarget(msgspec.Struct, kw_only=True):
-    """One URL, and the results of its dials."""
+    """The schedule and the results of the connection attempts to one URL."""
 
     kind: AddressSource
     due: float
-    """Monotonic seconds; `inf` while a dial is under way."""
+    """When the next attempt is due, in monotonic seconds. It is `inf` during an attempt."""
     loopback: bool
-    """It may be a loopback address."""
+    """Whether we may connect to this URL even if it is a loopback address."""
     node_id: str | None
-    """The id of the node that joined there, or that should be there."""
+    """The ID of the node that joined at this URL, or that we expect to find there."""
     failures: int = 0
     causes: list[str] = []
-    """Why dials failed, each cause once, the latest last."""
+    """The distinct reasons why attempts failed, with the most recent last."""
     visits: int = 0
-    """Dials that led to a member."""
+    """The number of successful attempts. Each one increases the delay before the next."""
 
 
 def backoff(first: float, failures: int, longest: float) -> float:
-    """Exponential backoff: the seconds to wait after so many failures."""
+    """Return the exponential backoff delay, in seconds, after this number of failures."""
     return min(first * 2.0 ** min(failures, 16), longest)
 
 
 class DialScheduler:
-    """The dials under way, and those that are due later."""
+    """Tracks the connection attempts that are in progress, and schedules future ones."""
 
     def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
@@ -86,54 +87,58 @@ class DialScheduler:
         self._links = context.links
         self._table = table
         self.own_urls = BoundedDict[str, tuple[int, float]](_MAX_URLS)
-        """URLs that led to this node itself: how often, and until when we pause their dials."""
+        """The URLs that led back to this node. Each value is the number of times that this
+        happened, and the monotonic time until which we won't dial the URL."""
         self.refused = BoundedDict[str, str](_MAX_URLS)
-        """URLs at which one end refused the other, and no node has joined since; with the cause."""
+        """The URLs at which either node refused the other, with the reason. A URL is removed when a
+        node joins there."""
         self.redirects = Redirects(context)
         self._in_flight: dict[str, bool] = {}
-        """URLs that are being dialed, each with whether the new link replaces older ones."""
+        """The URLs being dialed. The value is True if the new connection will replace existing
+        ones."""
         self._members: dict[str, float] = {}
         """The members to redial, by id, with the due time in monotonic seconds. A member without a
         dialable address is suspected at that time instead."""
         self._targets: dict[str, DialTarget] = {}
         self._booked: dict[AddressSource, float] = {}
-        """The rate limit of each kind of address: the monotonic seconds at which its last dial is
-        due."""
+        """The state of the rate limiter: for each address source, the monotonic time of the last
+        reserved slot."""
         self._overdue: list[str] = []
-        """The ids of the overdue members."""
+        """The IDs of stored members that have been lost for so long that we will soon forget
+        them."""
         self._forget_at = inf
-        """Monotonic seconds from which we may forget them."""
+        """The monotonic time from which we may forget the members in `_overdue`."""
 
     def __len__(self) -> int:
-        """The number of dials under way, with those whose link still waits for a `join`."""
+        """Count the attempts in progress, including connections that still await a `join`."""
         return len(self._in_flight.keys() | self._joining())
 
     def _joining(self) -> set[str]:
-        """The URLs at which we have reached somebody who has not joined yet.
+        """Return the URLs that accepted our connection but haven't sent a `join` yet.
 
-        A node that is slow to join is overloaded, and further dials would slow it down more.
+        A node that is slow to join is overloaded, and more connections would slow it down further.
         """
         return {link.dialed for link in self._links if link.dialed and not link.joined}
 
-    # Now
+    # Connecting immediately
 
     def dial(self, url: str, *, loopback: bool, anew: bool = False) -> None:
-        """Dial a URL. `anew`: the new link replaces the present one."""
+        """Connect to a URL. If `anew` is set, the new connection replaces existing ones."""
         if url not in self._in_flight:
             self._context.stats.dials += 1
             self._context.emit(Dial(url, loopback))
         self._in_flight[url] = anew or self._in_flight.get(url, False)
 
     def ended(self, url: str) -> bool:
-        """Note that a dial has ended. Returns whether its link replaces older ones."""
+        """Mark an attempt as finished, and return True if it replaces existing connections."""
         return self._in_flight.pop(url, False)
 
     def dial_member(self, member: Member) -> None:
-        """Dial a member that `may_dial` accepts."""
+        """Connect to a member. The caller must have checked `may_dial` first."""
         self.dial(member.url or "", loopback=member.loopback)
 
     def may_dial(self, member: Member) -> bool:
-        """Whether a member can be dialed, and has neither a link nor a dial of its own."""
+        """Return True if a member has a usable URL, and no connection or pending attempt."""
         url = member.url
         return (
             url is not None
@@ -148,19 +153,19 @@ class DialScheduler:
         return self._context.now.monotonic < self.own_urls.get(url, (0, -inf))[1]
 
     def led_back(self, url: str) -> None:
-        """Pause the dials of a URL that led to this node. Later it may lead to a member again."""
+        """Back off from a URL that led back to this node. It may lead to a member later."""
         times, _ = self.own_urls.get(url, (0, -inf))
         wait = backoff(self._config.dial_backoff_max, times, MAX_BACKOFF)
         self.own_urls[url] = times + 1, self._context.now.monotonic + wait
 
-    # Later
+    # Connecting later
 
     def again(self, node_id: str, wait: float) -> None:
-        """Dial a member in so many seconds."""
+        """Schedule a connection attempt to a member in `wait` seconds."""
         self._members[node_id] = self._context.now.monotonic + wait
 
     def dial_due(self) -> None:
-        """Dial what is due, and set the timer for the next dial."""
+        """Start the connection attempts that are due, and set a timer for the next one."""
         now = self._context.now.monotonic
         for url, target in list(self._targets.items()):
             if target.due > now:
@@ -177,7 +182,8 @@ class DialScheduler:
             elif due <= now:
                 del self._members[node_id]
                 if member.url is None:
-                    # A partition may keep it from dialing us again.
+                    # We can't connect to this member, and it hasn't reconnected in time. The cause
+                    # could be a network partition instead of a crash.
                     self._table.suspect(member, "its connection broke", maybe_partitioned=True)
                 elif self.may_dial(member):
                     self.dial_member(member)
@@ -187,20 +193,20 @@ class DialScheduler:
             self._context.set_timer("dial", max(0.01, upcoming - now), self.dial_due)
 
     def _is_linked_at(self, url: str, node_id: str) -> bool:
-        """Whether we have a link to this node, and this is its own address.
+        """Return True if we are connected to this node, and `url` is its own public address.
 
-        If the node that joined there has another address, more nodes may be behind this one: it may
-        be the name of a headless service, or a load balancer.
+        If the node has a different public address, `url` may belong to a load balancer or a
+        headless service, and lead to other nodes too.
         """
         member = self._table.get(node_id)
         own = None if member is None else member.record.gossip_endpoint
         linked = own is not None and self._links.linked(node_id)
         return linked and addresses.place(own or "") == addresses.place(url)
 
-    # Targets: bootstrap URLs and hints
+    # Addresses that don't come from the member table
 
     def start(self, peers: tuple[PeerRecord, ...]) -> None:
-        """Dial the bootstrap peers, and the members that an earlier run stored."""
+        """Connect to the bootstrap peers, and to the members stored before the restart."""
         for url in self._config.bootstrap:
             self._add(url, AddressSource.BOOTSTRAP, loopback=True)
         self._forget_at = self._context.now.monotonic + LEAST_SEARCH
@@ -215,7 +221,7 @@ class DialScheduler:
         self.dial_due()
 
     def hint(self, url: str, node_id: str, *, loopback: bool) -> None:
-        """Dial an address that a legacy peer named, or a legacy member again."""
+        """Schedule one attempt to connect to a legacy member, or a legacy peer's suggestion."""
         if not self._is_paused(url) and url != self._config.gossip_endpoint:
             self._add(url, AddressSource.HINT, node_id, loopback=loopback)
 
@@ -228,13 +234,13 @@ class DialScheduler:
             self._add(target, AddressSource.HINT, node_id, loopback=loopback)
 
     def is_hint(self, url: str) -> bool:
-        """Whether we dial it only because a peer named it."""
+        """Return True if our only reason to connect to this URL is that a peer told us about it."""
         return url in self._targets and self._targets[url].kind is AddressSource.HINT
 
     def _add(
         self, url: str, kind: AddressSource, node_id: str | None = None, *, loopback: bool
     ) -> None:
-        """Add an address to dial: a bootstrap URL now, hints in a burst and then rate-limited."""
+        """Schedule an address. Bootstrap URLs are due immediately, and others are rate-limited."""
         held = self._targets.get(url)
         if held is not None:
             held.kind = max(held.kind, kind)
@@ -251,9 +257,9 @@ class DialScheduler:
         self._targets[url] = DialTarget(kind=kind, due=due, node_id=node_id, loopback=loopback)
 
     def failed(self, url: str, cause: str, *, reported: bool = False) -> None:
-        """Schedule a retry of a URL at which no node joined, and log each cause once.
+        """Schedule a retry after a failed attempt to join at a URL, and record the cause.
 
-        `reported`: another notice reports it.
+        Set `reported` if the caller has already logged the failure.
         """
         self._report_failed_redirect(url, cause)
         target = self._targets.get(url)
@@ -265,8 +271,9 @@ class DialScheduler:
             return
         config, context = self._config, self._context
         overdue = len(self._overdue) if target.kind is AddressSource.OVERDUE else 0
-        # All nodes share the retries, so each waits longer the more they are. Not while searching:
-        # no cluster is founded until each node has reached its bootstrap peers itself.
+        # Every node retries this URL, so wait longer in a larger cluster to limit the total rate.
+        # Don't do so while searching for a cluster, because a new cluster can't start until each
+        # node has reached its own bootstrap peers.
         sharing = 1 if context.phase.searching else max(1, len(self._table.active()) + overdue)
         longest = min(config.dial_backoff_max * sharing, MAX_BACKOFF)
         wait = backoff(config.dial_backoff, target.failures, longest)
@@ -289,7 +296,10 @@ class DialScheduler:
         target.causes = [*(held for held in target.causes if held != cause), cause][-_MAX_CAUSES:]
 
     def joined(self, url: str, node_id: str) -> None:
-        """Note that a node joined there. A bootstrap URL is dialed again later, to find others."""
+        """Record that a node joined at a URL.
+
+        A bootstrap URL is scheduled again, because it may also lead to other nodes.
+        """
         self.refused.pop(url, None)
         self.redirects.joined(url, node_id)
         # If a redirect to this URL remains, the node that sent it isn't the one that answered.
@@ -305,29 +315,38 @@ class DialScheduler:
         wait = backoff(self._config.dial_backoff_max, target.visits, MAX_BACKOFF)
         wait *= self._context.rng.uniform(0.5, 1.0)
         if self._table.sparse:
-            # All nodes share the visits, or a bootstrap peer would have a link to each of them.
+            # In a large cluster, wait in proportion to the number of members. Otherwise, the
+            # bootstrap peer would end up connected to all of them.
             shared = self._config.dial_backoff_max * len(self._table.native())
             wait += self._context.rng.uniform(0, 2 * shared)
-        # A node that was sent on may reach nobody else, so it must come back soon.
+        # Don't increase the backoff until we have caught up. If the bootstrap peer referred us to
+        # members that we can't reach, we need to try it again soon.
         target.visits += self._context.phase.caught_up
         target.due = self._context.now.monotonic + wait
 
     def redial_bootstrap(self) -> None:
-        """Dial the bootstrap URLs again at which a node joined: other nodes may be behind them."""
+        """Reconnect now to the working bootstrap URLs, which may also lead to other nodes."""
         for target in self._targets.values():
             if target.kind is AddressSource.BOOTSTRAP and not target.failures and target.due < inf:
                 target.due, target.visits = self._context.now.monotonic, 0
         self.dial_due()
 
     def lost(self, node_id: str, wait: float) -> None:
-        """Dial the bootstrap URL of a lost node soon: it may be the only member that we knew."""
+        """After losing the connection to a node, retry its bootstrap URL within `wait` seconds.
+
+        That node may be the only member that we know.
+        """
         due = self._context.now.monotonic + wait
         for target in self._targets.values():
             if target.node_id == node_id and target.kind is AddressSource.BOOTSTRAP:
                 target.due, target.visits = min(target.due, due), 0
 
     def tick(self) -> None:
-        """Dial what is due, and drop the stored addresses once a link has lasted `SETTLED`."""
+        """Start the attempts that are due, and drop addresses that are no longer needed.
+
+        Addresses from before the restart are dropped once a connection has lasted `SETTLED`
+        seconds.
+        """
         links = self._links.best()
         if links and self._context.now.monotonic - links[0].opened >= SETTLED:
             self._drop(AddressSource.STORED)
@@ -346,14 +365,14 @@ class DialScheduler:
         self._targets = {url: held for url, held in self._targets.items() if held.kind is not kind}
 
     def untried(self) -> bool:
-        """Whether some target's first dial has no result yet: neither a failure nor a `join`."""
+        """Return True if any address is still awaiting the result of its first attempt."""
         return any(
             not each.failures and (each.kind is not AddressSource.BOOTSTRAP or each.node_id is None)
             for each in self._targets.values()
         )
 
     def silent_bootstrap(self) -> list[str]:
-        """The bootstrap URLs that are the public URL of neither this node nor a peer."""
+        """Return the bootstrap URLs that belong to neither this node nor a connected peer."""
         return self._without_peers(self._config.bootstrap)
 
     def refusals(self) -> list[tuple[str, str]]:

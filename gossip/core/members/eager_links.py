@@ -1,11 +1,15 @@
-"""Chooses the few links on which new entries are forwarded. A writer uses all its links.
+"""Chooses the few connections (eager links) on which new entries are forwarded.
 
-Theory of operation. Each node chooses some of its links, and tells their peers. A link is *eager*
-while either end has chosen it. So every node has at least as many sources as it wants; if only
-senders chose, some nodes would have none. Both ends rank a link alike, so most choices are mutual,
-and a node gets about as many copies of an entry as it has chosen links.
+This applies only to forwarding. The node that makes a write sends it on all its connections.
 
-Our choice never depends on a peer's, so a peer that keeps changing its mind only sets a flag here.
+Each node chooses some of its connections, and notifies the peers on them. A connection is *eager*
+if either end has chosen it. Every node therefore receives entries from at least as many peers as it
+chose. If only senders could choose, some nodes would receive nothing. Both ends rank a connection
+in the same way, so most choices are mutual, and a node receives about one copy of an entry for each
+connection that it chose.
+
+Our choice never depends on a peer's choice. A peer that keeps changing its choice only toggles a
+flag on this node, and causes no further work.
 """
 
 from itertools import count
@@ -20,21 +24,22 @@ from gossip.core.wire.messages import Eager
 
 
 def choose_eager_links(context: Context, table: MemberList) -> None:
-    """Bring our choice up to date."""
+    """Choose the connections for forwarding entries, and notify the peers of any change."""
     meshed = table.linked_to_all()
     left = wanted = _wanted(context, table, meshed=meshed)
     rank_among_older = count()
     for rank, link in enumerate(_ranked(context, table, meshed=meshed)):
         member = table.get(link.peer or "")
         if member is None or EAGER not in member.record.capabilities:
-            # A peer of an earlier release cannot choose. It expects a dozen senders, or in a paced
-            # full mesh the next few on one side of its id.
+            # Older releases can't choose connections, so choose for them. They expect entries from
+            # a dozen peers or, in a rate-limited full mesh, from a few peers with neighbouring IDs.
             if meshed and table.paced:
                 link.chosen = rank < 3 * wanted
             else:
                 link.chosen = next(rank_among_older) < SPARSE_DEGREE
             continue
-        # A link that does not drain must not collect our changes.
+        # Don't change the choice for a blocked connection, because the notifications would pile up
+        # in its send queue.
         if link.chosen != (left > 0) and link.blocked_since is None:
             link.chosen = left > 0
             context.send([link], framed(Eager(link.chosen)))
@@ -42,17 +47,20 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
 
 
 def _ranked(context: Context, table: MemberList, *, meshed: bool) -> list[Link]:
-    """Return the native links, the best first. Those that left a probe unanswered come last."""
+    """Rank the connections to native peers, best first. Unresponsive peers come last."""
     links, me = context.links.native(), context.config.node_id
     if meshed:
-        # All nodes have the same peers, so the nearest ids on both sides are a mutual choice.
+        # In a full mesh, all nodes have the same peers. Prefer the nearest IDs in both directions
+        # around the ring, because those peers will choose us too.
         links.sort(key=lambda link: ((link.peer or "") < me, link.peer or ""))
         distances = {link.id: min(at, len(links) - 1 - at) for at, link in enumerate(links)}
         return sorted(links, key=lambda link: (link.silent, distances[link.id]))
-    # Nodes behind NAT may reach only us, so the links between the others hold the cluster together.
+    # Rank nodes behind NAT lower. They may be connected only to us, so it is the connections
+    # between publicly reachable nodes that hold the cluster together.
     hidden = {link.id for link in links if (it := table.get(link.peer or "")) and it.url is None}
     gateways = _gateways(context, table)
-    # The id of a `join` ends in random digits, and a random graph needs few hops.
+    # Break ties by the reversed `join_id`, which ends in random digits. This gives a random graph,
+    # in which entries need few hops to reach every node.
     return sorted(
         links,
         key=lambda it: (it.silent, it.peer not in gateways, it.id in hidden, it.join_id[::-1]),
@@ -60,13 +68,16 @@ def _ranked(context: Context, table: MemberList, *, meshed: bool) -> list[Link]:
 
 
 def _gateways(context: Context, table: MemberList) -> set[str]:
-    """Return the peers that may be the only way to the members that a full mesh lacks.
+    """Return the peers that may be our only path to members missing from a full mesh.
 
-    Those are their witnesses. After a restart we may have heard of them from our own site instead,
-    so the bootstrap peers count too.
+    These are the peers that told us about those members (their witnesses). After a restart, we may
+    have learned about the members from a node at our own location, so include the bootstrap peers
+    too.
 
-    Many nodes would choose the same peers, and overload them. So a few members get no such help:
-    if one link is the only way to them, its far end has so few links that it chooses them all.
+    Return no peers if fewer than `EAGER_DEGREE` members are missing, because many nodes would
+    choose the same peers and overload them. Such a small group needs no help: if a single
+    connection leads to it, the node at the far end has so few connections that it chooses all of
+    them.
     """
     far = [] if table.sparse else [it for it in table.native() if it.url and not it.responsive]
     if len(far) < EAGER_DEGREE:
@@ -76,18 +87,20 @@ def _gateways(context: Context, table: MemberList) -> set[str]:
 
 
 def _wanted(context: Context, table: MemberList, *, meshed: bool) -> int:
-    """Return how many links to choose.
+    """Return how many connections to choose for forwarding.
 
-    One bad link counts for nothing: its peer may merely be slow, and more copies would slow it
-    further. And a node that runs late learns nothing from delays.
+    Choose more if several connections show packet loss. A single bad connection is ignored, because
+    its peer may only be slow, and extra copies would slow it down further. All delays are ignored
+    while this node is short of CPU time, because it may have caused them itself.
     """
     links = [] if context.late else context.links.native()
     since = context.now.monotonic - LOSSY_FOR
     against_loss = sum(link.timing.resent_at > since for link in links) // 2
     if meshed:
         return min(SPARSE_DEGREE, EAGER_DEGREE_IN_MESH + against_loss)
-    # A split may take all sources of a node at once. And a write needs more hops on few links,
-    # so it might exceed the operator's hop limit.
+    # Use the maximum if the network may be partitioned, because a partition can cut all of a node's
+    # eager links at once. Do the same if GOSSIP_MAX_TTL is set: with fewer connections, a write
+    # needs more hops and could exceed that limit.
     missed = {link.peer for link in links if link.silent}
     missed.update(member.record.node_id for member in table.unreachable())
     maybe_split = bool(links) and len(missed) > 1

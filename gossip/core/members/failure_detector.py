@@ -1,33 +1,38 @@
 """SWIM failure detection: direct and indirect probes find a failed member within seconds.
 
-Theory of operation. Each period one member gets a `ping` on its link (`ProbeSchedule` chooses it).
-Any later frame from it counts as an ack. If none comes in time, the probe becomes indirect:
-other peers, the *helpers*, ping the member as well. It is also dialed anew, since perhaps only the
-connection was lost. If neither gets a response within another timeout, the member is suspected.
+In each probe period, the node sends a `ping` to one peer, which `ProbeSchedule` chooses. Any later
+frame from that peer counts as an ack. If none arrives in time, the probe becomes *indirect*: the
+node asks other peers, called *helpers*, to ping the member. It also opens a new connection to the
+member, in case only the old connection is broken. If there is still no response after a second
+timeout, the node suspects the member.
 
     asker ── ping {target} ──▶ helper ── ping {asker} ──▶ member
     asker ◀── ack {target} ─── helper ◀── ack {asker} ─── member
 
-A helper forwards ping and ack. If the suspicion follows, its ping counts as a probe of its own, so
-all helpers agree at once, unless their local health is bad or the network is lossy.
+A helper forwards the ping and the ack. If it then receives a suspicion about the member, it treats
+its unanswered ping as a failed probe of its own. All helpers therefore confirm the suspicion
+immediately, unless they are slow themselves or the network is losing packets.
 
-A slow node must not suspect healthy ones. So each node keeps a *local health* score, `self_doubt`.
-It gets worse if all helpers of a failed probe are silent too, and with each late timer. It gets
-better with each successful probe. The period and the timeout grow as it gets worse. After a late
-timer, open probes start again. The timeout is also three times as long for a while after a late
-ack, since TCP retransmits a lost packet after a fifth of a second, and then after twice as long
-each time. A new connection takes a second more if its first packet is lost.
+A slow node must not suspect healthy nodes, so each node keeps a *local health score*, `self_doubt`.
+The score rises when a timer fires late, or when none of the helpers of a failed probe responds. It
+falls with each successful probe. A higher score lengthens both the probe period and the timeout. At
+the highest score, a node waits nine times as long for an ack as a healthy node does. After a late
+timer, pending probes also restart.
 
-At the worst local health score, an overloaded node waits nine times as long for an ack as a healthy
-node does. A member that has no connection can't be pinged. `reconnect` suspects such a member after
-one connection attempt that is refused, or normally after two that get no response.
+A late ack suggests packet loss, and triples the timeout for a while. TCP retransmits a lost packet
+after 0.2 seconds, and doubles that delay for each further attempt. A new connection takes an extra
+second if its first packet is lost.
 
-A slow link must not cause a suspicion either. An ack may take a few round trips of its link, and a
-probe waits while a long frame may block it (`slow_links`).
+A slow connection must not cause a suspicion either. The timeout allows for several round trips, and
+a probe is extended while a large frame may be delaying the ack (see `slow_links`).
 
-A suspicion is published at once. Lifeguard waits for other members to confirm it, because its next
-step is removal. Here a member has a minute to refute it, whoever else confirms it. Only an operator
-who sets `suspicion_timeout` makes it wait (`MemberTable.suspect`).
+A member that has no connection can't be pinged. `reconnect` suspects such a member after one
+connection attempt that is refused, or normally after two that get no response.
+
+A suspicion is published immediately. Lifeguard waits for other members to confirm a suspicion,
+because its next step is to remove the member. Here, the member always has a minute to refute the
+suspicion. Publishing is delayed only if the operator sets `suspicion_timeout` (see
+`MemberTable.suspect`).
 
     Das, Gupta, Motivala: SWIM (2002), sections 3.1 and 4.3.
     Dadgar, Phillips, Currey: Lifeguard (2017), section IV-A (local health).
@@ -50,45 +55,49 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ack, Ping
 
 _JITTER = 0.05
-"""Periods of random delay for a postponed probe, so that two nodes do not ping each other."""
+"""The maximum random delay added to a postponed probe, as a fraction of the probe period. It stops
+two nodes from pinging each other at the same moment."""
 PERIOD_TIMER = "probe"
 
 MAX_HELPERS = 18
-"""Helpers of one probe. Each costs four frames, which make further acks late in a busy cluster."""
+"""The maximum number of peers to ask for help with an indirect probe. Each helper costs four
+frames, and too many would delay other acks in a busy cluster."""
 _RESENT = 0.19
-"""Seconds of delay that suggest a lost packet: just less than TCP waits before it sends again."""
+"""An extra delay, in seconds, that suggests a lost packet. It is just below TCP's minimum
+retransmission timeout."""
 LOSSY_FACTOR = 3
-"""How many times as long a response may take then. It allows for repeated retransmissions, so that
-packet loss makes few living members suspected."""
+"""The factor by which the probe timeout grows while the network is losing packets. It allows for
+repeated retransmissions, so that packet loss causes few false suspicions."""
 ISOLATION_PENALTY = 3
-"""Added to the self-doubt if all helpers are silent as well."""
+"""The amount added to the local health score (`self_doubt`) if no helper of a probe responds."""
 MAX_SELF_DOUBT = 8
-"""The greatest self-doubt (Lifeguard)."""
+"""The worst possible local health score, as in Lifeguard."""
 ROUND_TRIPS = 4
-"""Round trips that an ack may take: routers on a saturated link queue another two or
-three."""
+"""How many round-trip times to allow for an ack. Router queues on a saturated connection can add
+two or three."""
 MAX_LATENCY_PERIODS = 3
-"""Periods that a response may take at most because of the latency of its link."""
+"""The upper limit, in probe periods, on the time allowed for a connection's latency."""
 MAX_BUSY_PERIODS = 5
-"""Periods that an ack may take on a saturated link: TCP may have to send a packet three
-times."""
+"""How many probe periods to wait for an ack on a saturated connection, where TCP may have to send a
+packet three times."""
 
 
 class ProbeSchedule:
-    """Chooses the target and the time of the probe in each period, so that no member is left out.
+    """Chooses which peer to probe in each period, and when, so that every member is probed.
 
-    Random choices, as in SWIM, leave a third of the members unprobed in each period. Here the
-    members form a ring in the order of their ids, and the wall clock numbers the periods. In each
-    period all nodes use the same offset along the ring: 1, 2 and so on up to half of it, then -1,
-    -2 and so on. So each member is the target of exactly one node in each period, and the two ends
-    of a link probe it at even intervals.
+    With random targets, as in SWIM, a third of the members go unprobed in each period. Instead, we
+    arrange the members in a ring by ID, and number the periods by the wall clock. In each period,
+    all nodes probe the member at the same offset along the ring: 1, 2 and so on up to half the
+    ring, and then -1, -2 and so on. Each member is therefore probed by exactly one node in each
+    period, and the two ends of a connection probe each other at even intervals.
 
-    A target that sent a frame within the last period needs no ping yet. The probe then waits until
-    the silence has lasted a period. If the target sends again meanwhile, the probe goes to the next
-    silent member. So some node pings every member at most a period after its last frame.
+    If the target has sent a frame within the last period, the probe is postponed until the target
+    has been silent for a whole period. If the target sends again in the meantime, the next silent
+    member is probed instead. Every member is therefore pinged by some node within a period of its
+    last frame.
 
-    Only the speed of detection depends on this. Nodes whose clocks or links differ choose as if at
-    random.
+    This schedule affects only the speed of detection. If nodes have different clocks or peers,
+    their choices are effectively random.
     """
 
     def __init__(self, context: Context) -> None:
@@ -96,14 +105,15 @@ class ProbeSchedule:
         self._links = context.links
         self._interval = context.config.probe_interval
         self.due = inf
-        """Monotonic seconds when to call `advance`."""
+        """The monotonic time at which to call `advance` next."""
         self._period = 0
-        """The number of the period of the next probe."""
+        """The number of the period in which the next probe is due, counted by the wall clock."""
         self._silent_since: float | None = None
-        """Monotonic seconds; None until that period has begun."""
+        """Only peers that have sent nothing since this monotonic time need a ping. It is None until
+        the period of the next probe begins."""
 
     def plan(self, periods: int) -> None:
-        """Schedule the next probe, so many periods after the last one."""
+        """Schedule the next probe for `periods` probe periods after the previous one."""
         now, wall = self._context.now
         present = wall / 1000 / self._interval
         if not -0.5 < present - self._period < 1 + 2 * _JITTER:
@@ -113,7 +123,7 @@ class ProbeSchedule:
         self.due = now + max(0.0, self._period - present) * self._interval
 
     def advance(self) -> bool:
-        """Postpone `due` if the target sent within a period. Returns whether to probe now."""
+        """Return True if it is time to probe. Postpone `due` if the target was heard recently."""
         now = self._context.now.monotonic
         if now >= self.due and self._silent_since is None:
             last_frame = max(map(self._links.last_received_at, self._ring()[:1]), default=-inf)
@@ -123,7 +133,7 @@ class ProbeSchedule:
         return now >= self.due
 
     def silent(self) -> Iterator[str]:
-        """The members that were silent for a period, beginning with this period's target."""
+        """Yield the IDs of peers that were silent for a period, starting at the current target."""
         since, received_at = self._silent_since, self._links.last_received_at
         return (each for each in self._ring() if since is None or received_at(each) <= since)
 
@@ -139,21 +149,21 @@ class ProbeSchedule:
 
 
 class _Probe(msgspec.Struct):
-    """An open probe of a member."""
+    """A probe that is awaiting a response."""
 
     sent_at: float
-    """Monotonic seconds."""
+    """When the ping was sent, in monotonic seconds."""
     deadline: float
     links: list[Link]
     """The links to the member when it was pinged."""
     helpers: tuple[str, ...] | None = None
-    """The members that probe it indirectly; None while the probe is direct."""
+    """The peers that we asked to ping the member. It is None until the probe becomes indirect."""
     indirect_at: float = 0.0
     acked: set[str | None] = set()
     """The helpers that have acknowledged our request."""
     excused: bool = False
-    """Whether a late response has a known cause other than lost packets. A long frame may be in its
-    way, its link may have closed, or the member was already found silent."""
+    """Whether a late response has a known cause other than packet loss: a large frame may be
+    delaying it, the connection was replaced, or the member was already unresponsive."""
 
 
 class FailureDetector:
@@ -169,38 +179,40 @@ class FailureDetector:
         self._dials = dials
         self._slow_links = slow_links
         self._probes: dict[str, _Probe] = {}
-        """By node id."""
+        """The pending probes, by the node ID of their target."""
         self._schedule = ProbeSchedule(context)
         self._lagged_at = -inf
-        """When our timer last fired so late that delays of `_RESENT` may be our own."""
+        """When our timer last fired so late that we could mistake our own delay for packet loss."""
         self._due = 0.0
-        """When the timer fires: for the next probe, or for a deadline before it."""
+        """When the timer should fire next, either for a new probe or for a pending probe's
+        deadline."""
         self.self_doubt = 0
-        """Our local health: 0 is good, 8 is worst."""
+        """Lifeguard's local health score, from 0 (healthy) to 8 (worst)."""
 
     def start(self) -> None:
-        """Start with the next period."""
+        """Schedule the first probe for the next period."""
         self._schedule.plan(1)
         self._set_timer()
 
     @property
     def timeout(self) -> float:
-        """Seconds that a response may take now: at least half a period."""
-        # Any late ack extends the timeout, even if this node caused the delay: waiting is free.
+        """The current probe timeout in seconds, which is at least half a probe period."""
+        # Extend the timeout after any late ack, even if this node caused the delay. Waiting longer
+        # adds no load.
         lately = self._context.now.monotonic < self._context.lossy_until
         factor = LOSSY_FACTOR if lately else 1
         return self._interval / 2 * (self.self_doubt + 1) * factor
 
     def _timeout_of(self, node_id: str) -> float:
-        """Seconds that a response of this member may take now."""
+        """Return the probe timeout for this member in seconds, allowing for its latency."""
         return max(self.timeout, self._allowance(node_id))
 
     def _allowance(self, node_id: str) -> float:
-        """Seconds that a response may take because of the round-trip time to this member."""
+        """Return the seconds to allow for a response, based on this member's round-trip time."""
         trip = max((link.timing.round_trip for link in self._links.to(node_id)), default=0.0)
         return min(ROUND_TRIPS * trip, MAX_LATENCY_PERIODS * self._interval)
 
-    # Time
+    # Timers
 
     def _set_timer(self) -> None:
         """Set the timer for the next deadline or period."""
@@ -217,7 +229,8 @@ class FailureDetector:
             self._lagged_at = now
         late = now - self._due > self.timeout / 2
         if late:
-            # This node was paused, and acks may still be unread.
+            # This node was paused, so acks may be waiting unread. Restart the pending probes
+            # instead of failing them.
             self._context.stalled_at = now
             self._adjust_self_doubt(+1)
             for node_id in self._probes:
@@ -237,10 +250,11 @@ class FailureDetector:
         self._set_timer()
 
     def _missed_keep_alive(self) -> Iterator[str]:
-        """The responsive members that have left a keep-alive ping unanswered.
+        """Yield the responsive members that haven't answered a keep-alive ping in time.
 
-        They go first, because the schedule skips peers while links come and go. After a split, we
-        may be the only node on our side that watches one of them.
+        These members are probed first, because the regular schedule can skip peers while
+        connections open and close. After a partition, we may be the only node on our side that
+        monitors one of them.
         """
         before = self._context.now.monotonic - self.timeout
         for link in self._links.native():
@@ -252,17 +266,18 @@ class FailureDetector:
     # Probes
 
     def probe_now(self, node_id: str) -> None:
-        """Probe a member with a link to us now, since others find it silent."""
+        """Probe a connected member immediately, because it may have failed."""
         if node_id not in self._probes:
             self._begin(node_id)
-            # The node that found it silent has already probed it indirectly.
+            # Skip the indirect probe. The node that suspected the member has already made one.
             self._probes[node_id].helpers = ()
             self._probes[node_id].deadline += self.timeout
         relayed = max((link.timing.relayed_at for link in self._links.to(node_id)), default=-inf)
         calm = self.timeout <= self._interval / 2
         awake = relayed > self._context.stalled_at
         if calm and awake and not self._received_since(node_id, relayed):
-            # We were one of its helpers, and our ping got no ack either.
+            # We already pinged this member as a helper of another node's probe, and received no
+            # ack. Count the timeout from that ping.
             probe, ends = self._probes[node_id], relayed + self._timeout_of(node_id)
             probe.helpers = probe.helpers or ()
             probe.deadline = max(self._context.now.monotonic, ends)
@@ -277,13 +292,13 @@ class FailureDetector:
         self._send(node_id, Ping())
 
     def _send(self, node_id: str, exchange: Ping | Ack) -> None:
-        """Send this to a member, unless its link is blocked: probes would pile up."""
+        """Send a ping or an ack, but not on a blocked connection, where they would pile up."""
         links = [link for link in self._links.native() if link.peer == node_id]
         writable = [link for link in links if link.blocked_since is None]
         self._context.send(writable, framed(exchange))
 
     def _received_since(self, node_id: str, since: float) -> bool:
-        """Whether a link to it has carried a frame since then: any frame counts as an ack."""
+        """Return True if the member has sent any frame since `since`, which counts as an ack."""
         return self._links.last_received_at(node_id) > since
 
     # Messages
@@ -292,15 +307,15 @@ class FailureDetector:
         """Ack a ping. If it requests an indirect probe, ping its target too."""
         self._send(link.peer or "", Ack(asker=ping.asker))
         target = self._table.get(ping.target)
-        # If we have found it silent too, one more ping would only add to its backlog.
+        # Don't ping a target that is unresponsive to us too. That would only add to its backlog.
         if target is None or not target.responsive:
             return
         self._send(ping.target, Ping(asker=link.peer or ""))
         for each in self._links.to(ping.target):
             if each.timing.relayed_at < max(each.received, self._context.stalled_at):
                 each.timing.relayed_at = self._context.now.monotonic
-        # Our ping may be queued behind other frames. A frame that the target sent while the asker
-        # was waiting proves just as well that it is alive.
+        # If the target sent us a frame while the requester was waiting, it is alive. Report that
+        # now, because our own ping may be queued behind other frames.
         waited = max(self._interval / 2, self._allowance(ping.target))
         if self._received_since(ping.target, self._context.now.monotonic - waited):
             self._send(link.peer or "", Ack(target=ping.target))
@@ -323,26 +338,31 @@ class FailureDetector:
             self._set_timer()
 
     def _measure(self, link: Link, took: float) -> None:
-        """Note a round trip. It counts for an eighth of the average, as in RFC 6298."""
+        """Update a connection's round-trip time, and detect packet loss.
+
+        The new sample has a weight of one eighth in the moving average, as in RFC 6298.
+        """
         timing, now = link.timing, self._context.now.monotonic
         timing.round_trip += (took - timing.round_trip) / 8 if timing.round_trip else took
-        # `fastest` starts at 0, so the first ack of a distant peer counts as a loss too. If we
-        # waited for a second ack, a new full mesh would need a minute to notice real loss.
+        # `fastest` starts at 0, so the first ack from a distant peer also counts as packet loss.
+        # This is deliberate: if we waited for a second ack, a new full mesh would need a minute to
+        # notice real loss.
         if took > timing.fastest + _RESENT and now - self._lagged_at > LOSSY_FOR:
             timing.resent_at = now
         timing.fastest = min(timing.fastest or took, took)
 
-    # Results
+    # Probe results
 
     def _on_deadline(self, node_id: str, probe: _Probe) -> None:
-        """Handle a probe at its deadline: it succeeded, becomes indirect, or has failed."""
+        """Handle a probe's deadline: end the probe, extend it, or make it indirect."""
         member = self._table.get(node_id)
         if member is None or not self._links.linked(node_id):
-            # Its link broke meanwhile; `Reconnector` handles that.
+            # The connection broke during the probe. `Reconnector` handles that case.
             del self._probes[node_id]
         elif self._received_since(node_id, probe.sent_at):
             if not probe.helpers and any(link.closing for link in probe.links):
-                # The ack was lost with a link that the member replaced.
+                # The member replaced the connection, and the ack was lost with the old one. The
+                # delay therefore doesn't indicate packet loss.
                 probe.excused = True
             self._on_success(node_id, probe)
         elif self._is_excused(node_id, probe):
@@ -352,7 +372,7 @@ class FailureDetector:
             for link in self._links.to(node_id):
                 link.probe_failed_at = probe.indirect_at
             if member.url is not None:
-                # Perhaps only the link is dead.
+                # Open a new connection too, in case only the old one is broken.
                 self._dials.dial(member.url, loopback=member.loopback, anew=True)
         else:
             del self._probes[node_id]
@@ -361,15 +381,16 @@ class FailureDetector:
     def _on_failure(self, member: Member, probe: _Probe) -> None:
         helpers = probe.helpers or ()
         if helpers and not any(self._received_since(each, probe.indirect_at) for each in helpers):
-            # This node may be the one that is cut off.
+            # No helper responded either, so this node may be the one that is cut off.
             self._adjust_self_doubt(ISOLATION_PENALTY)
-            # The helpers are a sample of all peers, and stand for them.
+            # The helpers are a sample of our peers, so treat all peers as unresponsive.
             for link in self._links.native():
                 link.probe_failed_at = probe.indirect_at
         if member.status is Status.ACTIVE and not member.pending_suspicion:
             self._context.stats.probes_failed += 1
-            # Only acks count: other frames may have come after a partition healed. So a peer that
-            # we did not ask for help may be behind a partition too.
+            # Suspect a network partition unless every other peer acknowledged our request for help.
+            # Other frames don't count, because they may have arrived after the partition healed. A
+            # peer that we didn't ask may therefore be cut off too.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
             silent = peers - probe.acked - {member.record.node_id}
             # Members without a link to us may be on the other side of a partition as well.
@@ -377,22 +398,23 @@ class FailureDetector:
             self._table.suspect(member, "it does not answer", maybe_partitioned=maybe_partitioned)
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:
-        """Whether a long frame may be in the way of the response, on this link or beside it."""
+        """Return True if a large frame to this member or another peer may be delaying the ack."""
         links, waited = self._links.to(node_id), self._context.now.monotonic - probe.sent_at
         busy = any(self._slow_links.is_busy(link, probe.sent_at) for link in links)
         if any(map(self._slow_links.explains_silence, links)) or (
             busy and waited < MAX_BUSY_PERIODS * self._interval
         ):
             return True
-        # Helpers whose acks are delayed detect a failure themselves, and gossip it.
+        # Keep waiting if the connections to all helpers are congested. If the member has really
+        # failed, the helpers will detect that themselves and gossip it.
         helping = [link for helper in probe.helpers or () for link in self._links.to(helper)]
         member = self._table.get(node_id)
         alive = member is not None and member.verdict is Verdict.ALIVE
         return alive and bool(helping) and all(map(self._slow_links.lags, helping))
 
     def _probe_indirectly(self, node_id: str, probe: _Probe) -> None:
-        # SWIM asks only a few helpers. We ask more: in a cluster of hundreds, only a few of our
-        # peers have a link to this member.
+        # SWIM asks only a few helpers. We ask more, because in a cluster of hundreds only a few of
+        # our peers are connected to this member.
         helpers = [
             member.record.node_id
             for link in self._links.native()
@@ -413,7 +435,8 @@ class FailureDetector:
         self._adjust_self_doubt(-1)
         now = self._context.now.monotonic
         if (member := self._table.get(node_id)) is not None:
-            # The ack may have come through a helper.
+            # Record the sign of life here, because an ack through a helper isn't a frame from the
+            # member itself.
             member.mark_alive(now)
         late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:

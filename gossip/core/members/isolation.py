@@ -1,8 +1,8 @@
-"""Isolation: what a node shows while it hears nobody at all.
+"""Isolation: how a node lists the members while it receives nothing from any peer.
 
-An isolated node shows every member as suspected. It writes no rows for that, because the fault is
-probably its own. The isolation ends once several members respond. Until then a member becomes
-active only when it responds itself, since the silent ones may really have failed.
+An isolated node shows every member as suspected. It doesn't publish these suspicions, because the
+fault is probably its own. The isolation ends once several members respond. Until then, a member
+becomes active only when it responds itself, because the silent members may really have failed.
 
 This can't be applied to members that the node can't connect to, such as those behind NAT. They are
 listed as active again as soon as any peer responds, even if they have failed. Similarly, if many
@@ -16,11 +16,15 @@ from gossip.core.members.member_list import MemberList
 from gossip.core.members.sizes import FEW_PEERS
 
 _ISOLATION_PERIODS = 3
-"""Probe periods without any frame before a node is isolated, so that a hiccup changes no list."""
+"""How many probe periods must pass without any frame before a node considers itself isolated. The
+delay keeps a brief outage from changing the member list."""
 
 
 class Isolation:
-    """Marks the members as `unheard` while this node is isolated."""
+    """Shows all members as suspected while this node is isolated (no peer responds).
+
+    Such members are flagged as `unheard`. The flag is local, and is never gossiped.
+    """
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
@@ -28,12 +32,12 @@ class Isolation:
         self.isolated = False
 
     def tick(self) -> None:
-        """End the isolation once a member is active and none is left unheard."""
+        """End the isolation once some member is active, and no member is still `unheard`."""
         if self.isolated and self._table.active() and not self.unheard():
             self.isolated = False
 
     def hears_nobody(self) -> bool:
-        """Whether every peer has left a ping unanswered, and no frame has come for a while."""
+        """Return True if every peer has missed a ping, and no frame has arrived for a while."""
         config = self._context.config
         patience = _ISOLATION_PERIODS * config.probe_interval
         if config.suspicion_timeout_is_set:
@@ -50,7 +54,11 @@ class Isolation:
             self._table.changed(member, "no peer responds")
 
     def on_heard_again(self, heard: Member) -> None:
-        """List a member as active at its first frame, and end our isolation if enough respond."""
+        """Handle a frame from a previously silent member, which may end our isolation.
+
+        That member is no longer suspected because of the isolation. The same applies to all others
+        once `FEW_PEERS` members respond.
+        """
         self._clear_unheard(heard)
         if not self.isolated:
             return
@@ -59,11 +67,12 @@ class Isolation:
             if self._context.links.linked(member.record.node_id) and not over:
                 self._table.probe_now(member.record.node_id)
             elif over or member.url is None or member.unreachable:
-                # The isolation is over, or we cannot dial this member. `Overlay` dials the others.
+                # Either the isolation is over, or we can't connect to this member to check on it.
+                # `Overlay` connects to the remaining members.
                 self._clear_unheard(member)
 
     def unheard(self) -> list[Member]:
-        """The members that only our isolation makes suspected."""
+        """Return the members that are shown as suspected only because this node is isolated."""
         suspected = self._table.with_status(Status.SUSPECTED)
         return [each for each in suspected if each.verdict is Verdict.ALIVE]
 

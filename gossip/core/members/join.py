@@ -1,12 +1,14 @@
-"""The `join` handshake on a new link, and the closing of duplicate links.
+"""The `join` handshake on a new connection, and the closing of duplicate connections.
 
-Theory of operation. The end that dialed sends `join`, and the other one responds with its own. A
-native node sends its member row and the roots of both sets in it, so that differences are repaired
-at once. A legacy node only says who it is (`gossip.core.legacy.membership`).
+The node that opened the connection sends `join`, and the other node responds with its own. A native
+node includes its member row, and the root hashes of its data and its member table, so that
+differences can be repaired immediately. A legacy node sends only its identity (see
+`gossip.core.legacy.membership`).
 
-A bootstrap peer that a crowd dials would send each node the whole table, at a cost that grows with
-the square of their number. So a *crowded* node sends a dozen rows after its `join`, and closes. The
-dialer gets the rest from those members.
+If many nodes join through one bootstrap peer, sending the whole table to each would have a
+quadratic cost. A node with too many connections (a *crowded* node) therefore sends only a dozen
+rows after its `join`, and closes the connection. The new node downloads the rest from those
+members.
 """
 
 from collections.abc import Callable
@@ -26,11 +28,12 @@ from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.messages import Envelope, Join, Roots
 
 _UNKNOWN_ROOT = Root(0, "0", stage=Stage.FETCHING)
-"""Stands in for a root that has yet to come. Its stage keeps us from founding a cluster."""
+"""A placeholder for a peer's root hash until the real one arrives. Its stage stops this node from
+bootstrapping a new cluster in the meantime."""
 
 
 class JoinHandler:
-    """The handshake of native nodes."""
+    """Handles the `join` handshake with native nodes."""
 
     def __init__(
         self,
@@ -48,11 +51,11 @@ class JoinHandler:
         self._data = data
         self._members = members
         self.introduced: Callable[[Link, PeerRecord, bool], None] = lambda *_: None
-        """Called with each link on which a native node joined, its record, and whether it was
-        unknown to us."""
+        """A callback for each native node that joins. Its arguments are the connection, the node's
+        record, and whether the node is new to us."""
 
     def introduce(self, link: Link) -> None:
-        """Send our `join` on a link, or only a greeting if the peer must prove itself first."""
+        """Send our `join`. If the peer must authenticate first, send only the greeting."""
         if self._admission.awaits_proof(link):
             context = self._context
             context.send(
@@ -74,7 +77,8 @@ class JoinHandler:
         elif signed is not None:
             link.sync("data").root = _UNKNOWN_ROOT
             self._accept(link, signed)
-            # A pull begins with the roots, which the dialer sends by itself only if they differ.
+            # This `join` has no trustworthy root hashes, and the dialer sends them again only if
+            # they differ from ours. Start a pull, whose first response includes them.
             for anti_entropy in self._data, self._members:
                 anti_entropy.pull_from(link, lambda _complete: None)
 
@@ -110,8 +114,8 @@ class JoinHandler:
         new = self._table.get(node_id) is None
         context.links.identify(link, node_id)
         link.native = True
-        # Every release with `MESH` announces its long frames. Unless we note that here, we would
-        # blame each late response on a long frame, and tell all peers that we are busy.
+        # Every release with `MESH` announces its large frames. Without this flag, we would blame
+        # each late response on a large frame, and tell all peers that our network is busy.
         link.timing.announces = MESH in join.record.capabilities
         try:
             self._table.introduced(link, join.row or b"")
@@ -131,16 +135,17 @@ class JoinHandler:
         self._finish(link, node_id, join.roots)
 
     def _is_crowded(self, link: Link) -> bool:
-        """Whether we have too many links besides this one, to peers that could dial each other."""
+        """Return True if we have too many other connections to publicly reachable peers."""
         links = self._context.links.native()
-        # Our root tells the dialer that the state exists, so that it never founds a cluster.
+        # Refer a new node elsewhere only if we have all the data. Our root hash then tells it that
+        # the cluster exists, so it won't bootstrap another one.
         if len(links) <= CROWDED_DEGREE or self._data.broadcaster.state.stage is not Stage.COMPLETE:
             return False
         peers = (self._table.get(each.peer or "") for each in links if each is not link)
         return sum(peer is not None and peer.url is not None for peer in peers) >= CROWDED_DEGREE
 
     def _refer(self, link: Link) -> None:
-        """Send the dialer on to a dozen random members."""
+        """Send a joining node the rows of a dozen random members to try, and disconnect it."""
         context, rows = self._context, self._table.broadcaster
         ids = [it.record.node_id for it in self._table.native() if it.url]
         chosen = map(rows.state.get, context.rng.sample(ids, min(SPARSE_DEGREE, len(ids))))
@@ -152,8 +157,9 @@ class JoinHandler:
             return
         survivor = self._context.links.settle_duplicates(node_id, self._context.config.node_id)
         if survivor is not None:
-            # Send a frame on the surviving link at once, so that its duplicates can close.
-            # Comparing roots also finds the updates that were lost with them.
+            # Send a frame on the connection that we keep, so that the peer can close the
+            # duplicates. Use our root hash, because comparing it also recovers any updates lost on
+            # the duplicates.
             self._data.send_root(survivor)
         choose_eager_links(self._context, self._table)
         if (member := self._table.get(node_id)) is not None:
@@ -163,7 +169,7 @@ class JoinHandler:
                 anti_entropy.introduced(link, root)
 
     def close_duplicates(self, link: Link) -> None:
-        """Close the duplicates of a link that has carried a frame."""
+        """Close the connections that `link` replaces, now that a frame has shown that it works."""
         for other in self._context.links.to(link.peer or ""):
             if other.duplicate_of == link.id:
                 self._context.close(other, CloseCode.DUPLICATE, "duplicate link")

@@ -1,4 +1,4 @@
-"""The member list: queries by id and status, and the notices and stored rows for each change."""
+"""The member list: looks up members by ID and status, and reports and stores their changes."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, ValuesView
@@ -21,16 +21,17 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 
 _LOST_LATELY = 600.0
-"""Seconds for which a lost member counts as part of the cluster. After that it may be replaced."""
+"""How many seconds a lost member still counts towards the cluster size in `in_minority`. After
+that, we assume that it may have been replaced."""
 _SILENT = Status.SUSPECTED, Status.LOST
 _Groups = defaultdict[str | None, dict[str, Member]]
 
 
 class MemberList:
-    """All other members. Its subclass `MemberTable` changes it.
+    """An indexed list of all members except this node. The subclass `MemberTable` modifies it.
 
-    Indexes follow each change, so that no query has to scan. The collections that queries return
-    are live views: copy one before you change members in a loop over it.
+    The indexes are updated on each change, so that lookups don't have to scan all members. Most
+    lookups return live views. Copy such a view before changing members in a loop over it.
     """
 
     def __init__(self, context: Context) -> None:
@@ -40,26 +41,27 @@ class MemberList:
         self._of_status: dict[Status, dict[str, Member]] = {status: {} for status in Status}
         self._native: dict[str, Member] = {}
         self._older: dict[str, Member] = {}
-        """The active native members without `MESH`."""
+        """The active native members of older releases, which don't have the `MESH` capability."""
         self._unreachable: dict[str, Member] = {}
         self._lately: dict[str, Member] = {}
-        """The members that fell silent lately. `in_minority` removes the older ones."""
+        """The members that recently became suspected or lost. `in_minority` removes old entries."""
         self._missed = 0
-        """How many of them no other node has replaced."""
+        """The number of members in `_lately` that haven't been replaced by a node at the same
+        address."""
         self._count_at = -inf
         self._at = _Groups(dict)
-        """By gossip endpoint."""
+        """The members, grouped by gossip endpoint."""
         self._tagged = _Groups(dict)
-        """By the name of each tag."""
+        """The members, grouped by tag name."""
         self._indexed: dict[str, tuple[PeerRecord, int]] = {}
         """The record and the `silent_since` under which each member is indexed."""
         self._lost_order = SortedList()
-        """The negative `silent_since` and the id of each lost member: the latest come first."""
+        """The lost members, most recent first, as (negated `silent_since`, node ID) pairs."""
         self._followers: list[dict[str, None]] = []
         self.heard_at = -inf
-        """Monotonic seconds of the last frame of any member."""
+        """When we last received a frame from any member, in monotonic seconds."""
         self.probe_now: Callable[[str], None] = lambda _: None
-        """Called with the id of a linked member that may have failed, so that it is probed now."""
+        """A callback that immediately probes a connected member, given its node ID."""
 
     def __iter__(self) -> Iterator[Member]:
         return iter(list(self._members.values()))
@@ -68,7 +70,7 @@ class MemberList:
         return len(self._members)
 
     def get(self, node_id: str) -> Member | None:
-        """The member of this id, whatever its status."""
+        """Return the member with this ID, regardless of its status, or None."""
         return self._members.get(node_id)
 
     def active(self) -> ValuesView[Member]:
@@ -76,7 +78,7 @@ class MemberList:
         return self.with_status(Status.ACTIVE)
 
     def with_status(self, status: Status) -> ValuesView[Member]:
-        """The members of this status, in the order in which they got it."""
+        """Return the members with this status, in the order in which they entered it."""
         return self._of_status[status].values()
 
     def native(self) -> ValuesView[Member]:
@@ -100,14 +102,19 @@ class MemberList:
         return bool(self._of_status[Status.SUSPECTED] or self._of_status[Status.LOST])
 
     def in_minority(self) -> bool:
-        """Whether half of the cluster has fallen silent lately, or nearly all that we tried."""
+        """Return True if this node appears to be on the minority side of a network partition.
+
+        That is the case if at least half of the cluster has recently become suspected or lost, or
+        if `_is_stranded` is true. A node without connections is in the minority if any member is
+        suspected or lost.
+        """
         if not self._context.links.best():
             return self.any_silent()
         if self._is_stranded():
             return True
         if len(self._lately) <= len(self.active()):
             return False
-        # Each read asks for this, so count at most once a second unless a member changes.
+        # This runs for every read, so recount at most once a second unless a member changes.
         now, wall = self._context.now
         if now >= self._count_at:
             since = wall - (self._config.cleanup_timeout + _LOST_LATELY) * 1000
@@ -118,17 +125,18 @@ class MemberList:
         return self._missed > len(self.active())
 
     def _replaced_at(self, url: str | None) -> int:
-        """Count the silent members at this address that have a successor there.
+        """Count the suspected or lost members at this URL that a newer node has replaced.
 
-        Nodes that share an address, as behind a balancer, run at the same time. So a node succeeds
-        only the one that started last before it, and only while a single node runs there.
+        Several nodes can run at one URL at the same time, for example behind a load balancer. To
+        avoid counting those, a node replaces only the node that started most recently before it,
+        and only if exactly one node is active at the URL.
         """
         me, members = self._context.me, self._at[url].values()
         own = [me] if me.gossip_endpoint == url else []
         if url is None or len(own) + sum(it.status is Status.ACTIVE for it in members) != 1:
             return 0
         records = sorted([*own, *(it.record for it in members)], key=lambda it: it.started)
-        # The successor may start before anybody has noticed the silence.
+        # Allow for a replacement that started before anybody noticed that the old node had stopped.
         unnoticed = self._config.suspicion_timeout * 1000
         return sum(
             later.started > max(silent.silent_since - unnoticed, earlier.started)
@@ -137,9 +145,11 @@ class MemberList:
         )
 
     def _is_stranded(self) -> bool:
-        """Whether only a few peers respond, though we have tried many members of a sparse cluster.
+        """Return True if this node appears to be cut off from a large cluster.
 
-        It would take minutes to dial half of them, and so to count a minority.
+        The usual test is whether half of the members are unreachable, but in a large cluster it
+        takes minutes to try that many. As a shortcut, assume that we're cut off if at least
+        `SPARSE_DEGREE` members are suspected and fewer than `FEW_PEERS` peers are responding.
         """
         if not self.sparse or len(self._of_status[Status.SUSPECTED]) < SPARSE_DEGREE:
             return False
@@ -147,22 +157,25 @@ class MemberList:
         return sum(peer is not None and peer.responsive for peer in peers) < FEW_PEERS
 
     def reasons(self) -> Iterator[str]:
-        """Yield one health reason that names the lost members, if any, the most recent first."""
+        """Yield a health warning that lists any lost members, most recent first."""
         if lost := self._lost_order:
             yield Problem.LOST.reason(
                 abbreviate(lost, lambda it: _describe_lost(self._members[it[1]]))
             )
 
     def follow(self) -> dict[str, None]:
-        """Return a set that collects the ids of changed or removed members. Callers clear it."""
+        """Return a new dict whose keys will collect the IDs of changed or removed members.
+
+        The caller must clear the dict after processing it.
+        """
         self._followers.append({})
         return self._followers[-1]
 
-    # How far an update travels
+    # Cluster size and hop limits
 
     @property
     def mesh_degree(self) -> int:
-        """The number of other members up to which all nodes are linked to all."""
+        """The maximum number of other members for which the cluster forms a full mesh."""
         return OLDER_MESH_DEGREE if self._older else self._config.limits.full_mesh
 
     @property
@@ -172,7 +185,7 @@ class MemberList:
 
     @property
     def paced(self) -> bool:
-        """Whether so many members are active that pushes are spread over time."""
+        """Whether the cluster is large enough that pushes to peers are rate-limited."""
         return len(self.active()) >= PACED_FROM
 
     def linked_to_all(self) -> bool:
@@ -181,11 +194,12 @@ class MemberList:
         return all(map(linked, self._of_status[Status.ACTIVE]))
 
     def full_hops(self) -> int:
-        """The hops of an update that starts at this node: 0 if our own links are enough.
+        """Return how many times peers may forward an update that starts at this node.
 
-        They are not if we lack a link to some member. And a lost packet stalls its link, so a write
-        also needs other paths if the network loses many packets, or if the cluster has so many
-        links that even a rare loss often hits one of them.
+        The result is 0 if sending directly to our peers is enough. Forwarding is needed if we
+        aren't connected to every member. It also provides alternative paths when a lost packet
+        stalls a connection. That matters if the network is losing many packets, or if the cluster
+        has so many connections that even rare losses often affect one.
         """
         if self.paced or self._context.lossy or not self.linked_to_all():
             return self._most_hops()
@@ -198,7 +212,7 @@ class MemberList:
     # Changes
 
     def index(self, node_id: str) -> None:
-        """Bring the indexes up to date with a member that has changed or gone."""
+        """Update the indexes after a member has changed or been removed."""
         member = self._members.get(node_id)
         status, self._count_at = member and member.status, -inf
         for each, members in self._of_status.items():
@@ -249,7 +263,8 @@ class MemberList:
             case _, Status.SUSPECTED:
                 kind = NoticeKind.PEER_SUSPECTED
             case None, _:
-                # It was gone before we learned of it: nothing to report.
+                # The member was already gone when we first learned of it, so there is nothing to
+                # report.
                 return
             case _, Status.INACTIVE:
                 forgotten = member.record.left is None
@@ -260,9 +275,10 @@ class MemberList:
         self._context.emit(Notice(kind, node_id, detail, member.record.called, member.record.tags))
 
     def _store(self, member: Member, row: Entry | None = None) -> None:
-        """Store the address and the row of a member for the next start.
+        """Store a member's address and row, for use after a restart.
 
-        A loopback address that another machine named is not stored: the next start would dial it.
+        Skip a loopback address that we learned from another machine, because we would connect to it
+        after the restart.
         """
         record = member.record
         if member.url is not None:

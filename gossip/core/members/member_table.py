@@ -1,30 +1,31 @@
-"""The member table: one row for each node, signed by that node.
+"""The member table: one row for each node, containing a record signed by that node.
 
-Theory of operation. A row is an `Entry`: its key is the node id, its value the signed record, its
-version 4 · incarnation + verdict. The greater version wins, as for every entry. So all nodes get
-the same table, in whatever order the rows arrive:
+A row is an `Entry`. Its key is the node ID, its value is the signed record, and its version is 4 ·
+incarnation + verdict. As with any entry, the greater version wins, so all nodes end up with the
+same table regardless of the order in which rows arrive.
 
-    verdict    who writes it                        what follows
-    ALIVE      the node itself, with each record    it is listed as active
-    SUSPECTED  a member that finds it silent        dead at `expires_at`, unless it refutes that
-    DEAD       each node for itself, at that time   listed as lost until `expires_at`
-    FORGOTTEN  a member whose operator says so, or  listed as inactive for a minute
-               that knows a legacy node of its id
+    verdict    written by                             effect
+    ALIVE      the node itself, with each record      listed as active
+    SUSPECTED  a member that finds the node silent    dead at `expires_at`, unless refuted
+    DEAD       each node, when the suspicion expires  listed as lost until `expires_at`
+    FORGOTTEN  a member, on an operator's request or  listed as inactive for a minute
+               when a legacy node takes over the ID
 
-A node refutes a verdict of another node with a record of a later incarnation. So verdicts need no
-signature: a member may accuse any other, and the accused one refutes it. A member whose record says
-that it left is listed as inactive for a minute as well. Local observation overrides the verdicts: a
-member that responds on one of our links is active in our list. We send it the verdict, and forward
-only its refutation.
+Verdicts aren't signed. Any member may suspect any other, and a live node refutes the verdict by
+publishing a record with a higher incarnation. A member whose record says that it has left is also
+listed as inactive for a minute.
 
-A partition makes each side accuse healthy members of the other, and the verdicts cross when it
-heals. So a *late* verdict, one that is some seconds old when it arrives, leaves an active member
-time to refute it. A node that may be behind a partition dates its verdicts back, so that they are
-late even if it heals in that moment.
+Local observation overrides verdicts: a member that responds on one of our connections is active in
+our list. We send that member any verdict about it, and forward only its refutation.
 
-A verdict is late if its timestamp is at least two seconds old. It is stored and forwarded
-immediately, but an active member stays active for a time equal to the verdict's age, up to 15
-seconds. That delay ends early if this node finds the member silent too.
+During a network partition, each side suspects the healthy members on the other side, and those
+verdicts cross over when the partition heals. An active member is therefore given time to refute a
+*late* verdict, which is one whose timestamp is at least two seconds old on arrival. The verdict is
+stored and forwarded immediately, but the member stays active for a time equal to the verdict's age,
+up to 15 seconds. That delay ends early if this node finds the member silent too.
+
+A node that may be behind a partition backdates its verdicts, so that they count as late even if the
+partition heals immediately.
 
     Das, Gupta, Motivala: SWIM (2002), section 4.2, for suspicion, refutation and incarnations.
 """
@@ -64,19 +65,20 @@ from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire import addresses
 
 _SLICE_ROWS = 50
-"""Rows merged before the node yields to other work: each may need a signature check."""
+"""How many rows to merge before yielding to other work. Each row may need a signature check."""
 _LATE = 2.0
-"""Seconds of age from which a verdict is late. A push reaches all nodes much sooner."""
+"""The age, in seconds, from which a verdict counts as late. A normal push arrives much sooner."""
 _BACKDATED = 3.0
-"""Seconds by which we date back a verdict that a partition could explain. It then counts as late
-even at a node whose clock is a second behind."""
+"""How many seconds to backdate a suspicion that could be caused by a network partition. Receivers
+then treat it as late, even if their clock is a second behind."""
 _HEARSAY_WAIT = 10.0
-"""The same for a member that we know only through others, so that its silence says little. Its
-refutation may have to wait for a link that is dialed anew, or for a round of anti-entropy."""
+"""How many seconds to backdate a suspicion about a member that we know only through other nodes.
+Our failure to reach such a member is weak evidence, and its refutation may have to wait for a new
+connection or an anti-entropy round."""
 _MOST_TRUST = 15.0
-"""The most seconds that a member has to refute a late verdict: three rounds of anti-entropy."""
+"""The maximum grace period for refuting a late verdict, in seconds: three anti-entropy rounds."""
 _HOUR = 3_600_000
-"""Milliseconds between two stores of the time when a legacy node was last seen."""
+"""How often to store a legacy node's `last_seen` time, in milliseconds."""
 
 
 class MemberTable(MemberList):
@@ -98,7 +100,8 @@ class MemberTable(MemberList):
         self.reserved_ids = ReservedIds(context, self, self.unlisted)
         self.isolation = Isolation(context, self)
         self.touched = self.follow()
-        """The ids of the members and unlisted rows that `MemberTimeouts` must schedule anew."""
+        """The IDs of changed members and unlisted rows, whose timeouts `MemberTimeouts` must
+        reschedule."""
         self.verdicts = Verdicts(context)
         self.clocks = Clocks(context, self)
 
@@ -107,13 +110,15 @@ class MemberTable(MemberList):
     def _merge_remote(self, text: bytes, link: Link) -> tuple[Entry, bool, bytes | None]:
         entry, record = self._read(text)
         if entry.key == self._config.node_id:
-            # It is never merged: `own` refutes it, if necessary, with a later record.
+            # Never merge a peer's copy of our own row. If necessary, `own` refutes it by publishing
+            # a newer record.
             self.own.on_remote_row(entry, record)
             return entry, False, None
         held = self.broadcaster.state.get(entry.key)
         if not (entry.supersedes(held) and self._accept(entry, record, link)):
             return entry, False, None
-        # If a member is responsive, we forward only its refutation.
+        # Don't forward a verdict against a member that still responds to us. We will forward the
+        # member's refutation instead.
         member = self._members.get(entry.key)
         locally_alive = (
             member is not None and member.responsive and verdict_of(entry) is not Verdict.ALIVE
@@ -121,18 +126,19 @@ class MemberTable(MemberList):
         return entry, not locally_alive, to_delta(entry, held)
 
     def _read(self, text: bytes) -> tuple[Entry, PeerRecord]:
-        """Read a row, whole or without its record. Raises `EntryFault`."""
+        """Decode a member row in full or delta form. Raises `EntryFault` if it is invalid."""
         if len(text) > self._config.limits.row:
             # `read_row` would cache the whole text, including any padding that a peer added.
             raise EntryFault("record")
         entry, record = read_row(from_delta(text, self.broadcaster.state))
         if record.incarnation > self._context.now.wall + MOST_AHEAD:
-            # A refutation needs a greater incarnation, so none may come near the maximum.
+            # Reject incarnations near the maximum. The node must always be able to publish a higher
+            # one to refute a verdict.
             raise EntryFault("record")
         return entry, record
 
     def _accept(self, row: Entry, record: PeerRecord, link: Link) -> bool:
-        """Put a later row into the table. Returns False if it has expired or there is no room."""
+        """Merge a newer row from a peer. Return False if it is ignored, for example as expired."""
         known, ends, wall = self._members.get(row.key), row.expires_at, self._context.now.wall
         if ends is not None and ends <= wall:
             return False
@@ -140,8 +146,9 @@ class MemberTable(MemberList):
         if not rules.allows(row.key, record.node_key):
             if ends is None or row.key == link.peer:
                 raise EntryFault("not-listed")
-            # It was a member once, so verdicts about it still spread. But they must not replace the
-            # row of a node that has its id and another key.
+            # The members file excludes this node, but it used to be a member, so verdicts about it
+            # should still replicate. Ignore them only if they could replace the row of another node
+            # with the same ID and a different key.
             same = known is not None and known.record.node_key == record.node_key
             if not (same or rules.expels(row.key)):
                 return False
@@ -170,9 +177,10 @@ class MemberTable(MemberList):
         return True
 
     def _trust_if_late(self, member: Member, row: Entry) -> None:
-        """Keep a member active for a while if a peer's verdict on it is late.
+        """Give an active member time to refute a verdict that arrived late.
 
-        The refutation takes the same paths as the verdict, so it gets as much time as that took.
+        The refutation travels the same paths as the verdict, so allow as much time as the verdict
+        took to arrive.
         """
         now, wall = self._context.now
         age = (wall - row.timestamp) / 1000
@@ -185,9 +193,10 @@ class MemberTable(MemberList):
         self.unlisted[row.key], self.touched[row.key] = row, None
 
     def _make_room(self, row: Entry) -> bool:
-        """If the table is full, drop the member lost longest ago. Returns whether the row fits.
+        """Return True if there is room for a new member, evicting the longest-lost one if needed.
 
-        Only a member that is alive gets the place of another.
+        Only a live member can cause an eviction. Raises `EntryFault` if the table is full and there
+        is no lost member to evict.
         """
         if len(self._members) < self._config.limits.members:
             return True
@@ -199,25 +208,26 @@ class MemberTable(MemberList):
         return True
 
     def introduced(self, link: Link, text: bytes) -> None:
-        """Take the row that a node sends on its own link. Raises `EntryFault`."""
+        """Merge the row that a peer sent in its `join`. Raises `EntryFault` if it is invalid."""
         entry, record = self._read(text)
         if record.node_id != link.peer:
             raise EntryFault("record")
         known = self._members.get(entry.key)
         if known is not None and not known.record.native:
-            # The contact described the legacy node that had this id until now.
+            # Reset `contact`, which still describes the legacy node that used to have this ID.
             known.observe(Observation.SILENCE)
         _, new, _ = self._merge_remote(text, link)
         if new:
             self._push(entry, but=link.peer)
         held = self.broadcaster.state.get(entry.key)
         if entry.key not in self._members and held is not None:
-            # It left or was forgotten, and does not know that. List it again, so that it gets the
-            # verdict and refutes it.
+            # Our row says that this node left or was forgotten, but the node doesn't know that.
+            # List it again, so that it receives the verdict and refutes it.
             self._merge(held, record_of(held), loopback=link.loopback, why="")
         member = self._members.get(entry.key)
         if member is None:
-            # Its row says that it left, and has expired; yet the node is here.
+            # The row couldn't be listed, for example because it announces a departure and has
+            # expired. A node that is joining shouldn't send such a row.
             raise EntryFault("record")
         member.loopback = member.loopback or link.loopback
         self.on_frame(member)
@@ -225,7 +235,7 @@ class MemberTable(MemberList):
     # What this node observes
 
     def on_frame(self, member: Member) -> None:
-        """Note a frame from a member itself: it has not failed."""
+        """Record that a frame arrived directly from a member, which shows that it is alive."""
         self._seen(member)
         if not (was_responsive := member.responsive):
             member.observe(Observation.FRAME)
@@ -245,7 +255,8 @@ class MemberTable(MemberList):
         self.heard_at = self._context.now.monotonic
         before, member.last_seen = member.last_seen, self._context.now.wall
         if before // _HOUR != member.last_seen // _HOUR and not member.record.native:
-            # It has no row, so only this time tells the next start how long it has been lost.
+            # A legacy node has no row, so store `last_seen` every hour. After a restart, that is
+            # the only way to tell how long the node has been lost.
             self._store(member)
 
     def beat(self, link: Link, timestamp: int | None) -> None:
@@ -265,7 +276,7 @@ class MemberTable(MemberList):
         return 0 if member is None else member.record.heartbeat
 
     def unlinked(self, member: Member) -> None:
-        """Note that the last link to a member is gone: from now on its row decides its status."""
+        """Handle the loss of a member's last connection. Its status now follows its row."""
         member.observe(Observation.SILENCE)
         member.clock = None
         self.changed(member, "")
@@ -273,13 +284,14 @@ class MemberTable(MemberList):
     def suspect(
         self, member: Member, why: str, *, proven: bool = False, maybe_partitioned: bool = False
     ) -> None:
-        """Suspect a silent member. It is dead after `cleanup_timeout`, unless it refutes that.
+        """Suspect a silent member, which has `cleanup_timeout` to refute this before it is dead.
 
-        If the operator set `suspicion_timeout`, the suspicion waits until the silence has lasted
-        that long. `proven`: its process is gone, so there is nothing to wait for.
-        `maybe_partitioned`: a partition would explain the silence as well.
+        If the operator set `suspicion_timeout`, the suspicion is postponed until the member has
+        been silent for that long. If another node already suspects the member, the suspicion that
+        expires first wins, because that node's clock may be ahead.
 
-        Of two suspicions the one that ends first counts: the clock of the other node may be ahead.
+        Set `proven` if the member's process is known to be gone, to skip `suspicion_timeout`. Set
+        `maybe_partitioned` if a network partition could also explain the silence.
         """
         if member.unreachable and not doubt_about(self._context, member):
             # Other nodes can reach this member, so our failure to connect says nothing about it.
@@ -301,16 +313,24 @@ class MemberTable(MemberList):
             self.isolation.begin()
 
     def _is_hearsay(self, member: Member) -> bool:
-        """Whether we may never get a link to it. In a sparse cluster we may just not have tried."""
+        """Return True if we know this member only through others, and may never connect to it.
+
+        In a partial mesh, this excludes members with a URL, because we may simply not have tried to
+        connect to them.
+        """
         if member.heard_through:
             return not (self.sparse and member.url)
-        # A former peer behind NAT sent its record itself, but only its witness hears it now. If the
-        # operator has set a timeout, it has had that time to name another, and gets no more.
+        # A former peer behind NAT sent us its record directly, but now only its witness is in
+        # contact with it. If the operator set `suspicion_timeout`, the member has already had that
+        # long to name a new witness, so allow no extra time.
         unwitnessed = not member.url and member.unwitnessed >= MOST_UNWITNESSED
         return unwitnessed and not self._config.suspicion_timeout_is_set
 
     def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:
-        """`wait`: give it as much time to refute the verdict as the other nodes will."""
+        """Publish a suspicion, with a timestamp that is `backdated` seconds in the past.
+
+        If `wait` is set, keep the member active for that many seconds, as other nodes will.
+        """
         # Use the peers' time if our clock is behind. Otherwise they could discard the suspicion as
         # expired, and the member would never learn that it has to refute it. The upper limit keeps
         # the row's expiry valid, whatever time the peers report.
@@ -329,7 +349,7 @@ class MemberTable(MemberList):
         self.set_verdict(member, Verdict.SUSPECTED, since, ends, why)
 
     def _start_or_await_timeout(self, member: Member) -> bool:
-        """Start `suspicion_timeout`, if the operator set it. Returns whether it still runs."""
+        """Start the operator's `suspicion_timeout` if needed. Return True while it is running."""
         if not self._config.suspicion_timeout_is_set or member.status is not Status.ACTIVE:
             return False
         now = self._context.now.monotonic
@@ -340,12 +360,12 @@ class MemberTable(MemberList):
             return self._context.waited(member.silence_start) < self._config.suspicion_timeout
         return now - member.silence_start < self._config.suspicion_timeout
 
-    # Changes of rows
+    # Changing rows
 
     def set_verdict(
         self, member: Member, verdict: Verdict, since: int, until: int, why: str = ""
     ) -> None:
-        """Write a verdict into the row of a member, or only into our table if it has no row."""
+        """Write a verdict into a member's row. For a member without a row, record it locally."""
         held = self.broadcaster.state.get(member.record.node_id)
         if held is None or not member.record.native:
             member.verdict, member.until, member.silent_since = verdict, until, since
@@ -357,7 +377,10 @@ class MemberTable(MemberList):
             self._push(row, text=to_delta(row, held))
 
     def forget(self, node_id: str) -> None:
-        """Remove a member from all tables. It comes back as soon as it sends a later record."""
+        """Remove a member from the whole cluster, unless it is responding to this node.
+
+        The member returns as soon as it publishes a newer record.
+        """
         held, member = self.broadcaster.state.get(node_id), self._members.get(node_id)
         if member is None:
             self._forget_absent(node_id)
@@ -365,7 +388,8 @@ class MemberTable(MemberList):
         if member.responsive:
             return
         if held is None or not member.record.native:
-            # A legacy node has no row: each node has its own list of them.
+            # There is no row to gossip, so remove the member only here. Each node keeps its own
+            # list of legacy nodes.
             self.drop(member)
             return
         row = self.verdicts.forgotten(held)
@@ -390,7 +414,8 @@ class MemberTable(MemberList):
         member = self._members.get(row.key)
         over = verdict_of(row) >= Verdict.DEAD
         if member and not member.record.native and (over or (first and member.responsive)):
-            # A legacy node has this id now, unless a later record says otherwise.
+            # A legacy node now has this ID, so retire the native node's row. The native node can
+            # return by publishing a newer record.
             self._end_native(row.key)
             return
         self.unlisted.pop(row.key, None)
@@ -407,7 +432,7 @@ class MemberTable(MemberList):
             member.end_trust()
         member.until = self.verdicts.next_step(row, record)
         if member.verdict is not Verdict.ALIVE:
-            # The writer's clock may be ahead.
+            # Cap the time at the present, because the clock of the row's author may be ahead.
             member.silent_since = min(row.timestamp, now.wall)
         if changed:
             self._store(member, row)
@@ -416,7 +441,10 @@ class MemberTable(MemberList):
             self.send_verdict(member)
 
     def send_verdict(self, member: Member) -> None:
-        """Send a member the verdict about it, so that it can refute; others may have no link."""
+        """Send a member the verdict against it, so that it can refute it, and probe the member.
+
+        We may be the only node that is connected to the member.
+        """
         row = self.broadcaster.state.get(member.record.node_id)
         alive = member.verdict is Verdict.ALIVE and member.record.left is None
         if row is not None and not alive:
@@ -428,7 +456,8 @@ class MemberTable(MemberList):
         links = [link for link in self._context.links.native() if link.peer != but]
         if len(links) >= CROWDED_DEGREE:
             links = self._context.rng.sample(links, SPARSE_DEGREE)
-        # Peers always forward a row: its member may not be linked to all, as after a partition.
+        # Always let peers forward a row. Its member may not be connected to all nodes, for example
+        # after a partition.
         self.broadcaster.push(row, links, self._most_hops(), text)
 
     def leave(self) -> None:
@@ -454,13 +483,13 @@ class MemberTable(MemberList):
         self.index(node_id)
         self._context.emit(ForgetPeer(node_id))
 
-    # Members of the last run
+    # Members from before a restart
 
     def restore(self, peers: Iterable[PeerRecord]) -> None:
-        """List the members again that were silent or gone when the last run ended."""
+        """Restore the stored members that were suspected, lost or inactive before the restart."""
         now = self._context.now
-        # Skip rows that expire after this time: the clock was ahead then, or is behind now. Their
-        # members could stay listed as lost for years.
+        # Skip rows that expire after `latest`. Either the clock was ahead when they were stored, or
+        # it is behind now, and their members could stay listed as lost for years.
         latest = now.wall + 2 * (self.verdicts.cleanup + self.verdicts.lost_for)
         for peer in peers:
             self.clocks.expect_others()
@@ -472,13 +501,15 @@ class MemberTable(MemberList):
                 loopback = addresses.names_loopback(record.gossip_endpoint or "")
                 self._merge(row, record, loopback=loopback, why="")
                 self._members[record.node_id].last_seen = peer.last_seen
-                # `_merge` stored it as seen now.
+                # `_merge` saved this member with `last_seen` set to the current time. Save it again
+                # with the original value.
                 self._context.emit(StorePeer(peer))
 
     def is_overdue(self, peer: PeerRecord) -> bool:
-        """Whether a stored member has been lost for `lost_for`, if our clock is right.
+        """Return True if, by our clock, a stored member has been lost for at least `lost_for`.
 
-        The `last_seen` of a native node proves nothing: it may be as old as the node's record.
+        For a native node, use its row instead of `last_seen`. The stored `last_seen` can be as old
+        as the node's record, even if the node was healthy.
         """
         row, record = read_stored(peer)
         wall = self._context.now.wall
@@ -490,7 +521,7 @@ class MemberTable(MemberList):
         return silent and self.verdicts.last_step(row) <= wall
 
     def add_missing(self, record: PeerRecord, last_seen: int) -> None:
-        """List a member of an earlier run as lost, without a row or an expiry (see `missing`)."""
+        """List a stored member as lost, without a row or an expiry (see `missing`)."""
         now = self._context.now
         self._members[record.node_id] = member = Member(
             record=record,
@@ -503,14 +534,14 @@ class MemberTable(MemberList):
         self.changed(member, "")
 
     def publish_lost(self, stored: Entry, record: PeerRecord, seconds: float) -> None:
-        """Publish the stored row of a member with the verdict that it is lost for `seconds`."""
+        """Publish a stored member's row with a `DEAD` verdict that expires in `seconds`."""
         row = self._lost_row(stored, seconds)
         loopback = addresses.names_loopback(record.gossip_endpoint or "")
         self._merge(row, record, loopback=loopback, why="")
         self._push(row)
 
     def store_lost(self, stored: Entry, seconds: float) -> None:
-        """Store a listed member as lost for `seconds`, for the next start. Notify no peer."""
+        """Store a member's row with a `DEAD` verdict lasting `seconds`, without gossiping it."""
         self._store(self._members[stored.key], self._lost_row(stored, seconds))
 
     def _lost_row(self, stored: Entry, seconds: float) -> Entry:
@@ -518,7 +549,7 @@ class MemberTable(MemberList):
         since = wall if member is None else member.silent_since
         return self.verdicts.with_verdict(stored, Verdict.DEAD, since, wall + round(seconds * 1000))
 
-    # Legacy nodes have no row: each node lists those that it sees itself
+    # Legacy nodes. They have no rows, so each node lists only those that it has connected to.
 
     def admit(self, record: PeerRecord, *, loopback: bool) -> bool:
         """List a legacy node that joined on a link. Returns False if the table is full."""
@@ -545,7 +576,7 @@ class MemberTable(MemberList):
         return True
 
     def _end_native(self, node_id: str) -> None:
-        """End the row of a native node whose id now belongs to a legacy node."""
+        """Mark a native node's row as forgotten, because a legacy node now has its ID."""
         row = self.broadcaster.state.get(node_id)
         if row is None:
             return
@@ -556,9 +587,9 @@ class MemberTable(MemberList):
         self._unlist(row)
 
     def left(self, member: Member) -> None:
-        """Note that a legacy node leaves."""
+        """Handle a legacy node's announcement that it is leaving."""
         member.until = self._context.now.wall + self.verdicts.cleanup
         member.record = msgspec.structs.replace(member.record, left=member.until)
-        # Otherwise the next start would list it as a missing member.
+        # Delete the stored address, or we would list this node as lost after a restart.
         self._context.emit(ForgetPeer(member.record.node_id))
         self.changed(member, "")

@@ -1,21 +1,23 @@
-"""Missing members: those that the last run stored, and of which this run has no row yet.
+"""Searches for *missing members*: those stored before a restart that have no row yet.
 
-Theory of operation. At the start, each stored member is listed as lost, but only here: it has no
-row. So health names it, and it is dialed like every lost member. Mostly its row arrives within a
-moment and decides. If none does, the member may be behind a network partition, or it may have left
-so long ago that no row remains. So we query the peers.
+At startup, each stored member is listed as lost, on this node only. The health check therefore
+reports it, and we try to connect to it as to any lost member. Usually, its row soon arrives from a
+peer and determines its status. If not, the member may be behind a network partition, or it may have
+left so long ago that its row has expired. To find out, we query our peers.
 
-A *former peer* was active when our last run ended, and still has its key. So it knew whom we
-knew. If it neither lists nor misses the member, then the member is gone, and we forget it. After
-any other response we publish the stored row with the verdict `DEAD`. Newcomers then seek the member
-as well, the next start finds the row, and an operator can forget it for all nodes at once.
+A *former peer* is a member that was active before our restart and still has the same key, so it
+knew the same members as we did. If a former peer neither lists the member nor is searching for it,
+the member is gone and we forget it. After any other response, we publish the stored row with the
+verdict `DEAD`. New nodes then search for the member too, the row survives our next restart, and an
+operator can forget the member on all nodes at once.
 
-The search lasts for `lost_for` by the monotonic clock. If a wrong wall clock ends our row earlier,
-we write another. If no peer has responded after `LEAST_SEARCH`, we only store the verdict, so that
-the next start goes on counting. The time for which this node was off before does not count.
+The search lasts for `lost_for`, measured by the monotonic clock. If a wrong wall clock makes our
+row expire early, we publish it again. If no peer has responded after `LEAST_SEARCH`, we store the
+verdict without publishing it, so that the countdown continues after another restart. Time for which
+this node was off before the search began doesn't count.
 
-A stored member whose time has run out is *overdue*. It is not listed, but `DialScheduler` dials it
-for `LEAST_SEARCH` before it is forgotten.
+A stored member whose `lost_for` has already run out is *overdue*. It isn't listed, but
+`DialScheduler` tries to connect to it for `LEAST_SEARCH` before it is forgotten.
 """
 
 from itertools import islice
@@ -36,38 +38,39 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_MISSED, MissingList, MissingRequest
 
 REQUEST_DELAY = 3.0
-"""Seconds that a new link has to deliver the rows before we send a request on it."""
+"""How many seconds to wait for rows on a new connection before asking about missing members."""
 REQUEST_INTERVAL = 30.0
-"""Seconds between two requests on one link."""
+"""The seconds between two requests about missing members on the same connection."""
 
 
 class _MissingMember(msgspec.Struct):
     record: PeerRecord
     row: Entry | None
-    """Its stored row. Legacy nodes have none, and earlier releases stored none of active
-    members."""
+    """The member's stored row. It is None for legacy nodes, and for active members that were stored
+    by an older release."""
     publish_at: float = inf
-    """Monotonic seconds. Until then a former peer may still say that the member is gone."""
+    """The monotonic time at which to publish the member as dead. Until then, a peer that we knew
+    before the restart may still report that the member is gone for good."""
     published: bool = False
 
 
 class MissingMembers:
-    """Seeks the stored members until they respond, or are known to be gone."""
+    """Searches for members from before a restart, until they respond or are known to be gone."""
 
     def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._table = table
         self._missing: dict[str, _MissingMember] = {}
         self._former_peers: set[tuple[str, str]] = set()
-        """Node ids with their node keys."""
+        """The (node ID, public key) pairs of the members that were active before the restart."""
         self._request_at: dict[LinkId, float] = {}
         self._ends = 0.0
-        """Monotonic seconds when the search ends."""
+        """When the search for missing members ends, in monotonic seconds."""
         self._store_at = inf
-        """Monotonic seconds when we store the members that we still miss as lost."""
+        """When to store the members that are still missing as lost, in monotonic seconds."""
 
     def start(self, peers: tuple[PeerRecord, ...]) -> None:
-        """List the stored members that `MemberTable.restore` did not. Call it after that."""
+        """List the remaining stored members as lost. Call this after `MemberTable.restore`."""
         context = self._context
         self._ends = context.now.monotonic + context.config.lost_for
         self._store_at = context.now.monotonic + LEAST_SEARCH
@@ -105,7 +108,7 @@ class MissingMembers:
         self._send_requests()
 
     def _is_resolved(self, node_id: str, missing: _MissingMember) -> bool:
-        """Whether the table knows more of this member than our store did."""
+        """Return True if we have newer information about this member than what we had stored."""
         row = self._table.broadcaster.state.get(node_id)
         if not missing.published:
             return not self._is_missed(node_id)
@@ -114,7 +117,7 @@ class MissingMembers:
         return row.version != row_version(missing.record.incarnation, Verdict.DEAD)
 
     def _is_missed(self, node_id: str) -> bool:
-        """Whether this member is listed as lost only because the last run stored it."""
+        """Return True if this member is listed as lost only because it was stored on disk."""
         member = self._table.get(node_id)
         return member is not None and member.status is Status.LOST and member.until is None
 
@@ -126,16 +129,20 @@ class MissingMembers:
             )
 
     def _end(self, node_id: str) -> None:
-        """Stop seeking a member. A published row ends by itself."""
+        """Stop searching for a member. If we published a row for it, leave that row to expire."""
         del self._missing[node_id]
         if self._is_missed(node_id) and (member := self._table.get(node_id)) is not None:
             self._table.drop(member)
 
     def forget(self, node_id: str) -> None:
-        """Stop seeking a member that an operator forgets. Call it before `MemberTable.forget`."""
+        """Stop searching for a member that an operator wants to forget.
+
+        Call this before `MemberTable.forget`.
+        """
         missing = self._missing.pop(node_id, None)
         if missing is not None and self._is_missed(node_id):
-            # Only a row can tell the others.
+            # Publish a row first, because other nodes can learn that a member is forgotten only
+            # through its row.
             self._publish(missing)
 
     # Requests
@@ -153,7 +160,7 @@ class MissingMembers:
             context.send(due, framed(MissingRequest(ids)))
 
     def on_request(self, link: Link, request: MissingRequest) -> None:
-        """Report which of the requested members we miss as well, and which we do not know."""
+        """Tell a peer which of the requested members are missing here too, or unknown."""
         if link.blocked_since is not None:
             return
         table = self._table
@@ -163,7 +170,7 @@ class MissingMembers:
         self._context.send([link], framed(MissingList(missed, unknown)))
 
     def on_response(self, link: Link, response: MissingList) -> None:
-        """Handle the response of a peer."""
+        """Use a peer's response to forget missing members, or schedule publishing them as dead."""
         peer = self._table.get(link.peer or "")
         is_former = peer is not None and (link.peer, peer.record.node_key) in self._former_peers
         due = self._context.now.monotonic + SETTLED

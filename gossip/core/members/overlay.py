@@ -1,19 +1,21 @@
-"""The overlay network: how many links a node keeps (its degree), and to whom.
+"""The overlay network: how many connections a node keeps (its degree), and to which members.
 
-Theory of operation. In clusters of up to 64 a node wants links to all members (`mesh_degree`), so
-that a write needs one hop and one copy; in larger ones it wants a dozen random ones. Now and then
-we dial a random member without a link, so that every member is watched and the graph of links stays
-random. To probe all those members would cost each node a request a second. It would help only if a
-member fails together with all nodes that are linked to it.
+In a cluster of up to 64 nodes, each node connects to all members (see `mesh_degree`), so that a
+write needs only one hop and arrives only once. In a larger cluster, each node connects to a dozen
+random members.
+
+A node also occasionally connects to another random member, so that every member is monitored and
+the graph stays random. Probing all unconnected members instead would cost each node a request per
+second, and would help only if a member failed together with all its peers.
 
 In a partial mesh, each node replaces one of its connections about every 30 seconds. The nodes also
 take turns to reconnect to their bootstrap peers (see `DialScheduler`), so that a bootstrap peer
 receives such a connection about every five seconds, whatever the size of the cluster.
 
-A node with enough links still accepts a new one, and closes another later. So a new node needs no
-second try, and cannot be kept out.
+A node that has enough connections still accepts a new one, and closes another later. A new node
+therefore doesn't have to retry, and can't be locked out.
 
-`Topology` collects the links of the peers, so that the overlay can be drawn.
+`Topology` collects the peers' connection lists, so that the overlay can be drawn as a graph.
 """
 
 from collections.abc import Collection, Iterator
@@ -31,22 +33,25 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_LINKS, LinkList, LinkRequest
 
 _DIALS = 2
-"""Dials at a time with which a node completes a paced full mesh, once it has a dozen links."""
+"""The maximum number of concurrent connection attempts while completing a large full mesh. It
+applies once the node has about a dozen connections."""
 _SILENT_PERIODS = 1.5
-"""Probe periods without any frame after which we seek other peers. Isolation takes three."""
+"""How many probe periods without any frame make us look for other peers. This is sooner than the
+three periods after which a node considers itself isolated."""
 _SAMPLE = 100
-"""Members among which a node seeks some to dial: more than a full mesh has."""
+"""The size of the random sample from which we choose members to connect to. It is larger than a
+full mesh, so small clusters aren't sampled."""
 SHUFFLE_INTERVAL = 30.0
-"""Average seconds between two dials to random members without a link."""
+"""The average number of seconds between connection attempts to random unconnected members."""
 UNREACHABLE_INTERVAL = 10.0
-"""Average seconds between two dials to a member that is alive, but that we cannot reach. If there
-are more than ten, they share one dial a second."""
+"""The longest delay, in seconds, before retrying a member that is alive but unreachable from here.
+With more than ten such members, it grows by a second per member to limit the total rate."""
 TOPOLOGY_MAX_LINKS = 50
-"""A node with this many links requests no link lists: so large a graph is unreadable."""
+"""A node with this many connections doesn't collect the topology. The graph would be unreadable."""
 TOPOLOGY_INTERVAL = 10.0
-"""Seconds between two requests for links, however many users view the graph."""
+"""The minimum seconds between requests for the peers' connection lists, however many users ask."""
 TOPOLOGY_TTL = 30.0
-"""Seconds after which the links that a member named are out of date."""
+"""How many seconds a peer's connection list stays valid."""
 
 
 class Overlay:
@@ -70,7 +75,7 @@ class Overlay:
             self._shuffle()
 
     def _deficit(self) -> int:
-        """How many more links we want than we have or are about to open; it may be negative."""
+        """Return how many more connections we need, counting pending ones. It can be negative."""
         return self._degree - len(self._links.native()) - len(self._dials)
 
     @property
@@ -79,35 +84,38 @@ class Overlay:
         return SPARSE_DEGREE if self._table.sparse else len(self._table.native())
 
     def _candidates(self, members: Collection[Member]) -> list[Member]:
-        """Those of these members that we may dial; of very many, only a random sample."""
+        """Return the members that we may connect to. A large collection is sampled first."""
         if len(members) > _SAMPLE:
             members = self._context.rng.sample(list(members), _SAMPLE)
         return list(filter(self._dials.may_dial, members))
 
     def _wanted(self) -> Iterator[tuple[Collection[Member], float]]:
-        """Yield each group of members that we dial, and how many of them in this second."""
+        """Yield (members, count) pairs: how many of each group to connect to in this second."""
         context, table = self._context, self._table
         if (deficit := self._deficit()) > 0:
             if self._degree >= PACED_FROM:
-                # Thousands of handshakes at once would make the probes of a new cluster fail.
+                # Limit concurrent attempts. Thousands of simultaneous handshakes in a new cluster
+                # would make probes time out.
                 missing = SPARSE_DEGREE - len(self._links.native())
                 deficit = min(deficit, max(missing, _DIALS) - len(self._dials))
             yield [each for each in self._candidates(table.native()) if not each.failures], deficit
         silence = context.now.monotonic - table.heard_at
         overdue = silence - _SILENT_PERIODS * context.config.probe_interval
         if table.sparse and 0 <= overdue < 1 and not context.late:
-            # All our peers have just fallen silent. A split may have put them on the other side.
+            # All our peers have just stopped responding. They may be on the other side of a
+            # partition, so try other members.
             yield table.native(), SPARSE_DEGREE
         if table.isolation.isolated and table.active():
             yield table.isolation.unheard(), SPARSE_DEGREE - len(self._dials)
         elif table.isolation.isolated:
-            # Seldom, because each failed dial accuses one more member.
+            # Use a low rate, because each failed attempt publishes another suspicion.
             yield table.with_status(Status.SUSPECTED), 1 / UNREACHABLE_INTERVAL
-        # The whole cluster dials about one lost member a second.
+        # Divide the rate by the cluster size, so that all nodes together make about one attempt per
+        # second to reach lost members.
         yield table.with_status(Status.LOST), 1 / (len(table.active()) + 1)
 
     def _dial(self, members: Collection[Member], number: float) -> None:
-        """Dial so many of these members at random. A number below one is a chance."""
+        """Connect to `number` random members. Below 1, it is the probability of one attempt."""
         rng = self._context.rng
         if members and number > 0 and (number >= 1 or rng.random() < number):
             free = self._candidates(members)
@@ -115,14 +123,14 @@ class Overlay:
                 self._dials.dial_member(member)
 
     def _dial_unreachable(self) -> None:
-        """Schedule a dial of each unreachable member: health names it until one succeeds."""
+        """Schedule a retry for each unreachable member, so that its health warning can clear."""
         members = self._table.unreachable()
         wait = max(UNREACHABLE_INTERVAL, len(members))
         for member in self._candidates(members):
             self._dials.again(member.record.node_id, self._context.rng.uniform(0.5, 1) * wait)
 
     def _shuffle(self) -> None:
-        """Dial a random member without a link, and close a random link if we have too many."""
+        """Connect to a random new member, and close a random connection if we have too many."""
         rng = self._context.rng
         if unlinked := self._candidates(self._table.native()):
             self._dials.dial_member(rng.choice(unlinked))
@@ -131,12 +139,15 @@ class Overlay:
                 self._context.close(rng.choice(links), CloseCode.ENOUGH, "exchanged")
 
     def _closable(self) -> list[Link]:
-        """The links that we may close: not the newest, and only to members that can be dialed.
+        """Return the connections that may be closed to reduce their number.
 
-        A node that cannot be dialed has to open all its links itself, so the others keep them.
+        This excludes new connections and the one to our witness. It also excludes connections from
+        nodes that accept none, such as nodes behind NAT, because only such a node could reopen
+        them. That exclusion doesn't apply if this node accepts no connections either.
         """
         if self._context.phase.searching:
-            # No cluster is founded until its nodes are linked to all their bootstrap peers.
+            # Keep all connections while searching for a cluster. A new cluster can't start until
+            # its nodes are connected to all their bootstrap peers.
             return []
         before = self._context.now.monotonic - SETTLED
         hidden = self._context.config.gossip_endpoint is None
@@ -147,12 +158,13 @@ class Overlay:
             and link.peer != self._context.me.witness
             and (hidden or ((m := self._table.get(link.peer or "")) and m.url is not None))
         ]
-        # Messages that are under way on a link are lost with it.
+        # Prefer connections that haven't recently been the only route for application messages,
+        # because closing one loses the messages in flight.
         return [link for link in settled if link.sole_way_at < before] or settled
 
     def _prune(self) -> None:
         """Close some links if there are too many."""
-        # A full mesh stays one until the cluster has grown well beyond it.
+        # Keep the full mesh until the cluster exceeds the size limit by more than `SLACK`.
         sparse = len(self._table.native()) > self._table.mesh_degree + SLACK
         surplus = len(self._links.native()) - SPARSE_DEGREE - SLACK
         if not sparse or surplus <= 0:
@@ -163,11 +175,15 @@ class Overlay:
             self._context.close(link, CloseCode.ENOUGH, "enough links")
 
     def make_room(self) -> None:
-        """Close one link at the link limit: one that has not joined, or else a surplus one."""
+        """Close one connection because the node is at its connection limit.
+
+        Prefer an incoming connection that hasn't joined. Otherwise, close a surplus one to a
+        member.
+        """
         strangers = (link for link in self._links if link.dialed is None and not link.joined)
         stranger = next(strangers, None)
         strict = self._context.rules.mode is Admission.REQUIRE
-        # A newer one may not have had time for its `join` yet.
+        # A connection that is less than a second old may not have had time to send its `join`.
         old = stranger is not None and self._context.now.monotonic - stranger.opened >= 1.0
         members = [link for link in self._links.native() if link.dialed is None]
         spare = len(members) > SPARSE_DEGREE
@@ -175,19 +191,21 @@ class Overlay:
             self._context.refuse("links")
             self._context.close(stranger, CloseCode.TOO_MANY, "too many links")
         elif spare:
-            # Thousands of nodes may start at once, and know only the bootstrap peers.
+            # Disconnect a member to make room. Thousands of new nodes may start at once, and they
+            # know only the bootstrap peers.
             self._context.close(members[0], CloseCode.ENOUGH, "room for a newcomer")
 
 
 class Topology:
-    """Requests the link lists of the peers, and serves ours."""
+    """Exchanges connection lists with peers, so that users can view a graph of the cluster."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._links = context.links
         self._due = 0.0
         self._neighbours = BoundedDict[str, tuple[float, tuple[str, ...]]](TOPOLOGY_MAX_LINKS)
-        """By node id: when it named its links, and the ids of the nodes at their other ends."""
+        """For each peer ID, the time when its connection list arrived, and the node IDs in that
+        list."""
 
     def request_links(self) -> None:
         """Request the link lists of all native peers, because a user views the graph."""
@@ -202,11 +220,11 @@ class Topology:
         self._context.send([link], framed(LinkList(ours)))
 
     def on_response(self, link: Link, links: tuple[str, ...]) -> None:
-        """Note the links of a peer."""
+        """Store the connection list that a peer sent."""
         self._neighbours[link.peer or ""] = self._context.now.monotonic, links
 
     def of(self, node_id: str) -> tuple[str, ...]:
-        """The members that this one is linked to, if it reported them lately."""
+        """Return the IDs of a peer's own peers, or an empty tuple without a recent report."""
         at, links = self._neighbours.get(node_id, (-inf, ()))
         late = self._context.now.monotonic - at > TOPOLOGY_TTL
         return () if late or not self._links.linked(node_id) else links

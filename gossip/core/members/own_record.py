@@ -1,11 +1,12 @@
-"""Our own record: publishes it as our row, and refutes verdicts about this node.
+"""Publishes this node's own record, and refutes verdicts about this node.
 
-For each change, a node publishes a record of a later incarnation. Only the first one of a run comes
-from the store: the later ones are not saved. If others still have one of those after a restart that
-set the clock back, we go above it.
+Each change is published as a record with a higher incarnation. Only the first incarnation after a
+start is stored on disk. If the node restarts with its clock set back, other nodes may therefore
+still have a higher incarnation. When we see it, we publish one that is higher still.
 
-Two nodes with one id, as from a copied data directory, replace each other's row, each time after
-twice as long. To query the old node first would delay every restart.
+Two nodes can have the same ID, for example after a data directory was copied. They then keep
+replacing each other's row, and double the delay each time. We don't check for a running node with
+our ID at startup, because that would delay every restart.
 """
 
 from collections.abc import Callable
@@ -24,18 +25,20 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 
 MIN_REFUTE_INTERVAL = 1.0
-"""Seconds between two refutations, which bounds the cost of accusations. If another node uses our
-id, they double each time, up to a quarter of `cleanup_timeout`."""
+"""The minimum seconds between two refutations, which limits the load that suspicions can cause. If
+another node uses our ID, the interval doubles each time, up to a quarter of `cleanup_timeout`."""
 MIN_RENEW_INTERVAL = 1.0
-"""Seconds between two records with new content, which bounds the cost of changing tags."""
+"""The minimum seconds between two changes of our published record. It limits the load caused by
+frequent tag changes."""
 RENEW_AFTER = 600.0
-"""Seconds after which a node that nobody can dial renews its record, to show that it is alive."""
+"""How often, in seconds, a node without a public URL republishes its record to show that it is
+alive."""
 ID_TAKEN_FOR = 300.0
 """Seconds for which health reports that another node uses our id."""
 
 
 class OwnRecord:
-    """Our own row. Only this class writes it."""
+    """Maintains this node's own row in the member table. No other class writes that row."""
 
     def __init__(
         self,
@@ -51,10 +54,11 @@ class OwnRecord:
         self._push = push
         self._published_at = 0.0
         self._published = context.me
-        """Our record as others have it. `context.me` differs while a change waits."""
+        """The record that we last published. `context.me` differs from it while a change is
+        pending."""
         self._renew_due = 0.0
         self._foreign = Entry("", 0, None, None)
-        """The latest of our own rows that another node wrote."""
+        """The newest row with our node ID that another node wrote, such as a suspicion."""
         self._refute_due = 0.0
         self._refute_wait = MIN_REFUTE_INTERVAL
         self._conflict = "", -inf
@@ -98,10 +102,10 @@ class OwnRecord:
         return self.publish(self._context.me.incarnation + 1, left=left)
 
     def renew(self) -> None:
-        """Publish a later record as soon as we may, if one is due.
+        """Publish a new record if one is needed, or set a timer if the rate limit prevents that.
 
-        It is due to refute a row that another node wrote, when `context.me` has changed, and now
-        and then if nobody can dial us.
+        A new record is needed to refute a row that another node wrote about us, and after
+        `context.me` has changed. A node without a public URL also republishes periodically.
         """
         context, now, own = self._context, self._context.now.monotonic, self.row
         if own is None or context.stopping:
@@ -111,10 +115,10 @@ class OwnRecord:
         changed = context.me != self._published
         if not (overwritten or changed or stale):
             return
-        # Changes have a pause of their own, so that they delay no refutation.
+        # Ordinary changes have a separate rate limit, so that they never delay a refutation.
         due = self._refute_due if overwritten else max(self._refute_due, self._renew_due)
         if now < due:
-            # A millisecond more, or rounding could make it fire too early.
+            # Add a millisecond, so that rounding can't make the timer fire too early.
             context.set_timer("renew", due - now + 0.001, self.renew)
             return
         if overwritten:
@@ -125,7 +129,7 @@ class OwnRecord:
         self.publish(max(incarnation_of(self._foreign), context.me.incarnation) + 1)
 
     def on_remote_row(self, entry: Entry, record: PeerRecord) -> None:
-        """Check our own row as a peer has it."""
+        """Handle a peer's copy of our own row, and refute it if it supersedes ours."""
         own = self.row
         if own is None or not entry.supersedes(own):
             return
@@ -139,10 +143,11 @@ class OwnRecord:
         self.renew()
 
     def _detect_id_conflict(self, record: PeerRecord) -> None:
-        """Find out whether another living node writes our row.
+        """Detect whether another running node uses our ID, and slow down refutations if so.
 
-        One foreign row may stem from an earlier run of this node, and we replace it. If another one
-        then replaces ours, its writer is alive.
+        The first record with a different key or address may be left over from before our restart,
+        so we simply replace it. If another one arrives after we have refuted a row, its author must
+        be alive.
         """
         me = self._context.me
         ours = (me.node_key, me.gossip_endpoint) == (record.node_key, record.gossip_endpoint)

@@ -1,8 +1,8 @@
-"""Reconnection: redials a member whose link broke, and suspects it if the dial fails.
+"""Reconnects to a member whose connection broke, and suspects the member if that fails.
 
-Theory of operation. When the last link to a member breaks, we redial at once. A dial that fails is
-evidence that the member failed. `Overlay` ensures that every member is dialed now and then, even
-if we want no link to it.
+When the last connection to a member breaks, we reconnect immediately. A failed attempt is evidence
+that the member has failed. `Overlay` also connects to random members from time to time, so that
+members without a connection to us are checked too.
 """
 
 from collections.abc import Iterator
@@ -18,11 +18,13 @@ from gossip.core.members.member_table import MemberTable
 from gossip.core.members.overlay import UNREACHABLE_INTERVAL
 
 REDIAL_JITTER = 0.05
-"""Seconds over which redials are spread. The spread doubles whenever a new link breaks early."""
+"""The maximum random delay before reconnecting, in seconds. It doubles each time that a new
+connection breaks early."""
 RECONNECT_TIMEOUT = 6.0
-"""Seconds that a member which nobody can dial has to reconnect: its first try may take five."""
+"""How many seconds a member without a public URL has to reconnect before we suspect it. Its first
+attempt can take five seconds."""
 START_TIMEOUT = 2.0
-"""Seconds after a start for which a node waits for its first dials."""
+"""The maximum number of seconds that a starting node waits for its first connection attempts."""
 _START_POLL_INTERVAL = 0.025
 """Seconds between two checks whether the first dials have finished."""
 _DIALS_PER_TIMEOUT = 15
@@ -31,7 +33,7 @@ of 30 seconds, a failed member is dialed about once a second."""
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _SIGNS_OF_LIFE = (CloseCode.TOO_MANY, CloseCode.ENOUGH, CloseCode.NOT_ADMITTED)
-"""Only a node that runs closes with these."""
+"""The close codes that only a running node sends, and that therefore show that it is alive."""
 CLOSE_REASONS = {
     None: "the connection broke before a join",
     CloseCode.SILENT: "it accepts connections, but does not join",
@@ -42,7 +44,7 @@ CLOSE_REASONS = {
     1013: "it is not ready",
     4013: "it is not ready",
 }
-"""What a close code means on a link that we dialed and that closed before a `join`."""
+"""The explanation for each close code, if an outgoing connection closes before the peer joins."""
 
 
 class Reconnector:
@@ -55,12 +57,13 @@ class Reconnector:
         self._table = table
         self._dials = dials
         self.starting = False
-        """Whether the first dials are under way, so that the list of members may be short."""
+        """Whether the first connection attempts are still running, so the member list may be
+        incomplete."""
 
-    # The start
+    # Startup
 
     def start(self) -> None:
-        """Wait for the first dials. Call it after `DialScheduler.start`."""
+        """Set `starting` until the first connections are made. Call after `DialScheduler.start`."""
         self._poll_start(self._context.now.monotonic + START_TIMEOUT)
 
     def _poll_start(self, deadline: float) -> None:
@@ -72,7 +75,11 @@ class Reconnector:
             )
 
     def knows_members(self) -> bool:
-        """Whether we have as many rows as each peer, and in a full mesh a link to every member."""
+        """Return True if our member list appears to be complete.
+
+        We must have at least as many rows as each peer and, in a full mesh, a connection to every
+        active member.
+        """
         roots = (link.sync("members").root for link in self._links.native())
         most = max((root.n for root in roots if root is not None), default=0)
         table = self._table
@@ -92,12 +99,14 @@ class Reconnector:
     def _suspect_at(
         self, url: str, why: str, *, but: str = "", refused: bool = True, proven: bool = False
     ) -> None:
-        """Suspect the members that have this address, unless we have a link to them.
+        """Suspect the unconnected members at a URL, after failing to reach them there.
 
-        `but`: the id of the node that answered there, which is not suspected. If several nodes
-        share an address, each of the others refutes the suspicion once. `proven`: see
-        `MemberTable.suspect`. A connection that closes before a `join` proves nothing: a proxy or a
-        web process also closes it if the node is only paused.
+        `but` is the ID of a node that did answer at the URL, and isn't suspected. If several nodes
+        share the URL, each of the others has to refute the suspicion once.
+
+        `proven` means that the member's process is known to be gone (see `MemberTable.suspect`). A
+        connection that closes before a `join` doesn't prove this, because a proxy or a web process
+        also closes it if the node is only paused.
         """
         for member in self._table.at(url):
             node_id = member.record.node_id
@@ -109,7 +118,9 @@ class Reconnector:
                 # refutation then tells us that it is alive but unreachable from here, and we don't
                 # accuse it again.
                 member.observe(Observation.ACCUSATION)
-            # Perhaps only our packet was lost, or we were too slow to take the response.
+            # After a timeout, retry before suspecting the member, because a packet may have been
+            # lost. Allow more retries if this node recently stalled, and may have missed the
+            # response.
             stalled = self._context.now.monotonic - self._context.stalled_at < RECONNECT_TIMEOUT
             if not refused and member.failures < (MOST_PATIENCE if stalled else 2):
                 self._dials.again(node_id, 0.0)
@@ -130,11 +141,11 @@ class Reconnector:
         return self._context.rng.uniform(0, backoff(config.dial_backoff, member.failures, longest))
 
     def _is_between_keys(self, member: Member) -> bool:
-        """Whether we share no cluster key with a member, but a third one shares one with both.
+        """Return True if we share no cluster key with a member, but a third node has both keys.
 
-        That happens during a key rotation. The third member can tell whether the member is alive,
-        so we do not suspect it. Otherwise an expelled node would accuse every node that has only
-        the new key, and the nodes that still have both keys would hear the accusation.
+        This happens during a key rotation. The third node can tell whether the member is alive, so
+        we don't suspect it. Otherwise, an expelled node would suspect every node that has only the
+        new key, and the nodes with both keys would receive those suspicions.
         """
         rules, theirs = self._context.rules, set(member.record.cluster_keys)
         if not theirs or rules.accepted(member.record.cluster_keys):
@@ -145,24 +156,24 @@ class Reconnector:
             if (keys := other.record.cluster_keys)
         )
 
-    # Links
+    # Connection events
 
     def opened(self, link: Link) -> None:
-        """Note that a dial led to a connection."""
+        """Mark the connection attempt as finished, if this is an outgoing connection."""
         if link.dialed is not None:
             link.anew = self._dials.ended(link.dialed)
 
     def on_self_dial(self, link: Link, join_id: str) -> None:
-        """Close an accepted link on which our own `join` came back: this node dialed itself."""
+        """Close an incoming connection that carried our own `join`: we connected to ourselves."""
         for other in self._links:
             if other.join_id == join_id and other.peer is None:
                 self._links.identify(other, self._config.node_id)
         self._context.close(link, CloseCode.OWN_ID, "own id")
 
     def follow_redirect(self, link: Link, url: str, node_id: str) -> None:
-        """Dial a node at its own URL, since we reached it at another address that we dialed.
+        """Reconnect to a node at its public URL, after reaching it at a different address.
 
-        A node that we reached through a redirect may not redirect us again: that could loop.
+        A second redirect in a row isn't followed, because it could cause a loop.
         """
         source = link.dialed or ""
         if not (self._links.linked(node_id) or self._dials.is_hint(source)):
@@ -170,17 +181,18 @@ class Reconnector:
         self._context.close(link, CloseCode.ELSEWHERE, "dialed elsewhere")
 
     def joined(self, link: Link, node_id: str) -> None:
-        """Note that a peer joined on this link."""
+        """Handle a peer's `join`. If we dialed, suspect other members that claim the same URL."""
         if link.dialed is not None:
             self._dials.joined(link.dialed, node_id)
             why = "another node answers at its address"
             self._suspect_at(link.dialed, why, but=node_id, proven=True)
 
     def on_idle_timeout(self, link: Link) -> None:
-        """Note that we closed a link for its silence.
+        """Handle a connection that we closed because it was silent for too long.
 
-        If the operator set the timeout, the member has until the next tick for a new link. Dials
-        that time out would add ten seconds, and no probe finds a legacy node sooner.
+        If the operator set `suspicion_timeout`, suspect the member at the next tick unless it has
+        reconnected. Waiting for connection attempts to time out would add ten seconds, and legacy
+        nodes can't be probed to detect the failure sooner.
         """
         member = self._table.get(link.peer or "")
         if self._config.suspicion_timeout_is_set and link.joined and member is not None:
@@ -188,9 +200,9 @@ class Reconnector:
             self._table.index(member.record.node_id)
 
     def closed(self, link: Link, code: int | None) -> None:
-        """Handle a link that is gone: redial the peer at once if it has no other.
+        """Handle a closed connection, and reconnect if it was the last one to the peer.
 
-        `code`: the close code of the other end, even if it only echoed ours.
+        `code` is the close code that the peer sent, which may be an echo of ours.
         """
         # Prefer the code that we sent: some peers respond with a different one.
         code = code if link.closed_with is None else link.closed_with
@@ -211,12 +223,13 @@ class Reconnector:
         spread = backoff(REDIAL_JITTER, member.failures, self._config.dial_backoff_max)
         wait = self._context.rng.uniform(0, spread)
         if member.record.left is not None and not member.record.native:
-            # It may still listen, and a new link would keep its process from ending.
+            # A legacy node that is leaving may still be listening. Wait before reconnecting,
+            # because a new connection would keep its process from exiting.
             wait += RECONNECT_TIMEOUT
         self._dials.lost(link.peer, wait)
         if member.record.left is None or not member.record.native:
-            # A legacy node that left may return as a native one. If it then knows only legacy
-            # nodes, we have no other way to learn of it.
+            # Reconnect even to a legacy node that left, because it may return as a native node. If
+            # it then knows only legacy nodes, we have no other way to discover it.
             self._dials.again(link.peer, wait if member.url else RECONNECT_TIMEOUT)
 
     def _closed_before_join(self, link: Link, url: str, code: int | None) -> None:
@@ -232,25 +245,27 @@ class Reconnector:
             self._dials.refused[url] = why
         self._dials.failed(url, why, reported=code in (CloseCode.OWN_ID, CloseCode.ELSEWHERE))
         if link.closed_with is not None or code not in _SIGNS_OF_LIFE:
-            # A node that stops says goodbye on all links, even before a `join`.
+            # A node that is shutting down sends a goodbye code on every connection, even before a
+            # `join`. Don't treat that as a refused connection.
             leaves = code in (CloseCode.GOODBYE, _GOING_AWAY)
             self._suspect_at(url, why, refused=not leaves)
         elif code == CloseCode.NOT_ADMITTED:
             self._on_not_admitted(url)
 
     def _on_own_url(self, url: str) -> None:
-        """Note that this URL leads to this node itself."""
+        """Handle a URL that turned out to lead back to this node."""
         if url not in self._dials.own_urls:
             self._context.notice(NoticeKind.OWN_URL, url, OURSELVES)
         self._dials.led_back(url)
-        # Other nodes may be behind this name too. While we are alone, finding them is urgent.
+        # The URL may also lead to other nodes, as with a load balancer. If we have no active
+        # members, treat it as a failure so that it is retried soon.
         if self._table.active():
             self._dials.joined(url, self._config.node_id)
         else:
             self._dials.failed(url, OURSELVES, reported=True)
 
     def _on_not_admitted(self, url: str) -> None:
-        """Dial the members at this address less and less often, since they do not admit us."""
+        """Back off from the members at this URL, because they refuse to admit this node."""
         for member in self._table.at(url):
             if not member.responsive:
                 member.observe(Observation.REFUSAL)
@@ -262,7 +277,7 @@ class Reconnector:
     # Health
 
     def reasons(self) -> Iterator[str]:
-        """Health reasons about our links to the other members."""
+        """Yield health warnings about bootstrap peers, unreachable members and duplicate IDs."""
         silent = self._dials.failing_bootstrap()
         urls = sorted({each.url for each in self._table.unreachable() if each.url})
         if silent and not self._links.best():

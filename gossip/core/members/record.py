@@ -1,8 +1,8 @@
-"""The record of a node: how it describes itself, signed with its own key.
+"""A node's record: its description of itself, signed with its own key.
 
-A record is sent and stored as one text: the 88 characters of an Ed25519 signature in Base64, then
-the very JSON that was signed. No node encodes that JSON again, so the signature stays valid
-everywhere.
+A record is sent and stored as a single string: an Ed25519 signature as 88 Base64 characters,
+followed by the exact JSON that was signed. Other nodes never re-encode that JSON, so the signature
+stays valid.
 """
 
 from base64 import b64decode, b64encode
@@ -22,84 +22,95 @@ NATIVE = "gx2"
 """The capability of nodes that sign their records. `gx1` marks nodes of version 0.1, which do not,
 and count as legacy nodes."""
 CONFIRMS = "keep1"
-"""The capability of nodes that confirm what they have stored: copies, and hand-overs."""
+"""The capability of nodes that can confirm that they have stored a write. This is needed for writes
+with `copies`, and for handing over data at shutdown."""
 MESH = "mesh64"
-"""The capability of nodes that keep links to all members in a cluster of up to 64. Earlier releases
-do so up to 31."""
+"""The capability of nodes that form a full mesh in clusters of up to 64 nodes. Older releases do so
+only up to 31 nodes."""
 EAGER = "eager1"
-"""The capability of nodes that choose the links on which they get forwarded entries."""
+"""The capability of nodes that choose the connections on which they receive forwarded entries."""
 
 SIGNATURE = 88
-"""Characters of the signature before a record."""
+"""The length of the Base64 signature that precedes a record, in characters."""
 LEGACY_DIGITS, MOST_LEGACY = 8, 64
-"""Hexadecimal digits for one legacy peer in a record, and the most peers that it lists."""
+"""The hexadecimal digits per legacy peer in `PeerRecord.legacy`, and the maximum number of
+peers."""
 _LIMITS = Limits()
 
 
-# Records cannot be part of a cycle, so the garbage collector need not walk thousands of them.
+# `gc=False`: records can't form reference cycles, so the garbage collector needn't track thousands
+# of them.
 class PeerRecord(
     msgspec.Struct, frozen=True, kw_only=True, gc=False, rename="camel", omit_defaults=True
 ):
-    """One node, as it describes itself; legacy nodes leave out `node_key` and `incarnation`."""
+    """A node's description of itself. Legacy nodes omit `node_key` and `incarnation`."""
 
     node_id: str
     node_key: str = ""
     """64 hexadecimal digits: the Ed25519 key that signs this record."""
     public_key: str = ""
-    """The key by which clients know the node; a signer's own, for instance."""
+    """The key by which clients identify the node, such as a signer service's own public key. It
+    isn't used to verify records."""
     gossip_endpoint: str | None = None
-    """`ws(s)://…/ws`, checked by `addresses.gossip_url`; None: it cannot be dialed."""
+    """The node's `ws(s)://…/ws` URL, or None if the node accepts no connections."""
     api_endpoint: str | None = None
     region: str = ""
     capabilities: tuple[str, ...] = ()
     version: str = ""
     name: str = ""
-    """The name of the node for people (`GOSSIP_NODE_NAME`)."""
+    """The node's human-readable name (`GOSSIP_NODE_NAME`)."""
     software: str = ""
-    """The release of the node; `version` is the one that TypeScript nodes expect."""
+    """The node's software release. The `version` field has the value that TypeScript nodes
+    expect."""
     cluster_keys: tuple[str, ...] = ()
-    """Names of the cluster keys that it accepts. They show when a key may be removed."""
+    """The names of the cluster keys that the node accepts. They show when an old key can be
+    removed."""
     tags: dict[str, str] = {}
-    """Metadata that its operator or a local program has set (see `tags`). Shared: never change
-    it."""
+    """Metadata set by the node's operator or a local program (see `tags`). The dict is shared, so
+    never modify it."""
     legacy: str = ""
-    """The legacy nodes that it is linked to (see `gossip.core.legacy.bridges`)."""
+    """The legacy nodes that this node is connected to (see `gossip.core.legacy.bridges`)."""
     witness: str = ""
-    """If nobody can dial it: the id of one of its peers (see `witnesses`)."""
+    """For a node that accepts no connections, the ID of a peer that monitors it (see
+    `witnesses`)."""
     founders: str = ""
-    """While it offers to found a cluster: a hash of the members that it knows (see `bootstrap`)."""
+    """A hash of the members that the node knows. It is set while the node offers to bootstrap a new
+    cluster (see `bootstrap`)."""
     heartbeat: int = 0
     """The node's heartbeat interval, in milliseconds. It is 0 for release 0.8 and earlier, which by
     default send no heartbeats to native peers, and don't understand a signed `leave`."""
     incarnation: int = 0
-    """Of two records of a node, the one with the greater number is the later."""
+    """A sequence number that increases each time that the node publishes its record."""
     started: int = 0
-    """The first incarnation of this process: it distinguishes a restart from a renewal."""
+    """The incarnation with which the node's process started. It changes only on a restart."""
     left: int | None = None
-    """Milliseconds of wall time until which others remember that it left; None: it did not."""
+    """If the node has left, the Unix time in milliseconds until which other nodes remember that.
+    Otherwise None."""
     last_seen: int = 0
-    """Milliseconds of our clock when it last sent something. Never signed."""
+    """When we last heard from the node, as Unix time in milliseconds. It is local and never
+    signed."""
     row: str | None = None
-    """Its row as members send it. Never signed: only our store has it."""
+    """The node's encoded row in the member table. This field is only stored locally, and never
+    signed."""
 
     @property
     def native(self) -> bool:
-        """Whether this node speaks the protocol of signed records."""
+        """Whether this is a native node, which signs its records, rather than a legacy node."""
         return NATIVE in self.capabilities
 
     @property
     def called(self) -> str:
-        """How to name the node to people: by its name, else by its host and port."""
+        """The node's display name: its name if it has one, or else its host and port, or its ID."""
         return self.name or addresses.host_and_port(self.gossip_endpoint or "") or self.node_id
 
 
 def bound_id(public_key: bytes) -> str:
-    """The node id that belongs to a key and to no other: `0x` and its SHA-256 in hex."""
+    """Derive a node ID from a public key: `0x` followed by the key's SHA-256 hash in hex."""
     return f"0x{sha256(public_key).hexdigest()}"
 
 
 class NodeKey:
-    """The private key of one node. Never shown."""
+    """A node's private signing key. It is never displayed or sent to other nodes."""
 
     def __init__(self, seed: bytes) -> None:
         """`seed`: the 32 bytes of an Ed25519 private key."""
@@ -107,7 +118,7 @@ class NodeKey:
         self.public = self._key.public_key().public_bytes_raw().hex()
 
     def sign(self, text: bytes) -> bytes:
-        """The signature, 64 bytes."""
+        """Return the 64-byte Ed25519 signature of `text`."""
         return self._key.sign(text)
 
     def seal(self, record: PeerRecord) -> str:
@@ -127,9 +138,10 @@ def is_signed(text: bytes, signature: bytes, node_key: str) -> bool:
 
 @lru_cache(maxsize=32_768)
 def unseal(sealed: str) -> PeerRecord:
-    """Check the signature and every field. Raises `EntryFault`.
+    """Verify and decode a signed record. Raises `EntryFault` if the signature or a field is bad.
 
-    Cached, since a row comes from many peers and with every verdict; a check is slow.
+    Verification is slow, so the result is cached. The same record arrives from many peers, and
+    again with every verdict.
     """
     text = sealed[SIGNATURE:].encode()
     if len(text) > _LIMITS.record:

@@ -1,4 +1,4 @@
-"""Protects an id that is the hash of a node key from records with another key."""
+"""Stops a node from using an ID that is derived from another node's public key."""
 
 from math import inf
 
@@ -12,15 +12,16 @@ from gossip.core.members.unlisted import UnlistedRows
 
 
 class ReservedIds:
-    """The ids that only the owner of their key may use, while proofs are required."""
+    """Reserves each key-derived node ID for that key, while authentication is required."""
 
     def __init__(self, context: Context, table: MemberList, unlisted: UnlistedRows) -> None:
         self._context = context
         self._table = table
         self._unlisted = unlisted
         self._owned_until = BoundedDict[str, float](context.config.limits.members)
-        """Ids that are the hash of a key, with the monotonic seconds until which we remember that.
-        The row is not enough: its expiry is not signed, so any member could bring it forward."""
+        """The IDs that are derived from a key, with the monotonic time until which each stays
+        reserved. We can't rely on the member's row for this. Its expiry isn't signed, so any member
+        could make it expire early."""
 
     def remember(self, record: PeerRecord) -> None:
         """Reserve the id of this record for `lost_for`, if it is the hash of the record's key."""
@@ -30,13 +31,14 @@ class ReservedIds:
             self._owned_until[node_id] = context.now.monotonic + context.config.lost_for
 
     def belongs_to_another(self, node_id: str, node_key: str) -> bool:
-        """Whether this id is the hash of another key that we know, and proofs are required.
+        """Return True if this ID is reserved for a different key that we know.
 
-        The id then stays reserved for that key even while its node is silent or gone.
+        An ID is reserved if it is the hash of that key and authentication is required. It stays
+        reserved even while its node is unresponsive or gone.
 
-        The format of an id proves nothing: the id of a legacy signer looks the same, and the node
-        that replaces it inherits that id. With a members file, the operator says which keys may
-        have an id.
+        The format of an ID isn't enough to tell. A legacy signer's ID looks the same, and the node
+        that replaces the signer inherits its ID. If there is a members file, the file decides which
+        keys may use an ID, and nothing is reserved.
         """
         rules = self._context.rules
         if rules.mode is not Admission.REQUIRE or rules.members is not None:
@@ -52,10 +54,10 @@ class ReservedIds:
 
 
 def conflicts_with_live_member(record: PeerRecord, known: Member) -> bool:
-    """Whether a record with another key claims an id that is the hash of the known key.
+    """Return True if a record claims the key-derived ID of a live member, but has another key.
 
-    Unless the id is reserved, the record is accepted once the known node is silent: a node that
-    lost its disk has a new key. This rule holds in every admission mode.
+    This check applies in every admission mode. Once the known member is suspected or gone, the
+    record is accepted unless the ID is reserved, because a node that lost its disk has a new key.
     """
     return (
         known.record.native

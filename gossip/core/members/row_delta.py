@@ -1,9 +1,11 @@
-"""Delta encoding of rows: omits the record, which the other members already have.
+"""Delta encoding of member rows: omits the record, which other members already have.
 
-A suspicion repeats the record of a member, and a refutation changes only the incarnation in it. So
-both are sent with the signature alone, from which even a member that has missed a refutation can
-restore the row. A member that lacks the record drops it, and gets the whole one by anti-entropy.
-Releases up to 0.6 send a suspicion with an empty value.
+A suspicion repeats the member's record unchanged, and a refutation changes only its incarnation.
+Both are therefore sent with only the signature as their value. The receiver rebuilds the row from
+its own copy of the record, even if it has missed an earlier refutation. A receiver without the
+record drops the delta, and receives the full row later through anti-entropy.
+
+Releases up to 0.6 send a suspicion with an empty value instead.
 """
 
 import re
@@ -23,12 +25,12 @@ from gossip.core.wire.fields import to_json
 
 _LIMITS = Limits()
 _RECORD = b'{\\"'
-"""The beginning of a record within a row."""
-# In a string of the record, the quotes would be escaped.
+"""The bytes that start a record's JSON inside an encoded row. A delta doesn't contain them."""
+# This can't match inside a string value such as a tag, because quotes are escaped there.
 _incarnation = re.compile(r'"incarnation":\d+')
 _CACHED = 256
-"""Deltas that are kept decoded and restored, because each comes from several peers. They are few,
-because nobody has checked their signatures yet."""
+"""The size of the caches of decoded and restored deltas. Caching helps because each delta arrives
+from several peers. The caches are small because their contents haven't been verified yet."""
 
 
 def _sealed(row: Entry) -> str:
@@ -37,28 +39,31 @@ def _sealed(row: Entry) -> str:
 
 
 def to_delta(row: Entry, before: Entry | None) -> bytes | None:
-    """The text of a row without its record; None if the others lack that.
+    """Encode a member row without its record, or return None if peers need the full row.
 
-    `before`: the row that they have.
+    `before` is the previous row, which peers are assumed to have.
     """
     if before is None:
         return None
     sealed, known = _sealed(row), _sealed(before)
     if _renewed(known, row) != sealed[SIGNATURE:]:
         return None
-    # The receiver of a verdict needs its time, to see whether it is late.
+    # Keep the timestamp of a verdict, because the receiver checks whether the verdict is late.
     timestamp = 0 if verdict_of(row) is Verdict.ALIVE else row.timestamp
     signature = to_json(sealed[:SIGNATURE])
     return encode_entry(Entry(row.key, row.version, signature, row.expires_at, timestamp))
 
 
 def _renewed(sealed: str, row: Entry) -> str:
-    """The record in this text, with the incarnation of a later row."""
+    """Return the JSON of a signed record, with its incarnation replaced by that of `row`."""
     return _incarnation.sub(f'"incarnation":{incarnation_of(row)}', sealed[SIGNATURE:])
 
 
 def from_delta(text: bytes, rows: StateMap) -> bytes:
-    """The text of the same row with its record. Raises `EntryFault` if we lack that."""
+    """Expand a delta to a full member row, using our copy of the record in `rows`.
+
+    A full row is returned unchanged. Raises `EntryFault` if we don't have the record.
+    """
     if _RECORD in text:
         return text
     if (held := rows.get(_decode(text).key)) is None:

@@ -1,29 +1,35 @@
-"""The sizes of a cluster at which a rule changes, and the numbers of links that a node keeps.
+"""The cluster sizes at which behaviour changes, and how many connections a node keeps.
 
-    nodes      name                      what changes
-    up to 31                             a writer that is linked to all asks nobody to forward
-    from 32    `PACED_FROM`              *paced*: dials and pushes are spread over time, and writes
-                                         are always forwarded
-    from 32    `OLDER_MESH_DEGREE`       *sparse*, while a member of 0.3 or before is active
-    from 65    `Limits.full_mesh`        *sparse*: a node wants only `SPARSE_DEGREE` links
-    from 71    the same plus `SLACK`     a node closes its surplus links at once
+    nodes      name                  behaviour
+    up to 31                         writes aren't forwarded if the writer is connected to all
+    from 32    `PACED_FROM`          *paced*: connection attempts and pushes are rate-limited,
+                                     and writes are always forwarded
+    from 32    `OLDER_MESH_DEGREE`   *sparse*, if a member of release 0.3 or earlier is active
+    from 65    `Limits.full_mesh`    *sparse*: each node aims for only `SPARSE_DEGREE` connections
+    from 71    the same + `SLACK`    nodes close their surplus connections immediately
 
-The manual calls a sparse cluster *large*. The constants count the other members, not the nodes.
+A sparse cluster is a partial mesh, which the manual calls a *large* cluster. The constants count
+the other members, so they exclude the node itself.
 """
 
 PACED_FROM = 31
 OLDER_MESH_DEGREE = 30
-"""`Limits.full_mesh` while a member of an earlier release is active: it would close more links."""
+"""Replaces `Limits.full_mesh` while a member of an older release is active, because that member
+would close the additional connections."""
 SPARSE_DEGREE = 12
-"""Links that a node wants in a sparse cluster: it stays connected even if half of that is gone."""
+"""How many connections a node aims for in a partial mesh. This is enough to stay connected even if
+half of the cluster fails."""
 FEW_PEERS = SPARSE_DEGREE // 2
-"""With fewer responsive peers, a node of a sparse cluster may be cut off."""
+"""A node in a partial mesh may be cut off if fewer than this many peers respond."""
 SLACK = 6
-"""Surplus links before a node closes some: the two ends of a link seldom want the same ones."""
+"""How many surplus connections a node tolerates before closing some. A surplus is normal, because
+other nodes open connections of their own choice."""
 CROWDED_DEGREE = 73
-"""A node with this many links refers dialers to other members, and pushes a new row only to a
-random few. That concerns only a bootstrap peer that many nodes dial: a full mesh has fewer."""
+"""A node with this many connections refers new nodes to other members, and pushes new rows to only
+a few random peers. This exceeds a full mesh, so it affects only busy bootstrap peers."""
 EAGER_DEGREE = 4
-"""Links that a node chooses for forwarded entries in a calm network: see `eager_links`."""
+"""How many connections a node chooses for forwarding if there is no packet loss (see
+`eager_links`)."""
 EAGER_DEGREE_IN_MESH = 2
-"""The same if it is linked to all. Writes and rows then come directly, unless a packet is lost."""
+"""Replaces `EAGER_DEGREE` for a node that is connected to all members. Such a node receives updates
+directly, and needs forwarded copies only if a packet is lost."""

@@ -1,18 +1,21 @@
-"""Prevents false suspicions on slow or saturated links, where long frames block the pings.
+"""Prevents false suspicions on slow or saturated connections, where large frames delay pings.
 
-Theory of operation. A ping or its ack waits behind all that was sent before. So a node sends
-unsolicited acks, on the direction of the link that is free:
+A ping or an ack has to wait behind everything that was sent before it. To show that it is alive, a
+node therefore sends unsolicited acks in the direction that isn't congested:
 
-    ack {follows}   before a long frame: the receiver waits as long as the slowest link needs
-    ack {waiting}   twice a period, while such a frame keeps the receiver waiting
-    ack {busy}      likewise to all other peers of either end; less often in a paced cluster
-    ack             twice a period, while frames stream in; `waiting` if they hold up a ping
+    ack {follows}   Sent before a large frame. The receiver then allows as much time as the
+                    slowest supported connection would need for that frame.
+    ack {waiting}   Sent twice per probe period by a node that is waiting for a large frame.
+    ack {busy}      Sent meanwhile by both nodes to their other peers. It is sent less often
+                    in a cluster that is large enough to be rate-limited.
+    ack             Sent twice per probe period by a node that is receiving a stream of
+                    frames. It has `waiting` set if the stream is delaying a ping.
 
-Nodes of earlier releases announce nothing, so we wait for their responses as for announced frames.
-They take every ack as a sign of life.
+Older releases don't announce large frames, so we wait for their responses to our requests as if
+they had been announced. They treat any ack as a sign of life.
 
-A saturated network that delays one link delays the others too, and drops some of their packets. So
-a node whose network is busy and its peers give each other a few seconds to respond.
+A saturated network delays all of a node's connections, and drops some of their packets. A node
+whose network is busy and its peers therefore give each other a few extra seconds to respond.
 """
 
 from math import inf
@@ -26,22 +29,30 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ack, Ping
 
 _STREAM = SLOWEST / 4
-"""Bytes a second from which frames count as a stream: many times what idle nodes send."""
+"""The rate, in bytes per second, from which incoming frames count as a stream. It is many times the
+traffic of an idle node."""
 _ACK_WITHIN = 10.0
-"""Seconds between two acks while a peer streams frames to us. Our other frames show that we are
-alive, but only an ack shows that we read. It is a third of `Limits.blocked_for`."""
+"""The maximum seconds between our acks to a peer that is streaming frames to us. Any frame shows
+that we are alive, but only an ack shows that we are reading. This is a third of
+`Limits.blocked_for`."""
 _LAGS_FOR = 5
-"""Periods for which a link counts as saturated after it kept us waiting. Pings show a saturation
-only now and then."""
+"""How many probe periods a connection counts as saturated after it last delayed a frame. This
+bridges the gaps between the pings that detect saturation."""
 _CLEAR_FOR = 10
-"""Periods without a further ping after a prompt ack in a paced cluster. All its nodes forward a
-stream of writes, so their pings and acks would be a third of its frames."""
+"""In a rate-limited cluster, how many probe periods to skip saturation pings after a prompt ack.
+Every node there forwards each stream of writes, so pings and acks would otherwise be a third of all
+frames."""
 _BUSY_FOR = 2
-"""Periods for which the network counts as busy after a frame kept an end waiting."""
+"""How many probe periods the network counts as busy after a large frame last kept a node
+waiting."""
 
 
 def send_announced(context: Context, links: list[Link], frame: bytes, periods: float) -> None:
-    """Send a frame. Announce it first if a slow link would need over `periods` probe periods."""
+    """Send a frame, and announce its size first if it is large.
+
+    A frame is large if the slowest supported connection would need more than `periods` probe
+    periods to transfer it.
+    """
     if len(frame) > SLOWEST * periods * context.config.probe_interval:
         context.send([link for link in links if link.native], framed(Ack(follows=len(frame))))
     context.send(links, frame)
@@ -50,28 +61,29 @@ def send_announced(context: Context, links: list[Link], frame: bytes, periods: f
 
 
 class SlowLinks:
-    """Distinguishes silence from a long frame in flight, and shows our peers that we are alive."""
+    """Tells a failed peer from one that is sending a large frame, and shows that we are alive."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
         self._table = table
         self._period = context.config.probe_interval
         self._busy_at = -inf
-        """Monotonic seconds when a long frame from or to this node last kept an end waiting."""
+        """The monotonic time when a large frame to or from this node last kept its receiver
+        waiting."""
         self._polling = False
 
     def is_busy(self, link: Link, since: float) -> bool:
-        """Whether long frames have saturated the network at either end since then."""
+        """Return True if our network or the peer's was saturated since shortly before `since`."""
         return max(self._busy_at, link.timing.busy_at) >= since - _BUSY_FOR * self._period
 
     def lags(self, link: Link) -> bool:
-        """Whether what the peer sends now has to wait behind what it sent before."""
+        """Return True if frames from this peer were recently delayed behind its earlier frames."""
         return self._context.now.monotonic - link.timing.waited_at < _LAGS_FOR * self._period
 
     def explains_silence(self, link: Link) -> bool:
-        """Whether a long frame may explain why this link is silent.
+        """Return True if a large frame in transit may explain why this connection is silent.
 
-        It does not once other members find the peer silent too.
+        This no longer applies once the peer has been suspected.
         """
         timing, now = link.timing, self._context.now.monotonic
         if now >= max(
@@ -82,7 +94,7 @@ class SlowLinks:
         return member is not None and member.verdict is Verdict.ALIVE
 
     def received(self, link: Link, size: int) -> None:
-        """Note a frame of so many bytes, before it is handled."""
+        """Count an incoming frame of `size` bytes to detect streams. Call before handling it."""
         timing, now = link.timing, self._context.now.monotonic
         timing.announced = 0
         timing.arrived += size
@@ -95,7 +107,7 @@ class SlowLinks:
             timing.arrived, timing.counted_from = 0, now
 
     def _on_stream(self, link: Link) -> None:
-        """Ack a stream of frames, and find out by a ping whether it saturates the link."""
+        """Acknowledge a stream of frames, and ping to check whether it saturates the connection."""
         context, timing, now = self._context, link.timing, self._context.now.monotonic
         waited = now - timing.pinged_at
         due = waited >= (context.config.suspicion_timeout if timing.ping_open else 2 * self._period)
@@ -120,7 +132,8 @@ class SlowLinks:
             link.timing.announced = min(ack.follows, self._context.config.limits.frame_sent)
             self._start_polling()
         elif link.blocked_since is not None:
-            # The peer reads, as fast as the network allows.
+            # The ack shows that the peer is still reading, so restart the timeout for a blocked
+            # connection.
             link.blocked_since = now
         if ack == Ack():
             if now - link.timing.pinged_at < self._period / 2 and self._table.paced:
@@ -133,15 +146,19 @@ class SlowLinks:
             self._start_polling()
 
     def expect(self, link: Link, name: str, size: int) -> None:
-        """Note that we requested a response of so many bytes about the set of this name."""
+        """Allow time for a response of `size` bytes from a peer that doesn't announce big frames.
+
+        `name` identifies the replicated set that the request is about.
+        """
         if not link.timing.announces:
             by, held = self._context.now.monotonic + size / SLOWEST, link.timing.response_deadline
-            # The response to a request that we gave up may still be under way.
+            # Never shorten the deadline, because the response to an abandoned request may still be
+            # in transit.
             held[name] = max(by, held.get(name, by))
             self._start_polling()
 
     def on_response(self, link: Link, name: str) -> None:
-        """Note that a response about the set of this name has come."""
+        """Clear the deadline that `expect` set, because the response has arrived."""
         link.timing.response_deadline.pop(name, None)
 
     def _start_polling(self) -> None:
@@ -158,7 +175,8 @@ class SlowLinks:
                 self._report_waiting(link)
         busy = now - self._busy_at < _BUSY_FOR * self._period
         if busy:
-            # Many nodes that are merely short of processor time would flood each other.
+            # Send `busy` acks less often in a large cluster. Otherwise, many nodes that are only
+            # short of CPU time would flood each other with them.
             pause = (_BUSY_FOR - 0.5) * self._period if self._table.paced else 0.0
             for link in links:
                 if now - link.timing.told_busy_at >= pause:

@@ -1,8 +1,8 @@
-"""Tags: key-value metadata in the record of a member, as in Serf.
+"""Tags: key-value metadata in a member's record, as in Serf.
 
-Tags from the settings are permanent. A tag set at run time lives in memory, and overrides the
-configured tag of its name. Only its owner expires it, by a later record: others need no clock for
-that.
+Tags from the settings are permanent. A tag set at run time is kept in memory, and overrides a
+configured tag with the same name. When a tag expires, its own node publishes a new record without
+it, so expiry doesn't depend on the clocks of other nodes.
 """
 
 import re
@@ -21,16 +21,17 @@ from gossip.core.replica.entries import MAX_VERSION
 from gossip.core.wire.fields import to_json
 
 MOST_BYTES = 1_024
-"""Bytes of all tags of a member as compact JSON: every change sends them to every member."""
+"""The maximum size of a member's tags as compact JSON, in bytes. It is small because every change
+sends all the tags to every member."""
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
-"""A name needs no escape in a URL, a shell or `GOSSIP_TAGS`."""
+"""Valid tag names. They need no escaping in a URL, a shell or `GOSSIP_TAGS`."""
 _MAX_DETAIL = 200
-"""Characters that describe a change in the log and in the history."""
+"""The maximum length of the description of a tag change in the log and the history."""
 _LIMITS = Limits()
 
 
 def checked_name(name: object) -> str:
-    """Return the name of a tag. Raises `EntryFault("tag")`."""
+    """Validate and return a tag name. Raises `EntryFault("tag")` if it is invalid."""
     if not (isinstance(name, str) and _NAME.fullmatch(name)):
         raise EntryFault(
             "tag",
@@ -41,19 +42,20 @@ def checked_name(name: object) -> str:
 
 
 def checked_value(value: object) -> str:
-    """Return the value of a tag. Raises `EntryFault("tag")`."""
+    """Validate and return a tag value. Raises `EntryFault("tag")` if it is invalid."""
     if not isinstance(value, str):
         raise EntryFault("tag", f"the value of a tag is text, not {type(value).__name__}")
     try:
         value.encode()
     except UnicodeEncodeError:
         raise EntryFault("tag", "the value of a tag is not valid Unicode") from None
-    # JSON does not take every subclass, and `str` would call its `__str__`.
+    # Convert to a plain string, because the JSON encoder rejects some `str` subclasses.
+    # `str(value)` would call the subclass's own `__str__`.
     return str.__str__(value)
 
 
 def notify_change(context: Context, before: dict[str, str], record: PeerRecord) -> None:
-    """Notify the operator and the watchers if this record has other tags than `before`."""
+    """Emit a notice for the log and for watchers if the record's tags differ from `before`."""
     after = record.tags
     if after == before:
         return
@@ -70,7 +72,7 @@ class _RuntimeTag(NamedTuple):
 
     value: str
     ends: float
-    """Monotonic seconds."""
+    """When the tag expires, in monotonic seconds."""
 
 
 class OwnTags:
@@ -87,22 +89,25 @@ class OwnTags:
         self._put_into_record()
 
     def check(self, name: str, value: str | None) -> None:
-        """Raise `WriteRefused` if this tag cannot be set, or removed (None). Changes nothing."""
+        """Raise `WriteRefused` if this tag change isn't allowed. None means removing the tag."""
         if value is None:
             if name in self._settings and name not in self._runtime_tags:
                 raise WriteRefused("setting", f"the tag '{name}' is from GOSSIP_TAGS, and lasts")
             return
         tags = {**self._context.me.tags, name: value}
-        # An overridden tag of the settings returns, so it keeps its room.
+        # Reserve space for each configured tag even while it is overridden, because its value
+        # returns when the override ends.
         for each, lasting in self._settings.items():
             tags[each] = max(tags[each], lasting, key=lambda text: len(to_json(text)))
         if why := _too_large(self._context.me, tags):
             raise WriteRefused("tags", why)
 
     def change(self, name: str, value: str | None, lifetime: int | None) -> None:
-        """Set a tag for `lifetime` milliseconds or for this run, or remove it (None).
+        """Set a tag, or remove it if `value` is None.
 
-        Name and value have been checked. Ignores a change that `check` refuses.
+        The tag expires after `lifetime` milliseconds. If that is None, it lasts until the node
+        stops. The caller must have validated the name and the value. A change that `check` refuses
+        is ignored.
         """
         try:
             self.check(name, value)
@@ -116,13 +121,14 @@ class OwnTags:
         self._update()
 
     def _update(self) -> None:
-        """End the tags whose time is over, and publish the rest."""
+        """Remove expired tags, set a timer for the next expiry, and publish any change."""
         context, now = self._context, self._context.now.monotonic
         self._runtime_tags = {
             name: tag for name, tag in self._runtime_tags.items() if tag.ends > now
         }
         if (first := min((tag.ends for tag in self._runtime_tags.values()), default=inf)) < inf:
-            # At least a millisecond: rounding must not make the timer fire early for ever.
+            # Wait at least a millisecond. Otherwise, rounding could make the timer fire early in an
+            # endless loop.
             context.set_timer("tags", max(first - now, 0.001), self._update)
         self._put_into_record()
         self._renew()
@@ -134,10 +140,10 @@ class OwnTags:
 
 
 def _too_large(me: PeerRecord, tags: dict[str, str]) -> str | None:
-    """Say why a node must not sign its record with these tags; None if it may.
+    """Return an error message if these tags don't fit into the node's record, or None.
 
-    Members refuse a record beyond `Limits.record`. So the tags leave room for all that may grow
-    while the node runs.
+    Members reject a record that exceeds `Limits.record`, so the tags must leave room for every
+    field that can grow while the node runs.
     """
     size = len(to_json(tags))
     largest = msgspec.structs.replace(

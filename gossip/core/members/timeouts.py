@@ -1,7 +1,7 @@
 """The timeouts of the member table: a suspected member becomes lost, and a lost one is removed.
 
-A row says when its verdict ends. So every node applies the timeouts by itself, with the same
-result.
+Each row contains the expiry time of its verdict. Every node can therefore apply the timeouts
+independently, and reach the same result.
 """
 
 from math import inf
@@ -14,10 +14,11 @@ from gossip.core.members.member_table import MemberTable
 from gossip.core.members.witnesses import CHECK_INTERVAL, check_witnesses
 
 _STARTUP_GRACE = 10.0
-"""Seconds after a start in which no timeout makes a member lost or removes it."""
+"""For this many seconds after startup, timeouts don't mark members as lost or remove them."""
 LEAST_SEARCH = 3_600.0
-"""Seconds after a start for which we dial every stored member, whatever the clock says. The clock
-may be wrong, or the network and the other machines may still be starting."""
+"""The minimum number of seconds after startup for which we try to reach every stored member, even
+if it seems to have expired. The clock may be wrong, or the network and the other machines may still
+be starting."""
 
 
 class MemberTimeouts:
@@ -27,11 +28,11 @@ class MemberTimeouts:
         self._context = context
         self._table = table
         self._due = DueQueue()
-        """When `tick` must look at a member or an unlisted row again, by the wall clock."""
+        """The wall time at which `tick` must next check each member or unlisted row."""
         self._started = Instant(-inf, 0)
 
     def start(self) -> None:
-        """Note the time at which this node lists the members of its last run."""
+        """Record the start time, and begin the periodic checks of unreachable members."""
         self._started = self._context.now
         self._check_witnesses()
 
@@ -74,7 +75,7 @@ class MemberTimeouts:
         if 0 < member.trusted_until <= now:
             member.end_trust()
             self._table.changed(member, "it did not refute the verdict of another node")
-        # This node may have just started, and so may the member.
+        # Allow a grace period after startup, because the member may be restarting too.
         starting = now - self._started.monotonic < _STARTUP_GRACE
         if member.until is None or member.until > wall or starting:
             return
@@ -87,9 +88,10 @@ class MemberTimeouts:
             self._table.drop(member)
 
     def _has_passed(self, time: int) -> bool:
-        """Whether this time has passed by the clocks of the peers, or by our time since the start.
+        """Return True if the peers' clocks or our own uptime confirm that `time` has passed.
 
-        So a jump of the clock cannot make a node forget the others while it is cut off.
+        Our wall clock alone isn't enough. If it jumped forward while this node was cut off, the
+        node would forget all other members.
         """
         uptime = self._context.now.monotonic - self._started.monotonic
         by_uptime = uptime >= LEAST_SEARCH and time <= self._started.wall + uptime * 1000

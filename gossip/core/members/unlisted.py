@@ -1,7 +1,7 @@
-"""The rows of native nodes that left or were forgotten, and are no longer listed.
+"""The rows of native nodes that left or were forgotten, and are no longer listed as members.
 
-They stay for three days. If a node was asleep or cut off meanwhile, its older rows cannot bring
-these members back as lost.
+These rows are kept for three days. Otherwise, a node that was suspended or cut off at the time
+could gossip its older rows, and the members would reappear as lost.
 """
 
 from heapq import nsmallest
@@ -14,7 +14,10 @@ from gossip.core.replica.state import StateMap
 
 
 class UnlistedRows(dict[str, Entry]):
-    """The unlisted rows by node id. They also stay in `rows`, which anti-entropy compares."""
+    """The rows of departed or forgotten members that users no longer see, by node ID.
+
+    These rows also stay in the replicated table, `rows`, so anti-entropy still compares them.
+    """
 
     def __init__(self, context: Context, rows: StateMap) -> None:
         self._context = context
@@ -26,10 +29,10 @@ class UnlistedRows(dict[str, Entry]):
         self._rows.forget(row)
 
     def discard_surplus(self) -> None:
-        """Discard the rows beyond `Limits.gone`, those that expire first.
+        """Enforce `Limits.gone` by discarding the rows that expire soonest.
 
-        If several end together, all nodes choose the same. Otherwise they would exchange them for
-        ever.
+        Break ties by node ID, so that all nodes discard the same rows. Otherwise, anti-entropy
+        would keep exchanging those rows forever.
         """
         if (surplus := len(self) - self._context.config.limits.gone) <= 0:
             return
@@ -37,7 +40,7 @@ class UnlistedRows(dict[str, Entry]):
             self.discard(row)
 
     def absent(self) -> list[PeerRecord]:
-        """The records of the nodes that left gracefully, ordered by id: they may return."""
+        """Return the records of nodes that left gracefully and may return, ordered by ID."""
         return [record_of(row) for _, row in sorted(self.items()) if self._is_absent(row)]
 
     def count_absent(self) -> int:

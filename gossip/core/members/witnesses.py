@@ -1,13 +1,15 @@
-"""Witnesses: the members on whose word we list those that we cannot reach.
+"""Detects failures of members that we can't reach, by monitoring their witnesses.
 
-Theory of operation. A member that fails together with all its peers leaves nobody to suspect it. So
-each member that we cannot reach has a *witness*, and we suspect the member if its witness stays
-gone. If it is alive, it refutes that before any list shows it, and so gets a new witness.
+If a member fails together with all its peers, no node is left to suspect it. Each member that we
+can't reach therefore has a *witness*: another member that is in contact with it. If the witness
+fails or leaves, and doesn't return soon, we suspect the member. A live member refutes the suspicion
+before users see it, and gets a new witness in the process.
 
-The witness of an unreachable member is the peer that brought us its latest record. A member that
-nobody can dial names one of its peers in its record, and names another when it loses that one. So
-all nodes have the same witness for it, and a failure costs a row only for those that named the
-failed node. If each node chose for itself, nearly every failure would put all of them in doubt.
+If the member has a URL, its witness is the peer that sent us its latest record. A member without a
+URL names one of its peers in its record, and names another if it loses that peer. All nodes then
+use the same witness for that member, so a failure requires new rows only from the members that
+named the failed node. If each node chose the witnesses itself, almost any failure would cause every
+such member to be suspected by some node.
 """
 
 from collections.abc import Iterator
@@ -21,16 +23,18 @@ from gossip.core.members.member_list import MemberList
 from gossip.core.members.own_record import RENEW_AFTER
 
 MOST_UNWITNESSED = 3
-"""Checks, or 10 to 15 s, in which a witness may restart, or a member may name another."""
+"""How many consecutive checks must find a member's witness gone before we suspect the member. This
+leaves 10 to 15 seconds for the witness to restart, or for the member to name another."""
 RENEWED_WITHIN = 3 * RENEW_AFTER
-"""Seconds without a new record or a link after which we suspect a node that nobody can dial, or
-suspect again one that refuted our suspicion."""
+"""We suspect a member that we can't reach if it publishes no new record for this many seconds. This
+applies to members without a URL, and to those that refuted our earlier suspicion."""
 CHECK_INTERVAL = 5.0
-"""Seconds between two checks. We count checks, not seconds, so that our pause accuses nobody."""
+"""The seconds between two checks of the witnesses. We count checks instead of elapsed time, so that
+a pause of this node doesn't cause suspicions."""
 
 
 def check_witnesses(context: Context, table: MemberList) -> Iterator[tuple[Member, str]]:
-    """Yield each member that we cannot reach and have reason to doubt, with that reason."""
+    """Yield (member, reason) for each member that we can't reach and should now suspect."""
     if context.me.gossip_endpoint is None:
         _name_witness(context, table)
     unreachable = [each for each in table.unreachable() if each.record.gossip_endpoint]
@@ -43,9 +47,9 @@ def check_witnesses(context: Context, table: MemberList) -> Iterator[tuple[Membe
 
 
 def doubt_about(context: Context, member: Member) -> str:
-    """Say why a member that we cannot reach must prove that it is alive; empty if it need not.
+    """Return the reason to suspect a member that we can't reach, or "" if there is none.
 
-    It may have failed together with all members that could reach it.
+    Such a member may have failed together with all the nodes that could reach it.
     """
     if member.unwitnessed >= MOST_UNWITNESSED:
         return "the member through which we heard of it has gone"
@@ -54,7 +58,7 @@ def doubt_about(context: Context, member: Member) -> str:
 
 
 def _hidden_to_check(context: Context, table: MemberList) -> list[Member]:
-    """Return the members without an address that may be in doubt. Thousands of others are not."""
+    """Return the members without a URL that need a check, skipping possibly thousands of others."""
     hidden, old = table.at(None), context.now.monotonic - RENEWED_WITHIN
     gone = cache(partial(_is_gone, table))
     return [it for it in hidden if it.unwitnessed or it.since <= old or gone(it.record.witness)]
@@ -66,7 +70,10 @@ def _is_gone(table: MemberList, witness: str) -> bool:
 
 
 def _name_witness(context: Context, table: MemberList) -> None:
-    """Put a peer into our record, unless the present one responds. The next tick publishes it."""
+    """Name a responsive peer as our witness, unless the current witness still responds.
+
+    This only updates `context.me`. The next tick publishes the record.
+    """
     peers = [each.record.node_id for each in table.native() if each.responsive and each.url]
     if peers and context.me.witness not in peers:
         context.me = msgspec.structs.replace(context.me, witness=context.rng.choice(peers))

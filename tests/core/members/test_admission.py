@@ -32,7 +32,7 @@ NOBODY = Rules()
 
 @pytest.mark.parametrize("dialing", [ACCEPT, REQUIRE])
 @pytest.mark.parametrize("accepting", [ACCEPT, REQUIRE])
-def test_nodes_with_the_same_cluster_key_join(dialing: Admission, accepting: Admission) -> None:
+def test_nodes_with_same_cluster_key_join(dialing: Admission, accepting: Admission) -> None:
     meeting = Meeting(rules(dialing), rules(accepting))
     assert meeting.together
     said = [kind for _, frame in meeting.frames for kind in [frame[:80]]]
@@ -41,34 +41,34 @@ def test_nodes_with_the_same_cluster_key_join(dialing: Admission, accepting: Adm
 
 
 @pytest.mark.parametrize("modes", [(ACCEPT, OFF), (OFF, ACCEPT), (OFF, OFF)])
-def test_nodes_without_keys_join_where_no_proof_is_required(
+def test_nodes_without_keys_join_if_authentication_is_optional(
     modes: tuple[Admission, Admission],
 ) -> None:
     dialing, accepting = (NOBODY if mode is OFF else rules(mode) for mode in modes)
     assert Meeting(dialing, accepting).together
 
 
-def test_health_names_members_that_proved_nothing() -> None:
+def test_health_reports_unauthenticated_peers() -> None:
     meeting = Meeting(NOBODY, rules(ACCEPT))
     [reason] = meeting.acceptor.node.overview(meeting.acceptor.now).reasons
     assert reason == "admission: 1 peers proved nothing: dialer"
 
 
-def test_any_cluster_key_that_both_nodes_hold_admits_them() -> None:
+def test_any_shared_cluster_key_allows_join() -> None:
     assert Meeting(rules(REQUIRE, KEY, OTHER_KEY), rules(REQUIRE, OTHER_KEY)).together
     assert Meeting(rules(REQUIRE, OTHER_KEY), rules(REQUIRE, KEY, OTHER_KEY)).together
 
 
-def test_a_members_file_admits_nodes_without_a_cluster_key() -> None:
+def test_members_file_admits_nodes_without_cluster_key() -> None:
     listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
     both = Rules(mode=REQUIRE, members=listed)
     assert Meeting(both, both).together
 
 
-# Strangers
+# Unauthenticated peers
 
 
-def test_a_stranger_learns_nothing_and_changes_nothing() -> None:
+def test_unauthenticated_peer_receives_nothing_and_cannot_write() -> None:
     subject = node(ACCEPTOR, rules())
     subject.accept(LINK)
     for frame in (
@@ -83,7 +83,7 @@ def test_a_stranger_learns_nothing_and_changes_nothing() -> None:
     assert (subject.statuses(), subject.value("k")) == ({}, None)
 
 
-def test_a_legacy_node_is_not_admitted_where_a_proof_is_required() -> None:
+def test_legacy_node_is_refused_if_authentication_is_required() -> None:
     subject = node(ACCEPTOR, rules())
     effects = subject.legacy(LINK, "x")
     assert closed(effects) == {LINK: CloseCode.NOT_ADMITTED}
@@ -92,14 +92,14 @@ def test_a_legacy_node_is_not_admitted_where_a_proof_is_required() -> None:
     assert closed(subject.receive(2, legacy_join("x"))) == {2: CloseCode.NOT_ADMITTED}
 
 
-def test_a_stranger_has_five_seconds_to_prove_itself() -> None:
+def test_incoming_connection_closes_after_five_seconds_without_authentication() -> None:
     subject = node(ACCEPTOR, rules())
     subject.accept(LINK)
     assert closed(subject.wait(4.0)) == {}
     assert closed(subject.wait(2.5)) == {LINK: CloseCode.TOO_MANY}
 
 
-def test_a_dialed_node_that_is_slow_is_dropped_but_not_reported_as_a_stranger() -> None:
+def test_silent_outgoing_connection_times_out_without_logging_refusal() -> None:
     subject = node(ACCEPTOR, rules())
     subject.reach(LINK, endpoint("x"))
     assert closed(subject.wait(8.0)) == {}
@@ -107,20 +107,20 @@ def test_a_dialed_node_that_is_slow_is_dropped_but_not_reported_as_a_stranger() 
     assert (closed(effects), notices(effects)) == ({LINK: CloseCode.SILENT}, [])
 
 
-def test_a_dialed_legacy_node_is_refused_at_its_first_frame() -> None:
+def test_outgoing_connection_to_legacy_node_is_refused_at_first_frame() -> None:
     subject = node(ACCEPTOR, rules())
     subject.reach(LINK, endpoint("x"))
     assert closed(subject.receive(LINK, sync("x", entry()))) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_a_stranger_that_sends_a_long_frame_is_disconnected() -> None:
+def test_unauthenticated_peer_is_disconnected_for_oversized_frame() -> None:
     subject = node(ACCEPTOR, rules())
     subject.accept(LINK)
     long = join("x", public_key="k" * subject.config.limits.frame_of_stranger)
     assert closed(subject.receive(LINK, long)) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_refused_strangers_are_logged_only_now_and_then() -> None:
+def test_log_messages_about_refused_peers_are_rate_limited() -> None:
     subject = node(ACCEPTOR, rules())
     reported = []
     for link in range(1, 100):
@@ -145,13 +145,15 @@ def test_refused_strangers_are_logged_only_now_and_then() -> None:
     ],
     ids=str,
 )
-def test_nodes_whose_keys_or_clusters_differ_stay_apart(dialing: Rules, accepting: Rules) -> None:
+def test_nodes_with_incompatible_admission_rules_do_not_join(
+    dialing: Rules, accepting: Rules
+) -> None:
     meeting = Meeting(dialing, accepting)
     assert (meeting.dialer.statuses(), meeting.acceptor.statuses()) == ({}, {})
     assert set(meeting.codes.values()) == {CloseCode.NOT_ADMITTED}
 
 
-def test_both_ends_tell_their_operators_that_they_stay_apart() -> None:
+def test_cluster_key_mismatch_is_logged_by_both_nodes() -> None:
     meeting = Meeting(rules(REQUIRE, OTHER_KEY), rules())
     reported = [
         *(effect for effect in meeting.effects[DIALER] if isinstance(effect, Notice)),
@@ -165,7 +167,7 @@ def test_both_ends_tell_their_operators_that_they_stay_apart() -> None:
     ]
 
 
-def test_a_cluster_can_get_a_name_one_node_at_a_time() -> None:
+def test_named_and_unnamed_nodes_join_if_authentication_is_off() -> None:
     assert Meeting(Rules(cluster="a"), NOBODY).together
     assert Meeting(NOBODY, Rules(cluster="a")).together
 
@@ -173,7 +175,7 @@ def test_a_cluster_can_get_a_name_one_node_at_a_time() -> None:
 # Attacks
 
 
-def test_a_replayed_session_is_not_admitted() -> None:
+def test_replayed_handshake_is_refused() -> None:
     meeting = Meeting(rules(), rules())
     hello, _, proof, *_ = [frame for _, frame in meeting.frames]
     subject = meeting.acceptor
@@ -182,7 +184,7 @@ def test_a_replayed_session_is_not_admitted() -> None:
     assert closed(subject.receive(2, proof)) == {2: CloseCode.NOT_ADMITTED}
 
 
-def test_a_proof_sent_back_to_its_maker_is_refused() -> None:
+def test_proof_reflected_to_sender_is_refused() -> None:
     meeting = Meeting(rules(), rules())
     hello, _, proof, *_ = [frame for _, frame in meeting.frames]
     subject = node(DIALER, rules())
@@ -194,8 +196,8 @@ def test_a_proof_sent_back_to_its_maker_is_refused() -> None:
     assert closed(subject.receive(LINK, proof)) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_no_proof_is_sent_to_a_node_at_the_address_of_another() -> None:
-    """It could pass the proof on to the member whose challenge it shows."""
+def test_dialer_sends_no_proof_if_dialed_url_is_not_acceptors_public_url() -> None:
+    """An attacker at that URL could relay a member's challenge, and pass our proof back to it."""
     meeting = Meeting(rules(), rules(), url="ws://old.example:3001/ws")
     assert not any(b'"proof"' in frame for _, frame in meeting.frames)
     assert meeting.codes == {DIALER: CloseCode.ELSEWHERE}
@@ -203,7 +205,7 @@ def test_no_proof_is_sent_to_a_node_at_the_address_of_another() -> None:
     assert dials(effects) == ["ws://acceptor.example:3001/ws"]
 
 
-def test_a_node_that_proved_one_id_cannot_join_with_another() -> None:
+def test_join_with_different_id_than_authenticated_is_refused() -> None:
     dialer, subject = node(DIALER, rules()), node(ACCEPTOR, rules())
     subject.accept(LINK)
     [hello] = sent(dialer.reach(LINK, URL))
@@ -213,7 +215,7 @@ def test_a_node_that_proved_one_id_cannot_join_with_another() -> None:
     assert closed(subject.receive(LINK, join("x"))) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_a_node_that_proved_one_id_cannot_join_as_a_legacy_node_with_another() -> None:
+def test_legacy_join_with_different_id_than_authenticated_is_refused() -> None:
     dialer, subject = node(DIALER, rules()), node(ACCEPTOR, rules())
     subject.accept(LINK)
     [hello] = sent(dialer.reach(LINK, URL))
@@ -224,8 +226,8 @@ def test_a_node_that_proved_one_id_cannot_join_as_a_legacy_node_with_another() -
     assert subject.statuses() == {}
 
 
-def test_a_node_proves_nothing_to_a_dialer_that_proves_nothing() -> None:
-    """A node at the address of another could pass the proof on to the dialer."""
+def test_acceptor_sends_empty_proof_to_unauthenticated_dialer() -> None:
+    """An attacker could relay a real proof to the dialer, and pose as the acceptor."""
     dialer, subject = node(DIALER, rules(ACCEPT)), node(ACCEPTOR, rules(ACCEPT))
     subject.accept(LINK)
     [hello] = sent(dialer.reach(LINK, "ws://old.example:3001/ws"))
@@ -239,14 +241,14 @@ def test_a_node_proves_nothing_to_a_dialer_that_proves_nothing() -> None:
     assert [view.proof for view in dialer.node.members()] == [None]
 
 
-def test_a_node_that_proves_nothing_cannot_take_a_proven_id() -> None:
+def test_unauthenticated_node_cannot_use_id_of_authenticated_peer() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT))
     effects = meeting.acceptor.joined(2, DIALER)
     assert closed(effects) == {2: CloseCode.NOT_ADMITTED}
     assert meeting.together
 
 
-def test_a_stranger_cannot_take_a_proven_id_by_answering_the_challenge() -> None:
+def test_empty_proof_does_not_allow_using_id_of_authenticated_peer() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT))
     subject = meeting.acceptor
     subject.accept(2)
@@ -258,7 +260,7 @@ def test_a_stranger_cannot_take_a_proven_id_by_answering_the_challenge() -> None
 
 
 @pytest.mark.parametrize("mode", [OFF, ACCEPT])
-def test_without_a_proven_link_a_stranger_joins_with_the_record_of_a_member(
+def test_replayed_join_can_impersonate_unauthenticated_member(
     mode: Admission,
 ) -> None:
     meeting = Meeting(NOBODY, NOBODY if mode is OFF else rules(mode))
@@ -269,7 +271,7 @@ def test_without_a_proven_link_a_stranger_joins_with_the_record_of_a_member(
     assert subject.value("k") == b"1"
 
 
-def test_somebody_in_between_can_remove_proofs_only_if_neither_end_requires_them() -> None:
+def test_man_in_the_middle_can_strip_authentication_only_if_optional_on_both_nodes() -> None:
     def between(number: int, frame: bytes) -> list[bytes]:
         return [frame if number else frame.replace(b'"nonce"', b'"other"')]
 
@@ -280,7 +282,7 @@ def test_somebody_in_between_can_remove_proofs_only_if_neither_end_requires_them
         assert Meeting(*map(rules, modes), between=between).encryption == []
 
 
-def test_a_row_of_a_node_missing_from_the_members_file_is_refused() -> None:
+def test_row_of_node_missing_from_members_file_is_refused() -> None:
     listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
     meeting = Meeting(rules(members=listed), rules(members=listed))
     row = join("x")["data"]["row"]
@@ -289,7 +291,7 @@ def test_a_row_of_a_node_missing_from_the_members_file_is_refused() -> None:
     assert meeting.acceptor.refused["not-listed"] == 1
 
 
-def test_a_legacy_node_cannot_take_a_proven_id() -> None:
+def test_legacy_node_cannot_use_id_of_authenticated_peer() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT))
     assert closed(meeting.acceptor.legacy(2, DIALER)) == {2: CloseCode.NOT_ADMITTED}
     meeting.acceptor.reach(3, endpoint("x"))
@@ -301,7 +303,7 @@ def test_a_legacy_node_cannot_take_a_proven_id() -> None:
 
 
 @pytest.mark.parametrize("signature", ["0", "00", "zz", "", None])
-def test_a_malformed_signature_proves_nothing(signature: str | None) -> None:
+def test_malformed_signature_does_not_authenticate(signature: str | None) -> None:
     subject = node(ACCEPTOR, rules(ACCEPT))
     subject.accept(LINK)
     greeting = {"nodeKey": "0" * 64, "nonce": "1" * 64}
@@ -312,7 +314,7 @@ def test_a_malformed_signature_proves_nothing(signature: str | None) -> None:
     assert not any(view.proof for view in subject.node.members())
 
 
-def test_a_node_that_was_challenged_cannot_join_without_a_proof() -> None:
+def test_join_is_ignored_while_challenge_is_unanswered() -> None:
     subject = node(ACCEPTOR, rules(ACCEPT))
     subject.accept(LINK)
     frame = join("x")
@@ -322,7 +324,7 @@ def test_a_node_that_was_challenged_cannot_join_without_a_proof() -> None:
     assert subject.statuses() == {}
 
 
-def test_strangers_cannot_displace_a_member_at_the_link_limit() -> None:
+def test_unauthenticated_connections_cannot_evict_member_at_connection_limit() -> None:
     meeting = Meeting(rules(), rules())
     subject = meeting.acceptor
     for link in range(2, subject.config.limits.links + 100):
@@ -334,13 +336,13 @@ def test_strangers_cannot_displace_a_member_at_the_link_limit() -> None:
 # Addresses
 
 
-def test_with_optional_proofs_a_node_found_at_another_address_is_joined() -> None:
+def test_accept_mode_joins_at_alias_url_and_also_dials_public_url() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT), url="ws://service.example:3001/ws")
     assert meeting.together
     assert "ws://acceptor.example:3001/ws" in dials(meeting.effects[DIALER])
 
 
-def test_a_redirect_to_another_address_is_followed_only_once() -> None:
+def test_second_redirect_in_a_row_is_not_followed() -> None:
     meeting = Meeting(rules(), rules(), url="ws://old.example:3001/ws")
     subject = meeting.dialer
     subject.lose(LINK, CloseCode.ELSEWHERE)
@@ -352,7 +354,7 @@ def test_a_redirect_to_another_address_is_followed_only_once() -> None:
     assert endpoint("y") not in dials(subject.lose(2, CloseCode.ELSEWHERE) + subject.wait(60.0))
 
 
-def test_a_member_is_suspected_if_another_node_answers_at_its_address() -> None:
+def test_member_is_suspected_if_another_node_answers_at_same_address() -> None:
     subject = node(DIALER, rules(ACCEPT))
     subject.joined(1, "x")
     subject.handle(RulesChanged(rules()))
@@ -367,7 +369,7 @@ def test_a_member_is_suspected_if_another_node_answers_at_its_address() -> None:
     assert subject.statuses() == {"x": "suspected"}
 
 
-def test_a_member_that_does_not_admit_us_is_redialed_with_growing_delays() -> None:
+def test_member_that_refuses_admission_is_redialed_with_backoff() -> None:
     subject = node(DIALER, rules(ACCEPT))
     subject.joined(1, "x")
     subject.lose(1, CloseCode.NOT_ADMITTED)
@@ -385,11 +387,11 @@ def test_a_member_that_does_not_admit_us_is_redialed_with_growing_delays() -> No
     assert reason.startswith("unreachable: ws://x.example")
 
 
-# Changes of the rules while a node runs
+# Changing the admission rules at run time
 
 
 @pytest.mark.parametrize("first", [DIALER, ACCEPTOR])
-def test_links_survive_a_change_of_cluster_keys(first: str) -> None:
+def test_connection_survives_cluster_key_rotation(first: str) -> None:
     meeting = Meeting(rules(REQUIRE, KEY), rules(REQUIRE, KEY))
     for keys in (KEY, OTHER_KEY), (OTHER_KEY, KEY), (OTHER_KEY,):
         for name in sorted((DIALER, ACCEPTOR), key=lambda name: name != first):
@@ -399,7 +401,7 @@ def test_links_survive_a_change_of_cluster_keys(first: str) -> None:
     assert [view.proof for view in meeting.acceptor.node.members()] == [OTHER_KEY.name]
 
 
-def test_a_member_without_the_new_key_is_disconnected_at_once() -> None:
+def test_member_without_new_cluster_key_is_disconnected_immediately() -> None:
     meeting = Meeting(rules(REQUIRE, KEY), rules(REQUIRE, KEY, OTHER_KEY))
     subject = meeting.acceptor
     effects = subject.handle(RulesChanged(rules(REQUIRE, OTHER_KEY)))
@@ -409,7 +411,7 @@ def test_a_member_without_the_new_key_is_disconnected_at_once() -> None:
     assert subject.statuses() == {DIALER: "active"}
 
 
-def test_a_member_that_does_not_prove_the_new_key_is_soon_disconnected() -> None:
+def test_member_that_does_not_reauthenticate_with_new_key_is_disconnected_after_timeout() -> None:
     both = rules(REQUIRE, KEY, OTHER_KEY)
     subject = Meeting(both, both).acceptor
     subject.handle(RulesChanged(rules(REQUIRE, OTHER_KEY)))
@@ -417,14 +419,14 @@ def test_a_member_that_does_not_prove_the_new_key_is_soon_disconnected() -> None
     assert closed(subject.wait(3.1)) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_a_member_removed_from_the_members_file_is_disconnected() -> None:
+def test_member_removed_from_members_file_is_disconnected() -> None:
     listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
     meeting = Meeting(rules(members=listed), rules(members=listed))
     effects = meeting.acceptor.handle(RulesChanged(rules(members=frozenset())))
     assert closed(effects) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_with_optional_proofs_health_names_nodes_missing_from_the_members_file() -> None:
+def test_health_reports_nodes_missing_from_members_file_in_accept_mode() -> None:
     listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
     wanted = Rules(mode=ACCEPT, members=listed)
     meeting = Meeting(wanted, Rules(mode=ACCEPT, members=frozenset()))
@@ -434,7 +436,7 @@ def test_with_optional_proofs_health_names_nodes_missing_from_the_members_file()
     assert Meeting(wanted, wanted).acceptor.node.overview(meeting.acceptor.now).reasons == ()
 
 
-def test_a_challenge_from_another_id_closes_a_joined_link() -> None:
+def test_challenge_with_different_node_id_closes_joined_connection() -> None:
     meeting = Meeting(rules(), rules())
     challenge = next(frame for _, frame in meeting.frames if b'"challenge"' in frame)
     another = strict_json(challenge)

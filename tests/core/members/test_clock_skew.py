@@ -13,9 +13,10 @@ YEAR = 365 * 86_400_000
 
 
 def with_skews(*skews: int | None) -> Subject:
-    """A node with a peer for each skew; those with None do not tell their time.
+    """Return a node with one peer per clock skew, in milliseconds. None sends no timestamp.
 
-    The first one tells it in a heartbeat, as legacy nodes do, and the others in a round.
+    The first peer sends its time in a heartbeat, as legacy nodes do. The others send theirs in a
+    gossip round.
     """
     subject = quiet(max_clock_skew=300.0)
     for link, skew in enumerate(skews, 1):
@@ -51,7 +52,7 @@ def refused(subject: Subject) -> bool:
         ((-9_000, -5_000, 2_000), "-5.0"),
     ],
 )
-def test_health_reports_the_median_skew_of_the_peers(
+def test_health_reports_median_clock_skew_of_peers(
     skews: tuple[int | None, ...], median: str | None
 ) -> None:
     expected = [] if median is None else [f"clock: peers are {median} s from ours in the median"]
@@ -62,7 +63,7 @@ def test_health_reports_the_median_skew_of_the_peers(
     ("skews", "off"),
     [
         ((), False),
-        # A single peer may itself be wrong.
+        # A single peer isn't enough, because its own clock may be the wrong one.
         ((YEAR,), False),
         ((300_000, -300_000, 300_000), False),
         ((300_001, -300_001, 0), True),
@@ -71,7 +72,7 @@ def test_health_reports_the_median_skew_of_the_peers(
         ((300_001, 300_001, None, None, None), True),
     ],
 )
-def test_writes_are_refused_if_most_peers_disagree_with_our_clock(
+def test_writes_are_refused_if_most_peers_disagree_with_local_clock(
     skews: tuple[int | None, ...], off: bool
 ) -> None:
     subject = with_skews(*skews)
@@ -79,8 +80,8 @@ def test_writes_are_refused_if_most_peers_disagree_with_our_clock(
     assert any("local writes are refused" in reason for reason in reasons(subject)) == off
 
 
-def test_a_node_writes_again_as_soon_as_its_clock_is_corrected() -> None:
-    """It needs no restart and loses no member, although its clock started a year ahead."""
+def test_writes_are_accepted_again_once_clock_is_corrected() -> None:
+    """The node needs no restart and loses no members, although its clock started a year ahead."""
     subject = with_skews(-YEAR, -YEAR)
     assert refused(subject)
     subject.skew = -YEAR
@@ -93,14 +94,14 @@ def test_a_node_writes_again_as_soon_as_its_clock_is_corrected() -> None:
 
 
 def waited(subject: Subject, seconds: int, *, on_long_frames: bool = False) -> None:
-    """Let time pass in which no round of the peer on link 1 arrives."""
+    """Advance time without a gossip round from the peer on link 1."""
     for _ in range(seconds):
         if on_long_frames:
             subject.receive(1, exchange("", "ack", follows=100_000))
         subject.wait(1)
 
 
-def test_a_round_that_was_delayed_blames_no_clock() -> None:
+def test_delayed_gossip_round_is_not_reported_as_clock_skew() -> None:
     subject = with_skews(0)
     sent = subject.wall + 5_000
     waited(subject, 17)
@@ -108,12 +109,12 @@ def test_a_round_that_was_delayed_blames_no_clock() -> None:
     assert reasons(subject) == []
 
 
-def test_a_line_that_stays_full_blames_no_clock() -> None:
+def test_saturated_connection_is_not_reported_as_clock_skew() -> None:
     subject = quiet(probe_interval=1.0)
     subject.joined(1, "a")
     sent = subject.wall
     for _ in range(70):
-        # Each round waits longer than the one before.
+        # Each round is delayed one second more than the previous one.
         waited(subject, 3, on_long_frames=True)
         sent += 2_000
         subject.receive(1, exchange("", "round", timestamp=sent))
@@ -121,7 +122,7 @@ def test_a_line_that_stays_full_blames_no_clock() -> None:
 
 
 @pytest.mark.parametrize(("step", "rounds"), [(3_000, 1), (-8_000, 1), (-3_000, 13)])
-def test_a_step_of_a_peers_clock_shows_at_once_or_in_a_minute_if_it_looks_like_delay(
+def test_peer_clock_jump_is_reported_immediately_unless_it_resembles_network_delay(
     step: int, rounds: int
 ) -> None:
     subject = with_skews(0)
@@ -131,44 +132,44 @@ def test_a_step_of_a_peers_clock_shows_at_once_or_in_a_minute_if_it_looks_like_d
     assert reasons(subject) == [f"clock: peers are {step / 1000:+.1f} s from ours in the median"]
 
 
-def test_a_node_knows_the_clock_of_a_peer_from_its_join_on() -> None:
+def test_peer_clock_skew_is_detected_from_join_timestamp() -> None:
     subject = quiet()
     subject.accept(1)
     subject.receive(1, join("a") | {"timestamp": subject.wall + 2_000})
     assert reasons(subject) == ["clock: peers are +2.0 s from ours in the median"]
 
 
-def test_a_step_of_our_clock_is_noticed_before_any_peer_speaks_again() -> None:
+def test_local_clock_jump_is_detected_without_new_peer_timestamps() -> None:
     subject = with_skews(0, 0)
     subject.skew = YEAR
     assert refused(subject)
 
 
-def test_the_clock_of_a_member_that_is_gone_does_not_count() -> None:
+def test_clock_of_disconnected_member_is_ignored() -> None:
     subject = with_skews(YEAR, YEAR)
     subject.lose(2)
     assert not refused(subject)
 
 
-def test_a_slow_node_stamps_its_writes_with_the_time_of_most() -> None:
+def test_node_with_slow_clock_timestamps_writes_with_majority_time() -> None:
     subject = with_skews(180_000, 180_000)
     [entry] = commits(subject.begin("k", b"1", lifetime=60_000)[1])
     assert (entry.version, entry.expires_at) == (subject.wall + 180_000, subject.wall + 240_000)
 
 
-def test_a_fast_node_gives_no_lease_away_that_most_clocks_call_held() -> None:
+def test_node_with_fast_clock_checks_key_expiry_in_conditions_by_majority_time() -> None:
     subject = with_skews(-180_000, -180_000)
     subject.hold(Entry("leader", 1, b"1", subject.wall - 120_000))
     [reply] = replies(subject.begin("leader", b"2", Absent())[1])
     assert reply.refused == "condition"
 
 
-def test_health_says_by_how_much_our_clock_is_off() -> None:
+def test_health_reports_size_of_local_clock_error() -> None:
     [reason] = reasons(with_skews(-400_000, -400_000))
     assert reason.startswith("clock: +400.0 s off")
 
 
-def test_a_flood_of_rounds_leaves_few_readings() -> None:
+def test_stored_clock_readings_are_bounded_under_flood_of_rounds() -> None:
     subject = with_skews(0)
     for _ in range(100):
         subject.wait(0.01)
@@ -176,7 +177,7 @@ def test_a_flood_of_rounds_leaves_few_readings() -> None:
     assert len(subject.node._context.links.get(1).timing.clocks) < 20
 
 
-def test_a_reading_counts_for_as_long_as_later_ones_wait_on_a_full_line() -> None:
+def test_old_clock_reading_stays_valid_while_connection_is_saturated() -> None:
     subject = quiet(probe_interval=1.0)
     subject.joined(1, "a")
     for _ in range(30):

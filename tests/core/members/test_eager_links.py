@@ -1,4 +1,4 @@
-"""A link carries forwarded entries if either end has chosen it."""
+"""Eager links: a connection carries forwarded entries if either of its ends has chosen it."""
 
 import pytest
 from msgspec.structs import replace
@@ -26,7 +26,10 @@ def linked(*, meshed, capabilities=(NATIVE, MESH, EAGER), **changes) -> Subject:
 
 
 def forwarded_on(subject):
-    """The links that get an entry from one sender or another."""
+    """Return the connections on which the node forwards entries.
+
+    This uses two senders, because an entry is never forwarded back to its sender.
+    """
     links = set()
     for sender in SENDER, "p18":
         frame = sync(sender, entry(f"{subject.monotonic}"), hops=3)
@@ -41,7 +44,7 @@ def choices(effects, link=None):
 
 
 def go_silent(subject, *slow):
-    """Return once a probe of each of these peers has timed out."""
+    """Advance time until a probe of each slow peer has timed out. Return the other peers."""
     others, asked = {name: link for name, link in PEERS.items() if name not in slow}, set()
     for _ in range(600):
         frames = sent(spoken(subject, 0.1, **others))
@@ -52,7 +55,7 @@ def go_silent(subject, *slow):
 
 
 def ack_after(subject, seconds, peer):
-    """Wait for a probe of this peer, and answer it so much later."""
+    """Wait until the node pings this peer, and deliver the ack `seconds` later."""
     others = {name: link for name, link in PEERS.items() if name != peer}
     assert any("ping" in kinds(spoken(subject, 0.1, **others), PEERS[peer]) for _ in range(600))
     spoken(subject, seconds, **others)
@@ -69,11 +72,11 @@ def ack_after(subject, seconds, peer):
         ({"meshed": False, "capabilities": (NATIVE, MESH)}, 12),
     ],
 )
-def test_the_number_of_links_that_a_calm_node_chooses(options, count):
+def test_eager_link_count_without_packet_loss(options, count):
     assert len(forwarded_on(linked(**options))) == count
 
 
-def test_a_peer_that_keeps_changing_its_choice_gets_the_last_one_and_causes_no_work():
+def test_repeated_eager_messages_from_peer_cause_no_effects_and_last_one_wins():
     subject = linked(meshed=True)
     for chosen in [False, True] * 1_000:
         assert subject.receive(9, exchange("p09", "eager", chosen=chosen)) == []
@@ -83,14 +86,14 @@ def test_a_peer_that_keeps_changing_its_choice_gets_the_last_one_and_causes_no_w
     assert forwarded_on(subject) == {1, 33}
 
 
-def test_a_link_that_closes_is_replaced_at_once():
+def test_closed_eager_link_is_replaced_immediately():
     subject = linked(meshed=False)
     assert choices(subject.lose(min(forwarded_on(subject)))) == [True]
     assert len(forwarded_on(subject)) == 4
 
 
-def test_the_close_of_a_link_that_we_did_not_choose_ranks_no_links(monkeypatch):
-    """Strangers can close links at any rate, and a bootstrap peer may have a thousand to sort."""
+def test_closing_non_eager_link_does_not_rerank_links(monkeypatch):
+    """Anybody can open and close connections rapidly, and sorting a thousand of them is costly."""
     subject, rankings = linked(meshed=True), []
     monkeypatch.setattr("gossip.core.node.choose_eager_links", lambda *args: rankings.append(args))
     subject.lose(9)
@@ -99,7 +102,7 @@ def test_the_close_of_a_link_that_we_did_not_choose_ranks_no_links(monkeypatch):
     assert len(rankings) == 1
 
 
-def test_a_blocked_link_learns_of_our_choice_once_it_drains():
+def test_eager_message_for_blocked_link_is_sent_after_link_drains():
     subject = linked(meshed=True)
     subject.handle(LinkBlocked(LinkId(1)))
     assert choices(subject.joined(40, "p00", capabilities=(NATIVE, MESH, EAGER)), 1) == []
@@ -108,7 +111,7 @@ def test_a_blocked_link_learns_of_our_choice_once_it_drains():
 
 
 @pytest.mark.parametrize("meshed", [True, False])
-def test_one_slow_member_of_a_large_cluster_is_no_packet_loss(meshed):
+def test_eager_link_is_added_for_two_slow_peers_but_not_for_one(meshed):
     subject = linked(meshed=meshed)
     calm, more = len(forwarded_on(subject)), []
     for slow in "p01", "p01", "p02":
@@ -120,7 +123,7 @@ def test_one_slow_member_of_a_large_cluster_is_no_packet_loss(meshed):
 
 
 @pytest.mark.parametrize(("silent", "late", "count"), [(1, False, 4), (2, False, 12), (2, True, 4)])
-def test_several_silent_peers_may_be_a_split_unless_we_are_late(silent, late, count):
+def test_two_silent_peers_maximize_eager_links_unless_local_node_stalled(silent, late, count):
     subject = linked(meshed=False)
     links = sorted(forwarded_on(subject) - {17, 18})[:silent]
     others = go_silent(subject, *(f"p{link:02}" for link in links))
@@ -131,7 +134,7 @@ def test_several_silent_peers_may_be_a_split_unless_we_are_late(silent, late, co
     assert len(forwarded_on(subject) - set(links)) == count
 
 
-def test_a_node_that_waits_for_a_core_does_not_take_late_acks_for_loss():
+def test_late_acks_add_no_eager_links_while_local_timers_lag():
     subject = linked(meshed=False)
     timer = subject.timers[PERIOD_TIMER]
     subject.timers[PERIOD_TIMER] = replace(timer, at=timer.at + 0.1)
@@ -142,7 +145,7 @@ def test_a_node_that_waits_for_a_core_does_not_take_late_acks_for_loss():
     assert len(forwarded_on(subject)) == 4
 
 
-def test_rows_take_the_same_links_as_writes():
+def test_member_rows_and_writes_are_forwarded_on_same_links():
     subject = linked(meshed=False)
     effects = deliver_rows(subject, row("new"), link=17, hops=3) + subject.wait(0.2)
     links = {link for link in subject.open if "new" in pushed_rows(effects, link)}
@@ -150,7 +153,7 @@ def test_rows_take_the_same_links_as_writes():
 
 
 @pytest.mark.parametrize("hub", [3, 12, 25])
-def test_a_hub_chooses_another_hub_before_the_nodes_behind_nat(hub):
+def test_publicly_reachable_peer_is_preferred_over_peers_behind_nat(hub):
     subject = probing()
     for name, link in PEERS.items():
         address = {} if link == hub else {"gossip_endpoint": None}
@@ -160,7 +163,7 @@ def test_a_hub_chooses_another_hub_before_the_nodes_behind_nat(hub):
     assert hub in forwarded_on(subject)
 
 
-def test_distant_peers_are_no_packet_loss_once_their_round_trip_is_known():
+def test_high_latency_is_not_treated_as_packet_loss_once_round_trip_is_known():
     subject = linked(meshed=False)
     for pause in 61, 1.1:
         for distant in "p01", "p02":
@@ -169,13 +172,13 @@ def test_distant_peers_are_no_packet_loss_once_their_round_trip_is_known():
     assert len(forwarded_on(subject)) == 4
 
 
-def test_a_peer_of_an_earlier_release_behind_nat_is_served_among_many_upgraded_ones():
+def test_older_peer_behind_nat_receives_forwarded_entries_among_upgraded_peers():
     subject = linked(meshed=False)
     subject.joined(40, "old", capabilities=(NATIVE, MESH), gossip_endpoint=None)
     assert 40 in forwarded_on(subject)
 
 
-def test_one_silent_peer_that_refutes_through_others_is_no_split():
+def test_single_unreachable_peer_does_not_add_eager_links():
     subject = linked(meshed=False)
     others = go_silent(subject, "p01")
     for name, link in others.items():
@@ -189,7 +192,7 @@ def test_one_silent_peer_that_refutes_through_others_is_no_split():
 
 
 def lacking(count, through=5, **changes):
-    """A node of a full mesh that has heard of so many further members through one link."""
+    """Return a fully connected node that then learned of `count` more members from one peer."""
     subject = linked(meshed=True, **changes)
     far = (record(f"far{at}", capabilities=(NATIVE, MESH, EAGER)) for at in range(count))
     deliver_rows(subject, *map(row, far), link=through)
@@ -197,13 +200,13 @@ def lacking(count, through=5, **changes):
     return subject
 
 
-def test_the_witness_of_a_whole_location_is_its_gateway():
+def test_only_path_to_group_of_unconnected_members_becomes_eager_link():
     assert all(link in forwarded_on(lacking(4, through=link)) for link in range(20, 25))
 
 
 @pytest.mark.parametrize(("far", "always"), [(3, False), (4, True)])
-def test_a_bootstrap_peer_is_a_gateway_only_to_a_whole_location(far, always):
-    """After a restart the witness may be of our own location, and so lead nowhere."""
+def test_bootstrap_peer_is_always_eager_if_at_least_four_members_are_unconnected(far, always):
+    """After a restart, the peer that reported the members may have no path to them itself."""
     chosen = (
         link in forwarded_on(lacking(far, bootstrap=(endpoint(f"p{link}"),)))
         for link in range(20, 25)

@@ -1,4 +1,4 @@
-"""Links between nodes that prove themselves are encrypted, whatever happens between them."""
+"""Connections between authenticated nodes are encrypted, even if an attacker interferes."""
 
 from base64 import b64encode
 from copy import copy
@@ -35,13 +35,13 @@ from tests.support.meeting import (
 ACCEPT, REQUIRE = Admission.ACCEPT, Admission.REQUIRE
 REFUSED = {LINK: CloseCode.NOT_ADMITTED}
 CHALLENGE, DIALERS_PROOF, ACCEPTORS_PROOF, FIRST_ENCRYPTED = 1, 2, 3, 4
-"""Numbers of the frames of a meeting."""
+"""The positions of these frames in `Meeting.frames`."""
 LISTED = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
 BY_FILE = Rules(mode=REQUIRE, members=LISTED)
 
 
 def changing(*numbers: int, **fields: object):
-    """Somebody in between who sets these fields in these frames."""
+    """Return a man in the middle that overwrites `fields` in the frames at these positions."""
 
     def between(number: int, frame: bytes) -> list[bytes]:
         if number not in numbers:
@@ -61,7 +61,7 @@ def frames_of(effects) -> list[bytes]:
     "both",
     [(rules(), rules()), (rules(ACCEPT), rules()), (rules(), rules(ACCEPT)), (BY_FILE, BY_FILE)],
 )
-def test_nothing_after_the_proofs_is_readable(both: tuple[Rules, Rules]) -> None:
+def test_all_frames_after_authentication_are_encrypted(both: tuple[Rules, Rules]) -> None:
     meeting = Meeting(*both)
     for name in DIALER, ACCEPTOR:
         meeting.carry(meeting.node(name).write(f"of {name}", b'"hidden"'), name)
@@ -73,19 +73,19 @@ def test_nothing_after_the_proofs_is_readable(both: tuple[Rules, Rules]) -> None
         assert b'"type"' not in frame
 
 
-def test_a_link_without_a_proof_does_not_count_as_encrypted() -> None:
+def test_unauthenticated_connection_is_not_reported_as_encrypted() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT, OTHER_KEY))
     assert (meeting.together, meeting.encryption) == (True, ["none", "none"])
 
 
-def test_a_dialer_that_the_acceptor_does_not_list_is_asked_only_once() -> None:
+def test_dialer_missing_from_members_file_joins_in_accept_mode_without_rechallenge() -> None:
     meeting = Meeting(rules(), rules(ACCEPT, members=frozenset()))
     assert (meeting.together, meeting.encryption) == (True, ["keys", "none"])
 
 
 @pytest.mark.parametrize("sender", [DIALER, ACCEPTOR])
 @pytest.mark.parametrize("fault", ["changed", "cut", "dropped", "repeated", "reflected", "clear"])
-def test_a_frame_that_does_not_open_closes_the_link(sender: str, fault: str) -> None:
+def test_frame_that_fails_decryption_closes_connection(sender: str, fault: str) -> None:
     meeting = Meeting(rules(), rules())
     source, target = meeting.node(sender), meeting.node(DIALER if sender == ACCEPTOR else ACCEPTOR)
     first, second = (frames_of(source.write(key, b"1") + source.wait(1))[0] for key in "ab")
@@ -102,7 +102,7 @@ def test_a_frame_that_does_not_open_closes_the_link(sender: str, fault: str) -> 
     assert (target.refused["decryption"], target.value("a"), target.value("b")) == (1, None, None)
 
 
-def test_no_two_directions_or_links_share_a_key() -> None:
+def test_each_connection_and_direction_has_unique_encryption_key() -> None:
     meetings = [Meeting(rules(), rules(), seed=seed) for seed in range(2)]
     links = [
         each.node(end).node._context.links.get(LINK)
@@ -116,7 +116,7 @@ def test_no_two_directions_or_links_share_a_key() -> None:
 
 
 @pytest.mark.parametrize(("beyond", "refused"), [(0, 0), (1, 1)])
-def test_the_limit_of_a_frame_includes_its_tag(beyond: int, refused: int) -> None:
+def test_frame_size_limit_includes_authentication_tag(beyond: int, refused: int) -> None:
     subject = Meeting(rules(), rules()).acceptor
     size = subject.config.limits.frame_accepted - TAG_SIZE + beyond
     frame = msgspec.json.encode(exchange("", "ping")).ljust(size)
@@ -130,13 +130,13 @@ def test_the_limit_of_a_frame_includes_its_tag(beyond: int, refused: int) -> Non
 @pytest.mark.parametrize("both", [(rules(), rules()), (rules(), rules(ACCEPT)), (BY_FILE, BY_FILE)])
 @pytest.mark.parametrize("numbers", [[CHALLENGE], [DIALERS_PROOF], [CHALLENGE, DIALERS_PROOF]])
 @pytest.mark.parametrize("share", [b"", b"short", bytes(32), KeyPair(b"e" * 32).share], ids=len)
-def test_nobody_in_between_removes_or_replaces_a_share(both, numbers, share: bytes) -> None:
+def test_tampering_with_key_share_fails_handshake(both, numbers, share: bytes) -> None:
     meeting = Meeting(*both, between=changing(*numbers, share=b64encode(share).decode()))
     assert meeting.encryption == []
     assert set(meeting.codes.values()) == {CloseCode.NOT_ADMITTED}
 
 
-def test_a_dialer_that_signs_an_invalid_share_gets_no_proof() -> None:
+def test_dialer_with_invalid_key_share_is_refused_without_proof() -> None:
     subject = node(ACCEPTOR, rules())
     subject.accept(LINK)
     [hello] = frames_of(node(DIALER, rules()).reach(LINK, URL))
@@ -148,7 +148,7 @@ def test_a_dialer_that_signs_an_invalid_share_gets_no_proof() -> None:
 
 
 @pytest.mark.parametrize("before", [DIALERS_PROOF, ACCEPTORS_PROOF])
-def test_a_join_that_was_slipped_in_before_a_proof_does_not_share_its_encryption(before) -> None:
+def test_join_injected_before_authentication_closes_connection(before) -> None:
     forged = msgspec.json.encode(join("x") if before == ACCEPTORS_PROOF else legacy_join("x"))
     meeting = Meeting(
         rules(ACCEPT),
@@ -164,15 +164,15 @@ def test_a_join_that_was_slipped_in_before_a_proof_does_not_share_its_encryption
 
 
 def asked_again(meeting: Meeting, **changes: object):
-    """The effects of the dialer if the other end repeats its challenge with these changes."""
+    """Send the dialer its challenge again with these changes, and return the dialer's effects."""
     challenge = strict_json(meeting.frames[CHALLENGE][1])
     challenge["data"] |= {"share": ""} | changes
     return meeting.dialer.receive(LINK, challenge)
 
 
 @pytest.mark.parametrize("changes", [{}, {"id": "third", "nodeKey": key_of("third").public}])
-def test_a_link_that_has_not_joined_answers_no_second_challenge(changes) -> None:
-    """A member in between could show the answer to a third node, for a link in the clear."""
+def test_second_challenge_before_join_closes_connection(changes) -> None:
+    """A malicious member could relay the response to a third node, and impersonate the dialer."""
     meeting = Meeting(
         rules(), rules(), between=lambda number, frame: [frame] * (number < FIRST_ENCRYPTED)
     )
@@ -188,12 +188,12 @@ def test_a_link_that_has_not_joined_answers_no_second_challenge(changes) -> None
         {"share": b64encode(b"s" * 32).decode()},
     ],
 )
-def test_a_joined_link_answers_no_first_challenge_of_a_node(changes) -> None:
+def test_second_challenge_with_other_identity_or_key_share_closes_connection(changes) -> None:
     effects = asked_again(Meeting(rules(), rules()), **changes)
     assert (closed(effects), frames_of(effects)) == (REFUSED, [])
 
 
-def test_a_second_proof_is_worthless_outside_of_its_link() -> None:
+def test_reauthentication_proof_is_invalid_on_another_connection() -> None:
     meeting = Meeting(rules(), rules())
     limits, keys = meeting.dialer.config.limits, meeting.acceptor.node._context.links.get(LINK)
     again = framed(Challenge(ACCEPTOR, key_of(ACCEPTOR).public, b"n", "", (URL,), (KEY.name,)))
@@ -206,7 +206,7 @@ def test_a_second_proof_is_worthless_outside_of_its_link() -> None:
     assert clear.find_fault(AS_DIALER, proof, KEY) == "its proof is wrong"
 
 
-def test_a_link_stays_encrypted_when_the_cluster_key_changes() -> None:
+def test_connection_stays_encrypted_during_cluster_key_rotation() -> None:
     meeting = Meeting(rules(), rules())
     for keys in (KEY, OTHER_KEY), (OTHER_KEY,), (OTHER_KEY, KEY), (KEY,):
         for name in DIALER, ACCEPTOR:
@@ -221,7 +221,7 @@ def test_a_link_stays_encrypted_when_the_cluster_key_changes() -> None:
 
 
 def old_dialer(subject: Subject, link: int, name: str) -> None:
-    """Join as a node that proves itself, but takes no offer to encrypt."""
+    """Join as a node of an older release, which authenticates but doesn't support encryption."""
     key = frames.key_of(name)
     greeting, hello = Greeting("", key.public, "1" * 64), join(name)
     hello["data"] |= {"nodeKey": greeting.node_key, "nonce": greeting.nonce}
@@ -231,7 +231,7 @@ def old_dialer(subject: Subject, link: int, name: str) -> None:
     subject.receive(link, framed(handshake.prove(AS_DIALER, key, KEY)))
 
 
-def test_an_older_acceptor_gets_a_link_in_the_clear() -> None:
+def test_connection_to_older_acceptor_is_authenticated_but_unencrypted() -> None:
     subject, key = node(DIALER, rules()), frames.key_of("old")
     [hello] = frames_of(subject.reach(LINK, URL))
     challenge = framed(Challenge("old", key.public, b"n", "", (URL,), (KEY.name,)))
@@ -246,7 +246,7 @@ def test_an_older_acceptor_gets_a_link_in_the_clear() -> None:
     assert subject.reasons() == ()
 
 
-def test_health_names_links_in_the_clear_beside_encrypted_ones() -> None:
+def test_health_reports_unencrypted_connection_if_others_are_encrypted() -> None:
     subject = Meeting(rules(), rules()).acceptor
     old_dialer(subject, 2, "old")
     assert [view.encryption for view in subject.node.members()] == ["keys", "none"]

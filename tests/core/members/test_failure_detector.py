@@ -24,7 +24,7 @@ from tests.support.probing import (
 
 
 def stall(subject: Subject, times: int, seconds: float = 5.0) -> None:
-    """Let the node stand still, and find a frame of `a` when it goes on."""
+    """Pause the node `times` times, and deliver a heartbeat from `a` after each pause."""
     for _ in range(times):
         subject.monotonic += seconds
         subject.receive(1, heartbeat("a", timestamp=subject.wall))
@@ -34,7 +34,7 @@ def stall(subject: Subject, times: int, seconds: float = 5.0) -> None:
 # Direct probes
 
 
-def test_any_frame_from_a_probed_member_answers_the_probe() -> None:
+def test_any_frame_from_probed_member_counts_as_ack() -> None:
     subject = probing("a")
     until(subject, "ping", 1)
     subject.receive(1, heartbeat("a"))
@@ -43,14 +43,14 @@ def test_any_frame_from_a_probed_member_answers_the_probe() -> None:
     until(subject, "ping", 1)
 
 
-def test_a_member_that_does_not_answer_is_suspected_within_four_seconds() -> None:
+def test_unresponsive_member_is_suspected_within_four_seconds() -> None:
     subject = probing("a")
     subject.wait(4.0)
     assert subject.statuses() == {"a": "suspected"}
     assert subject.node.stats.probes_failed == 1
 
 
-def test_a_member_heard_within_the_period_is_not_probed() -> None:
+def test_recently_heard_member_is_not_probed() -> None:
     subject = probing("a", "b")
     effects = spoken(subject, 5, a=1, b=2)
     assert "ping" not in kinds(effects)
@@ -68,7 +68,7 @@ def test_every_silent_member_is_probed_in_turn() -> None:
     assert asked == {1, 2, 3, 4}
 
 
-def test_a_legacy_node_is_not_probed() -> None:
+def test_legacy_node_is_not_probed() -> None:
     subject = probing()
     subject.accept(1)
     subject.receive(1, legacy_join("legacy"))
@@ -76,7 +76,7 @@ def test_a_legacy_node_is_not_probed() -> None:
     assert subject.statuses() == {"legacy": "active"}
 
 
-def test_a_member_is_pinged_a_period_after_its_last_frame() -> None:
+def test_member_is_pinged_one_probe_period_after_last_frame() -> None:
     subject = probing("a")
     until(subject, "ping", 1)
     subject.receive(1, exchange("a", "ack"))
@@ -87,7 +87,7 @@ def test_a_member_is_pinged_a_period_after_its_last_frame() -> None:
 
 
 @pytest.mark.parametrize("step", [-3_600_000, 3_600_000])
-def test_probes_go_on_when_the_clock_is_set(step: int) -> None:
+def test_probes_continue_after_wall_clock_jump(step: int) -> None:
     subject = probing("a")
     subject.skew += step
     for _ in range(4):
@@ -95,7 +95,7 @@ def test_probes_go_on_when_the_clock_is_set(step: int) -> None:
         subject.receive(1, exchange("a", "ack"))
 
 
-def test_a_stall_worsens_local_health_only_by_one() -> None:
+def test_single_stall_raises_local_health_score_by_one() -> None:
     subject = probing("a")
     until(subject, "ping", 1)
     subject.receive(1, exchange("a", "ack"))
@@ -105,7 +105,7 @@ def test_a_stall_worsens_local_health_only_by_one() -> None:
     assert subject.node.overview(subject.now).self_doubt == 1
 
 
-def test_a_suspected_member_that_answers_is_active_again() -> None:
+def test_suspected_member_becomes_active_after_ack() -> None:
     subject = probing("a")
     subject.wait(4.0)
     assert subject.statuses() == {"a": "suspected"}
@@ -115,8 +115,8 @@ def test_a_suspected_member_that_answers_is_active_again() -> None:
     assert subject.statuses() == {"a": "active"}
 
 
-def test_a_frozen_member_is_suspected_although_its_link_takes_no_ping() -> None:
-    """Helpers and a new link show within the usual four seconds that it does not answer."""
+def test_frozen_member_is_suspected_even_if_blocked_connection_prevents_ping() -> None:
+    """The indirect probe and a new connection attempt still detect it within four seconds."""
     subject = probing("a", "b")
     subject.handle(LinkBlocked(LinkId(1)))
     effects = spoken(subject, 4.0, b=2)
@@ -126,13 +126,13 @@ def test_a_frozen_member_is_suspected_although_its_link_takes_no_ping() -> None:
     assert subject.statuses()["a"] == "suspected"
 
 
-def test_a_member_that_sends_but_reads_slowly_is_not_suspected() -> None:
+def test_slow_reader_that_keeps_sending_is_not_suspected() -> None:
     subject = probing("a", "b")
     subject.handle(LinkBlocked(LinkId(1)))
     assert notices(spoken(subject, 10.0, a=1, b=2)) == []
 
 
-def test_a_closed_link_is_neither_an_answer_nor_a_failed_probe() -> None:
+def test_closed_connection_counts_as_neither_successful_nor_failed_probe() -> None:
     subject = probing("a")
     stall(subject, 2)
     until(subject, "ping", 1)
@@ -143,24 +143,24 @@ def test_a_closed_link_is_neither_an_answer_nor_a_failed_probe() -> None:
     assert subject.node.stats.probes_failed == 0
 
 
-# Helpers
+# Indirect probes
 
 
-def test_an_answer_to_one_helper_keeps_a_member_active() -> None:
+def test_indirect_ack_from_one_helper_keeps_member_active() -> None:
     subject = helped()
     subject.receive(2, exchange("b", "ack", target="a"))
     subject.wait(0.6)
     assert subject.statuses()["a"] == "active"
 
 
-def test_an_answer_to_a_member_that_was_not_asked_is_ignored() -> None:
+def test_indirect_ack_from_unasked_peer_is_ignored() -> None:
     subject = helped()
     subject.joined(6, "f")
     subject.receive(6, exchange("f", "ack", target="a"))
     assert (SUSPECTED, "a") in notices(spoken(subject, 1, **OTHERS))
 
 
-def test_helpers_that_send_anything_show_that_this_node_is_healthy() -> None:
+def test_failed_probe_does_not_worsen_local_health_if_helpers_send_frames() -> None:
     subject = helped()
     assert (SUSPECTED, "a") in notices(spoken(subject, 0.6, **OTHERS))
     assert doubt(subject) == 0
@@ -172,7 +172,7 @@ def test_silent_helpers_worsen_local_health() -> None:
     assert doubt(subject) >= 2
 
 
-def test_a_helper_forwards_the_ping_and_the_answer() -> None:
+def test_helper_forwards_indirect_ping_and_ack() -> None:
     subject = idle("a", "b")
     subject.wait(0.6)
     effects = subject.receive(1, exchange("a", "ping", target="b"))
@@ -182,13 +182,13 @@ def test_a_helper_forwards_the_ping_and_the_answer() -> None:
     assert [frame["data"] for frame in sent(effects)] == [{"x": "ack", "target": "b"}]
 
 
-def test_a_member_returns_the_asker_in_its_answer() -> None:
+def test_ack_echoes_asker_field_of_ping() -> None:
     subject = idle("a")
     [answer] = sent(subject.receive(1, exchange("a", "ping", asker="c")))
     assert answer["data"] == {"x": "ack", "asker": "c"}
 
 
-def test_after_a_late_answer_the_timeout_is_longer_for_a_minute() -> None:
+def test_late_ack_triples_probe_timeout_for_one_minute() -> None:
     subject = helped()
     subject.receive(2, exchange("b", "ack", target="a"))
     assert subject.node.overview(subject.now).answer_timeout == 1.5
@@ -196,10 +196,10 @@ def test_after_a_late_answer_the_timeout_is_longer_for_a_minute() -> None:
     assert subject.node.overview(subject.now).answer_timeout == 0.5
 
 
-# Suspicions of other members
+# Suspicions received from other members
 
 
-def test_a_linked_member_that_others_suspect_is_probed_first() -> None:
+def test_received_suspicion_triggers_probe_before_peer_is_shown_as_suspected() -> None:
     subject = idle("a", "b")
     effects = deliver_rows(subject, suspicion("b"))
     assert "ping" in kinds(effects, 2)
@@ -208,7 +208,7 @@ def test_a_linked_member_that_others_suspect_is_probed_first() -> None:
     assert (SUSPECTED, "b") in notices(effects)
 
 
-def test_a_member_that_answers_is_not_suspected_on_the_word_of_others() -> None:
+def test_peer_that_acks_stays_active_despite_received_suspicion() -> None:
     subject = idle("a", "b")
     effects = deliver_rows(subject, suspicion("b"))
     assert "ping" in kinds(effects, 2)
@@ -219,7 +219,9 @@ def test_a_member_that_answers_is_not_suspected_on_the_word_of_others() -> None:
 
 
 @pytest.mark.parametrize(("answers", "status"), [(False, "suspected"), (True, "active")])
-def test_a_helper_agrees_at_once_if_its_own_ping_had_no_answer(answers: bool, status: str) -> None:
+def test_helper_confirms_suspicion_immediately_if_relayed_ping_was_unanswered(
+    answers: bool, status: str
+) -> None:
     subject = idle("a", "b")
     subject.receive(2, exchange("b", "ping", target="a"))
     subject.wait(0.5)
@@ -239,7 +241,7 @@ def test_repeated_suspicions_cause_one_probe_at_a_time() -> None:
 # Local health
 
 
-def test_a_node_that_stood_still_probes_again_before_it_suspects() -> None:
+def test_paused_node_restarts_probes_instead_of_suspecting_peers() -> None:
     subject = probing("a", "b")
     until(subject, "ping", 1)
     subject.monotonic += 20.0
@@ -260,23 +262,23 @@ def test_late_timers_make_probes_less_frequent() -> None:
     assert "ping" not in kinds(subject.wait(1.5))
 
 
-def test_answers_and_quiet_periods_restore_local_health() -> None:
+def test_local_health_recovers_while_peers_respond() -> None:
     subject = probing("a")
     stall(subject, 2)
     spoken(subject, 7, a=1)
     assert doubt(subject) == 0
 
 
-def test_local_health_gets_no_worse_than_eight() -> None:
+def test_local_health_score_is_capped_at_eight() -> None:
     subject = probing("a")
     stall(subject, 30, seconds=30.0)
     assert doubt(subject) == 8
 
 
-# Links of members, for a picture of the cluster
+# Connection lists for the topology graph
 
 
-def test_members_are_asked_for_their_links_only_when_a_user_looks() -> None:
+def test_peer_connection_lists_are_requested_on_demand_and_rate_limited() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.joined(2, "b")
@@ -290,7 +292,7 @@ def test_members_are_asked_for_their_links_only_when_a_user_looks() -> None:
     }
 
 
-def test_a_node_names_its_links() -> None:
+def test_links_request_returns_connected_peer_ids() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.joined(2, "b")
@@ -298,7 +300,7 @@ def test_a_node_names_its_links() -> None:
     assert answer["data"] == {"x": "links", "links": ["a", "b"]}
 
 
-def test_the_silence_of_a_target_counts_from_the_first_relayed_ping() -> None:
+def test_helper_measures_target_silence_from_first_relayed_ping() -> None:
     subject = idle("a", "b")
     first = subject.monotonic
     for _ in range(2):
@@ -307,7 +309,7 @@ def test_the_silence_of_a_target_counts_from_the_first_relayed_ping() -> None:
     assert subject.node._context.links.get(1).timing.relayed_at == pytest.approx(first, abs=0.01)
 
 
-def test_the_late_ack_of_a_suspected_member_is_no_sign_of_packet_loss() -> None:
+def test_late_ack_from_suspected_member_is_not_treated_as_packet_loss() -> None:
     subject = helped()
     spoken(subject, 2, **OTHERS)
     assert subject.statuses()["a"] == "suspected"
@@ -317,7 +319,7 @@ def test_the_late_ack_of_a_suspected_member_is_no_sign_of_packet_loss() -> None:
     assert not subject.node._context.lossy
 
 
-def test_a_member_that_answers_only_on_the_link_of_our_redial_is_a_sign_of_packet_loss() -> None:
+def test_response_only_on_new_connection_is_treated_as_packet_loss() -> None:
     subject = helped()
     subject.reach(9, endpoint("a"))
     subject.receive(9, join("a"))
@@ -327,7 +329,7 @@ def test_a_member_that_answers_only_on_the_link_of_our_redial_is_a_sign_of_packe
 
 
 @pytest.mark.parametrize("victim", [1, 21, 41])
-def test_a_peer_that_ignores_a_keep_alive_is_probed_out_of_turn(victim):
+def test_peer_that_misses_keep_alive_ping_is_probed_first(victim):
     names = {link: f"p{link:02}" for link in range(1, 61)}
     subject = probing(suspicion_timeout=30.0)
     for link, name in names.items():

@@ -1,4 +1,4 @@
-"""The first `join` comes in the clear. Only what a proof or a signature covers of it counts."""
+"""The first `join` is unencrypted, so only its signed or authenticated fields are trusted."""
 
 import msgspec
 import pytest
@@ -40,7 +40,7 @@ OLD = "old"
 
 @pytest.mark.parametrize("dialing", [ACCEPT, REQUIRE])
 @pytest.mark.parametrize("accepting", [ACCEPT, REQUIRE])
-def test_a_dialer_joins_after_the_proofs(dialing: Admission, accepting: Admission) -> None:
+def test_dialer_is_listed_only_after_second_join(dialing: Admission, accepting: Admission) -> None:
     until_then = Meeting(
         rules(dialing), rules(accepting), between=lambda number, frame: [frame] * (number < 4)
     )
@@ -48,7 +48,7 @@ def test_a_dialer_joins_after_the_proofs(dialing: Admission, accepting: Admissio
     assert Meeting(rules(dialing), rules(accepting)).together
 
 
-def test_nobody_in_between_makes_a_dialer_look_like_one_of_an_earlier_release() -> None:
+def test_stripping_nonce_prefix_to_imitate_older_release_fails_handshake() -> None:
     def between(_: int, frame: bytes) -> list[bytes]:
         return [frame.replace(b'"nonce":"again-', b'"nonce":"')]
 
@@ -56,7 +56,7 @@ def test_nobody_in_between_makes_a_dialer_look_like_one_of_an_earlier_release() 
     assert (meeting.acceptor.statuses(), meeting.codes) == ({}, {ACCEPTOR: CloseCode.NOT_ADMITTED})
 
 
-def test_a_stranger_cannot_use_up_the_message_id_of_a_member() -> None:
+def test_unauthenticated_frame_cannot_mark_message_id_as_seen() -> None:
     subject = Meeting(rules(), rules()).acceptor
     subject.accept(2)
     subject.receive(2, exchange("", "proof") | {"from": "x", "messageId": "next"})
@@ -65,7 +65,7 @@ def test_a_stranger_cannot_use_up_the_message_id_of_a_member() -> None:
     assert subject.value("k") == b"1"
 
 
-def test_the_log_names_a_member_that_refuses_us_by_its_signed_record() -> None:
+def test_refusal_log_uses_signed_address_not_forged_one_from_first_join() -> None:
     def between(number: int, frame: bytes) -> list[bytes]:
         return [frame if number else frame.replace(b"dialer.example", b"forged.example")]
 
@@ -75,14 +75,14 @@ def test_the_log_names_a_member_that_refuses_us_by_its_signed_record() -> None:
     assert detail.endswith(f"({endpoint(DIALER)})")
 
 
-def test_a_second_challenge_is_refused() -> None:
+def test_duplicate_challenge_is_refused() -> None:
     def between(number: int, frame: bytes) -> list[bytes]:
         return [frame, frame] if number == 1 else [frame]
 
     assert Meeting(rules(), rules(), between=between).dialer.refused["admission"] == 1
 
 
-def test_a_dialer_says_that_it_refused_its_bootstrap_peer_itself() -> None:
+def test_dialer_logs_that_bootstrap_peer_failed_authentication() -> None:
     subject = node(DIALER, rules(), bootstrap=(endpoint("x"),))
     subject.reach(LINK, endpoint("x"))
     effects = subject.receive(LINK, join("x")) + subject.lose(LINK, CloseCode.NOT_ADMITTED)
@@ -90,10 +90,10 @@ def test_a_dialer_says_that_it_refused_its_bootstrap_peer_itself() -> None:
     assert "it proved nothing that this node accepts; retrying" in details
 
 
-# Under `accept`, a dialer of release 0.3.0 or before sends only the first `join`.
+# In `accept` mode, a dialer of release 0.3.0 or earlier sends only the first `join`.
 
 
-def test_an_earlier_dialer_joins_by_its_signed_record_and_is_asked_for_its_roots() -> None:
+def test_older_dialer_joins_with_signed_record_and_is_asked_for_root_hashes() -> None:
     subject = node(ACCEPTOR, rules())
     hello = join(OLD)
     hello["data"] |= {"gossipEndpoint": MOVED, "capabilities": ["gx2", "mesh64"]}
@@ -104,7 +104,7 @@ def test_an_earlier_dialer_joins_by_its_signed_record_and_is_asked_for_its_roots
     assert asked == [{"x": "sketch-req"}, {"set": "members", "x": "sketch-req"}]
 
 
-def test_a_new_node_founds_no_cluster_before_it_has_the_root_of_an_earlier_dialer() -> None:
+def test_new_node_waits_for_root_hash_of_older_dialer_before_bootstrapping() -> None:
     subject = node(ACCEPTOR, rules(), bootstrap=(endpoint(OLD),), started=False)
     subject.handle(Started(WALL, sync_status=NEW))
     EarlierDialer(subject, LINK, join(OLD))
@@ -127,7 +127,7 @@ def test_a_new_node_founds_no_cluster_before_it_has_the_root_of_an_earlier_diale
     ],
     ids=["verdict", "left", "of another", "unsigned", "long"],
 )
-def test_an_earlier_dialer_is_refused_with_a_row_that_it_would_not_send(forged) -> None:
+def test_older_dialer_with_forged_row_is_refused(forged) -> None:
     subject, hello = node(ACCEPTOR, rules(ACCEPT)), join(OLD)
     hello["data"]["row"] = forged
     effects = EarlierDialer(subject, LINK, hello).effects
@@ -136,17 +136,19 @@ def test_an_earlier_dialer_is_refused_with_a_row_that_it_would_not_send(forged) 
 
 @pytest.mark.parametrize("anew", [False, True])
 @pytest.mark.parametrize("message_id", ["a", "z"])
-def test_an_earlier_dialer_chooses_which_of_its_links_stays(anew: bool, message_id: str) -> None:
+def test_duplicate_connections_from_older_dialer_stay_open_and_newest_is_used(
+    anew: bool, message_id: str
+) -> None:
     subject = node(ACCEPTOR, rules())
     EarlierDialer(subject, 1, join(OLD) | {"messageId": "m"})
     EarlierDialer(subject, 2, join(OLD, anew=anew) | {"messageId": message_id})
     for link in 1, 2:
         assert closed(subject.receive(link, exchange(OLD, "ping"))) == {}
-    # The older link may be dead.
+    # Writes use the newer connection, because the older one may be dead.
     assert {each.links for each in subject.write("k", b"1") if isinstance(each, Send)} == {(2,)}
 
 
-def test_the_proven_link_of_an_earlier_dialer_replaces_one_without_a_proof() -> None:
+def test_authenticated_connection_from_older_dialer_replaces_unauthenticated_one() -> None:
     subject = node(ACCEPTOR, rules(ACCEPT))
     subject.joined(1, OLD)
     EarlierDialer(subject, 2, join(OLD))

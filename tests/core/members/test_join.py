@@ -1,4 +1,4 @@
-"""Joining on a link, and which of several links to one member is kept."""
+"""The `join` handshake, and the choice between duplicate connections to one member."""
 
 import pytest
 
@@ -28,7 +28,7 @@ ABOVE, BELOW = "z", "0"
 # The join
 
 
-def test_the_dialing_end_sends_its_join_first_and_the_other_answers() -> None:
+def test_dialer_sends_join_first_and_acceptor_responds() -> None:
     subject = Subject()
     assert sent(subject.accept(1)) == []
     assert kinds(subject.receive(1, join("a")), 1)[0] == "join"
@@ -36,7 +36,7 @@ def test_the_dialing_end_sends_its_join_first_and_the_other_answers() -> None:
     assert "join" not in kinds(subject.receive(2, join("b")), 2)
 
 
-def test_a_join_carries_our_row_and_the_roots_of_both_sets() -> None:
+def test_join_contains_own_row_and_root_hashes_of_data_and_members() -> None:
     subject = Subject()
     subject.write("k", b"1")
     [frame] = sent(subject.reach(1, endpoint("a")), 1)
@@ -45,7 +45,7 @@ def test_a_join_carries_our_row_and_the_roots_of_both_sets() -> None:
     assert (data["root"]["n"], data["mroot"]["n"]) == (1, 1)
 
 
-def test_two_nodes_that_joined_have_the_same_member_table() -> None:
+def test_nodes_have_same_member_table_after_join() -> None:
     pair = Pair()
     assert table(pair.ours, 1) == table(pair.theirs, 1)
     assert table(pair.ours, 1).keys() == {ME, "0xpeer"}
@@ -53,14 +53,14 @@ def test_two_nodes_that_joined_have_the_same_member_table() -> None:
     assert pair.theirs.statuses() == {ME: "active"}
 
 
-def test_a_newcomer_is_announced_to_the_other_members() -> None:
+def test_new_member_is_announced_to_other_peers() -> None:
     subject = listening()
     effects = subject.joined(2, "x") + subject.wait(0.1)
     assert pushed_rows(effects, SENDER_LINK).keys() == {"x"}
     assert pushed_rows(effects, 2) == {}
 
 
-def test_a_newcomer_pulls_the_member_table_from_its_first_peer() -> None:
+def test_new_node_pulls_member_table_from_first_peer() -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     frame = join("boot")
@@ -73,7 +73,7 @@ def _exchanges(subject: Subject, frame: dict) -> list[dict]:
     return [each["data"] for each in sent(subject.receive(1, frame), 1)]
 
 
-def test_a_second_join_on_a_link_changes_nothing() -> None:
+def test_second_join_on_same_connection_is_ignored() -> None:
     subject = listening()
     effects = subject.receive(SENDER_LINK, join("x")) + subject.receive(SENDER_LINK, join(ME))
     assert sent(effects) == []
@@ -81,7 +81,7 @@ def test_a_second_join_on_a_link_changes_nothing() -> None:
     assert subject.statuses() == {"teller": "active"}
 
 
-def test_a_node_that_dials_itself_closes_the_link_and_reports_it() -> None:
+def test_connection_to_self_is_closed_and_reported() -> None:
     subject = bootstrapped()
     [frame] = sent(subject.reach(1, BOOTSTRAP), 1)
     subject.accept(2)
@@ -93,16 +93,16 @@ def test_a_node_that_dials_itself_closes_the_link_and_reports_it() -> None:
     assert "this node itself answers there" in reason
 
 
-# Several links
+# Duplicate connections
 
 
 @pytest.mark.parametrize(("peer", "kept"), [(ABOVE, 1), (BELOW, 2)])
-def test_of_two_links_the_one_dialed_by_the_smaller_id_is_kept(peer: str, kept: int) -> None:
+def test_duplicate_connection_opened_by_smaller_node_id_is_kept(peer: str, kept: int) -> None:
     subject = quiet()
     subject.reach(1, endpoint(peer))
     subject.receive(1, join(peer))
     effects = subject.joined(2, peer)
-    # The other one closes only when the kept one has carried a frame.
+    # The duplicate closes only after a frame has arrived on the preferred connection.
     assert closed(effects) == {}
     assert pushed(subject.write("k", b"1"), kept) == ["k"]
     assert closed(subject.receive(kept, exchange(peer, "ping"))) == {3 - kept: 4409}
@@ -110,8 +110,8 @@ def test_of_two_links_the_one_dialed_by_the_smaller_id_is_kept(peer: str, kept: 
     assert subject.statuses() == {peer: "active"}
 
 
-def test_a_replaced_link_is_used_again_if_the_kept_one_breaks() -> None:
-    """A firewall may have forgotten the connection that was to be kept."""
+def test_duplicate_connection_is_used_if_preferred_one_breaks() -> None:
+    """A firewall may have silently dropped the preferred connection."""
     subject = quiet()
     subject.reach(1, endpoint(ABOVE))
     subject.receive(1, join(ABOVE))
@@ -121,7 +121,7 @@ def test_a_replaced_link_is_used_again_if_the_kept_one_breaks() -> None:
 
 
 @pytest.mark.parametrize("peer", [ABOVE, BELOW])
-def test_a_link_that_replaces_dead_ones_is_kept_whichever_end_dialed(peer: str) -> None:
+def test_replacement_connection_is_kept_regardless_of_node_id_order(peer: str) -> None:
     subject = quiet()
     subject.reach(1, endpoint(peer))
     subject.receive(1, join(peer))
@@ -130,7 +130,7 @@ def test_a_link_that_replaces_dead_ones_is_kept_whichever_end_dialed(peer: str) 
     assert closed(subject.receive(2, exchange(peer, "ping"))) == {1: 4409}
 
 
-def test_a_member_that_does_not_answer_gets_a_replacement_link() -> None:
+def test_unanswered_probe_opens_replacement_connection() -> None:
     subject = probing("a", "b")
     until(subject, "ping", 1)
     effects = subject.wait(0.6)
@@ -138,14 +138,14 @@ def test_a_member_that_does_not_answer_gets_a_replacement_link() -> None:
     [frame] = sent(subject.reach(9, endpoint("a")), 9)
     assert frame["data"]["anew"] is True
     subject.receive(9, join("a"))
-    # The new link answers the probe: only the old connection was dead.
+    # A frame on the new connection satisfies the probe. Only the old connection was dead.
     assert pushed(subject.write("k", b"1"), 9) == ["k"]
     assert closed(subject.receive(9, exchange("a", "ping"))) == {1: 4409}
     assert subject.statuses()["a"] == "active"
 
 
-def test_two_nodes_that_dial_each_other_keep_the_same_link() -> None:
-    """This holds in whatever order their frames arrive."""
+def test_nodes_dialing_each_other_simultaneously_keep_same_connection() -> None:
+    """The result doesn't depend on which node's `join` arrives first."""
     for first in ("ours", "theirs"):
         ours, theirs = quiet(), quiet(node_id="0xpeer", seed=2)
         # Link 1 was dialed by us, link 2 by them.
@@ -179,7 +179,7 @@ def _frames(effects: list, link: int) -> list[bytes]:
     return [each.frame for each in effects if link in getattr(each, "links", ())]
 
 
-def test_a_restarted_member_replaces_its_earlier_incarnation() -> None:
+def test_restarted_member_replaces_earlier_incarnation() -> None:
     subject = quiet()
     subject.joined(1, "a")
     subject.accept(2)

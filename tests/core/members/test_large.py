@@ -1,4 +1,4 @@
-"""What changes beyond the full mesh, and what must not grow with the members."""
+"""Large clusters: the partial mesh, and work that must not grow with the number of members."""
 
 import sys
 from collections.abc import Callable
@@ -34,7 +34,7 @@ HOUR = 3_600_000
 
 
 def among(count: int, *, older: int = 0) -> Subject:
-    """A node with one link, which has heard of so many further members."""
+    """Return a node with one peer, from which it has learned of `count` other members."""
     subject = quiet()
     subject.joined(1, "teller", **CURRENT)
     members = [record(f"n{number}", **CURRENT) for number in range(count - older)]
@@ -63,7 +63,7 @@ def linked(count: int, subject: Subject | None = None) -> Subject:
         (OLDER_MESH_DEGREE + 1, 1, SPARSE_DEGREE),
     ],
 )
-def test_the_full_mesh_is_smaller_beside_an_earlier_release(others, older, links) -> None:
+def test_full_mesh_size_limit_is_lower_if_older_release_is_present(others, older, links) -> None:
     subject, most_at_once = among(others - 1, older=older), 0
     for _ in range(30):
         urls = dials(subject.wait(1.0))
@@ -77,7 +77,7 @@ def test_the_full_mesh_is_smaller_beside_an_earlier_release(others, older, links
 
 
 @pytest.mark.parametrize("others", [3, 50, 500])
-def test_members_that_are_slow_to_join_cause_no_further_dials(others: int) -> None:
+def test_connections_awaiting_join_do_not_trigger_additional_dials(others: int) -> None:
     subject, urls, seconds = among(others), [], 8
     for _ in range(seconds):
         for url in dials(subject.wait(1.0)):
@@ -88,13 +88,13 @@ def test_members_that_are_slow_to_join_cause_no_further_dials(others: int) -> No
     assert min(others, SPARSE_DEGREE - 1) <= len(urls) <= SPARSE_DEGREE + seconds
 
 
-def test_a_probe_has_few_helpers_in_a_large_mesh() -> None:
+def test_indirect_probe_uses_at_most_max_helpers() -> None:
     subject = linked(FULL_MESH_DEGREE, quiet(probe_interval=1.0))
     pings = [frame["data"] for frame in sent(subject.wait(2.9)) if frame["data"].get("target")]
     assert sum(ping["target"] == pings[0]["target"] for ping in pings) == MAX_HELPERS
 
 
-def test_a_full_mesh_is_pruned_only_well_beyond_its_size() -> None:
+def test_full_mesh_is_pruned_only_above_size_limit_plus_slack() -> None:
     assert not closed(linked(FULL_MESH_DEGREE + SLACK).wait(15.0))
     assert closed(linked(FULL_MESH_DEGREE + SLACK + 1).wait(15.0))
 
@@ -105,7 +105,7 @@ def searching() -> Subject:
     return subject
 
 
-def test_a_node_that_may_still_found_closes_no_link_and_keeps_dialing_its_bootstrap_peer() -> None:
+def test_node_searching_for_cluster_keeps_all_connections_and_retries_bootstrap_peer() -> None:
     subject, effects = linked(80, searching()), []
     for _ in range(30):
         subject.handle(DialFailed(BOOTSTRAP, refused=True))
@@ -114,7 +114,7 @@ def test_a_node_that_may_still_found_closes_no_link_and_keeps_dialing_its_bootst
     assert not closed(effects)
 
 
-def test_a_node_of_a_large_cluster_founds_without_a_link_to_every_member() -> None:
+def test_large_cluster_bootstraps_without_connection_to_every_member() -> None:
     subject = Subject(started=False, bootstrap=(endpoint("n1"),), found_after=inf)
     subject.handle(Started(WALL, sync_status=NEW))
     deliver_rows(linked(1, subject), *(row(record(f"far{n}", **CURRENT)) for n in range(80)))
@@ -123,10 +123,13 @@ def test_a_node_of_a_large_cluster_founds_without_a_link_to_every_member() -> No
 
 
 @pytest.mark.parametrize(("links", "recipients"), [(FULL_MESH_DEGREE - 1, 62), (200, 12)])
-def test_a_seed_pushes_the_row_of_a_newcomer_to_few_of_many_links(links, recipients) -> None:
+def test_new_member_is_pushed_to_all_peers_unless_node_has_too_many_connections(
+    links, recipients
+) -> None:
     subject = linked(0)
     for link in range(1, links + 1):
-        # The seed would send peers with an address on to each other.
+        # Use peers without an address. Otherwise, the bootstrap peer would refer them to each other
+        # and disconnect them.
         subject.joined(link, f"p{link}", gossip_endpoint=None, **CURRENT)
     subject.wait(0.5)
     effects = subject.joined(999, "new", **CURRENT) + subject.wait(0.2)
@@ -134,7 +137,7 @@ def test_a_seed_pushes_the_row_of_a_newcomer_to_few_of_many_links(links, recipie
 
 
 @pytest.mark.parametrize("others", [49, 99])
-def test_a_stream_of_writes_shares_frames_although_its_client_is_slow(others: int) -> None:
+def test_slow_stream_of_writes_is_batched_into_fewer_frames(others: int) -> None:
     subject = linked(min(others, 49))
     deliver_rows(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(others - 49)))
     subject.wait(2.0)
@@ -151,7 +154,7 @@ def test_a_stream_of_writes_shares_frames_although_its_client_is_slow(others: in
 
 
 def calls(action: Callable[[], object]) -> int:
-    """The functions that an action calls: a measure of work that no busy machine changes."""
+    """Count an action's function calls and returns, to measure work regardless of machine load."""
     count = 0
 
     def note(*_: object) -> None:
@@ -166,7 +169,7 @@ def calls(action: Callable[[], object]) -> int:
     return count
 
 
-def test_the_work_of_a_second_a_change_and_a_health_check_does_not_grow_with_the_members() -> None:
+def test_cost_of_tick_member_change_and_health_check_is_independent_of_cluster_size() -> None:
     def work(count: int) -> int:
         subject = among(count)
         for first in range(0, count // 2, 100):
@@ -180,19 +183,20 @@ def test_the_work_of_a_second_a_change_and_a_health_check_does_not_grow_with_the
             subject.wait(1.0)
             subject.reasons()
 
-        # Some seconds have a round or a dial by chance.
+        # Use the minimum, because some seconds happen to include a gossip round or a dial.
         return min(calls(partial(live, number)) for number in range(5))
 
     assert work(600) < 1.3 * work(200)
 
 
-# Members whose address another node has now
+# Members whose address now belongs to another node
 
 
 def with_silent(*running: int, at: str = endpoint("shared"), ago: int = 5_000) -> Subject:
-    """A node that has lost four members at one address, where nodes run that started then.
+    """Return a node that lists four lost members at the address `at`.
 
-    The lost ones started one after another, from `ago` milliseconds before now.
+    The lost members started one after another, about `ago` milliseconds ago. Each value in
+    `running` is the start time of an active member at the same address.
     """
     subject = listening(suspicion_timeout=30.0)
     lost = (record(f"old{n}", gossip_endpoint=at, started=WALL - ago + n) for n in range(4))
@@ -202,20 +206,20 @@ def with_silent(*running: int, at: str = endpoint("shared"), ago: int = 5_000) -
     return subject
 
 
-def test_members_in_whose_place_another_runs_make_no_minority() -> None:
+def test_lost_members_replaced_at_same_address_do_not_cause_minority_status() -> None:
     assert with_silent().node.stale == "minority"
     assert with_silent(WALL + 1).node.stale is None
     assert with_silent(at=endpoint("me")).node.stale is None
 
 
-def test_nodes_that_shared_an_address_replace_nobody() -> None:
+def test_lost_members_behind_shared_address_still_cause_minority_status() -> None:
     assert with_silent(WALL - HOUR, ago=9 * HOUR).node.stale == "minority"
-    # One of five that shared it has restarted.
+    # Five nodes shared the address, and only one new node has started there.
     assert with_silent(WALL + 1, ago=9 * HOUR).node.stale == "minority"
     assert with_silent(WALL + 1, WALL + 2).node.stale == "minority"
 
 
-def test_an_address_that_led_back_to_this_node_is_dialed_again_less_and_less_often() -> None:
+def test_address_that_leads_to_self_is_redialed_with_backoff() -> None:
     subject, times = listening(), []
     deliver_rows(subject, row("x"))
     for second in range(200):
@@ -229,7 +233,7 @@ def test_an_address_that_led_back_to_this_node_is_dialed_again_less_and_less_oft
     assert (times[1] <= 10, len(times) <= 7) == (True, True)
 
 
-def test_members_that_left_make_no_minority() -> None:
+def test_members_that_left_do_not_cause_minority_status() -> None:
     subject = listening()
     left = (row(record(f"n{n}", left=WALL + GONE)) for n in range(5))
     deliver_rows(subject, *(suspicion(record(f"n{n}", incarnation=WALL - 1)) for n in range(5)))
@@ -238,7 +242,7 @@ def test_members_that_left_make_no_minority() -> None:
     assert subject.node.stale is None
 
 
-def test_few_links_make_no_minority_until_the_last_is_gone() -> None:
+def test_node_with_one_connection_reports_minority_only_after_losing_it() -> None:
     subject = among(80)
     deliver_rows(subject, suspicion("x"))
     assert subject.node.stale is None
@@ -246,7 +250,7 @@ def test_few_links_make_no_minority_until_the_last_is_gone() -> None:
     assert subject.node.stale == "minority"
 
 
-# Work that must not grow
+# Work that must not grow with the number of members
 
 
 @pytest.mark.parametrize(
@@ -258,7 +262,7 @@ def test_few_links_make_no_minority_until_the_last_is_gone() -> None:
     ],
     ids=["lost", "gone", "hidden"],
 )
-def test_members_that_wait_for_a_timeout_add_no_work_to_ticks_and_reads(member) -> None:
+def test_lost_departed_and_nat_members_add_no_work_to_ticks_and_reads(member) -> None:
     def work(count: int) -> int:
         subject = listening()
         for first in range(0, count, 100):
@@ -270,13 +274,13 @@ def test_members_that_wait_for_a_timeout_add_no_work_to_ticks_and_reads(member) 
     assert work(600) < 1.3 * work(200)
 
 
-def test_silent_peers_do_not_speed_up_the_dials_of_a_full_mesh() -> None:
+def test_silent_peers_do_not_increase_dial_rate_in_full_mesh() -> None:
     subject = linked(1, quiet(probe_interval=1.0))
     deliver_rows(subject, *(row(record(f"far{n}", **CURRENT)) for n in range(50)))
     assert sum("far" in url for url in dials(subject.wait(2.9))) <= SPARSE_DEGREE + 2
 
 
-def test_a_crowded_node_pushes_the_row_of_a_newcomer_to_a_few() -> None:
+def test_node_with_too_many_connections_pushes_new_member_to_only_twelve_peers() -> None:
     subject = linked(CROWDED_DEGREE)
     subject.accept(100)
     effects = subject.receive(100, join("new", **CURRENT)) + subject.wait(0.01)
@@ -284,7 +288,7 @@ def test_a_crowded_node_pushes_the_row_of_a_newcomer_to_a_few() -> None:
     assert len(told) == SPARSE_DEGREE
 
 
-def test_idling_costs_less_than_a_call_for_each_member_behind_nat() -> None:
+def test_witness_check_makes_less_than_one_call_per_member_behind_nat() -> None:
     def work(count: int) -> int:
         subject = listening()
         hidden = (record(f"m{at}", gossip_endpoint=None, witness="teller") for at in range(count))

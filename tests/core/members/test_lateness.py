@@ -1,4 +1,4 @@
-"""A node's own lateness never causes more work, and never accuses a peer."""
+"""A node that stalls must not react by creating more work, or by suspecting healthy peers."""
 
 import pytest
 from msgspec.structs import replace
@@ -14,21 +14,21 @@ from tests.support.probing import OTHERS, helped, probing, spoken
 
 
 def late_by(subject: Subject, seconds: float) -> list[Effect]:
-    """Let time pass without the node, and then give it the timers that were due."""
+    """Simulate a stall: advance time without running the node, and then fire its overdue timers."""
     subject.monotonic += seconds
     return subject.wait(0)
 
 
-def test_a_pause_is_not_the_silence_of_the_peers() -> None:
+def test_local_pause_does_not_close_connections_as_silent() -> None:
     subject = probing("a", "b", suspicion_timeout=30.0)
     subject.reach(3, endpoint("c"))
     subject.handle(LinkBlocked(LinkId(2)))
-    # The timer of the probes comes after the one that checks the links.
+    # Make the probe timer fire after the timer that checks for silent connections.
     subject.timers["probe"] = replace(subject.timers["probe"], at=subject.monotonic + 30)
     assert closed(late_by(subject, 40)) == {}
 
 
-def test_a_node_that_is_always_late_still_closes_a_dead_link() -> None:
+def test_constantly_stalling_node_eventually_closes_dead_connection() -> None:
     subject = probing("a", suspicion_timeout=30.0)
     began = subject.monotonic
     while not (codes := closed(late_by(subject, 20))):
@@ -37,7 +37,7 @@ def test_a_node_that_is_always_late_still_closes_a_dead_link() -> None:
 
 
 @pytest.mark.parametrize(("pause", "dials_until_suspected"), [(0, 2), (5, MOST_PATIENCE)])
-def test_a_dial_that_times_out_while_we_are_late_accuses_nobody_at_once(
+def test_stalled_node_allows_more_dial_timeouts_before_suspecting_member(
     pause: int, dials_until_suspected: int
 ) -> None:
     subject = probing("b")
@@ -51,14 +51,14 @@ def test_a_dial_that_times_out_while_we_are_late_accuses_nobody_at_once(
 
 
 @pytest.mark.parametrize("late", [False, True])
-def test_only_a_punctual_node_takes_a_late_ack_for_packet_loss(late: bool) -> None:
+def test_late_ack_counts_as_packet_loss_only_if_local_node_did_not_stall(late: bool) -> None:
     subject = helped()
     subject.receive(2, exchange("b", "ack", target="a"))
     late_by(subject, 5 * late)
     assert (hops(subject.write("k", b"1") + subject.wait(0.1), 2) == [0]) == late
 
 
-def test_a_node_that_was_late_does_not_seek_other_peers() -> None:
+def test_recently_stalled_node_does_not_dial_new_members_when_peers_go_silent() -> None:
     def dialed_in_silence(pause: float) -> int:
         subject = probing(*"abcdefghijkl")
         deliver_rows(subject, *(row(f"far{number}") for number in range(80)))
@@ -70,7 +70,7 @@ def test_a_node_that_was_late_does_not_seek_other_peers() -> None:
 
 
 @pytest.mark.parametrize(("capabilities", "busy"), [((NATIVE,), True), ((NATIVE, MESH), False)])
-def test_a_slow_response_makes_no_node_busy_if_its_peer_would_have_announced_it(
+def test_slow_response_triggers_busy_acks_only_if_peer_cannot_announce_large_frames(
     capabilities: tuple[str, ...], busy: bool
 ) -> None:
     subject = probing()
@@ -82,7 +82,7 @@ def test_a_slow_response_makes_no_node_busy_if_its_peer_would_have_announced_it(
     assert any(frame["data"].get("busy") for frame in to_b if "x" in frame["data"]) == busy
 
 
-def test_a_silent_peer_gets_few_pings_before_its_link_closes() -> None:
+def test_silent_peer_is_pinged_only_twice_before_connection_closes() -> None:
     subject = Subject()
     subject.joined(1, "a", heartbeat=10_000)
     effects = subject.wait(32)
@@ -90,14 +90,14 @@ def test_a_silent_peer_gets_few_pings_before_its_link_closes() -> None:
     assert closed(effects) == {1: CloseCode.SILENT}
 
 
-def test_a_helper_does_not_ping_a_member_that_it_has_found_silent_itself() -> None:
+def test_helper_does_not_relay_ping_to_member_already_found_unresponsive() -> None:
     subject = helped()
     spoken(subject, 1, **OTHERS)
     effects = subject.receive(2, exchange("b", "ping", target="a"))
     assert (len(sent(effects, 2)), sent(effects, 1)) == (1, [])
 
 
-def test_a_late_probe_timer_alone_makes_a_node_late() -> None:
+def test_late_probe_timer_is_enough_to_detect_local_stall() -> None:
     subject = probing("a")
     del subject.timers["tick"]
     late_by(subject, 5)

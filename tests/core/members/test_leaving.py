@@ -24,7 +24,7 @@ from tests.support.members import (
 # Leaving
 
 
-def test_a_member_that_left_is_inactive_for_a_minute_and_not_redialed() -> None:
+def test_departed_member_is_inactive_for_one_minute_and_not_redialed() -> None:
     subject = listening()
     subject.joined(2, "x")
     effects = deliver_rows(subject, row(later("x", left=WALL + GONE)), link=2)
@@ -39,7 +39,7 @@ def test_a_member_that_left_is_inactive_for_a_minute_and_not_redialed() -> None:
     assert forgotten(effects) == ["x"]
 
 
-def test_a_member_that_left_may_return_within_the_minute() -> None:
+def test_departed_member_can_rejoin_within_one_minute() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", left=WALL + GONE)))
     subject.joined(2, "x", incarnation=WALL + 1)
@@ -48,14 +48,14 @@ def test_a_member_that_left_may_return_within_the_minute() -> None:
 
 
 @pytest.mark.parametrize("known", [True, False])
-def test_an_older_row_cannot_bring_back_a_member_that_left(known: bool) -> None:
-    """As it comes from a node that was asleep or cut off when the member left."""
+def test_outdated_row_does_not_restore_departed_member(known: bool) -> None:
+    """Such a row can come from a node that was suspended or cut off when the member left."""
     subject = listening()
     if known:
         deliver_rows(subject, row(later("x", left=WALL + GONE)))
         subject.wait(62.0)
     else:
-        # It left long ago: a newcomer learns of that, and never lists it.
+        # The member left long ago, so a new node stores its row but never lists it.
         deliver_rows(subject, row(later("x", left=WALL + 2 * DAY)))
     for older in (row("x"), suspicion("x"), death("x", WALL + 3 * DAY)):
         deliver_rows(subject, older)
@@ -64,7 +64,7 @@ def test_an_older_row_cannot_bring_back_a_member_that_left(known: bool) -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_a_forgotten_node_that_slept_is_told_so_and_may_return() -> None:
+def test_forgotten_node_is_sent_verdict_on_rejoin_and_can_refute_it() -> None:
     subject = listening()
     deliver_rows(subject, death("x", WALL + 3 * DAY))
     subject.handle(ForgetRequested("x"))
@@ -76,7 +76,7 @@ def test_a_forgotten_node_that_slept_is_told_so_and_may_return() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_a_node_remembers_a_limited_number_of_members_that_left() -> None:
+def test_number_of_remembered_departed_members_is_limited() -> None:
     subject = listening(limits=Limits(gone=3))
     for number in range(5):
         deliver_rows(subject, row(record(f"x{number}", left=WALL + GONE + number)))
@@ -86,7 +86,7 @@ def test_a_node_remembers_a_limited_number_of_members_that_left() -> None:
     assert "x1" not in table(subject)
 
 
-def test_of_members_that_left_together_all_nodes_remember_the_same() -> None:
+def test_departed_members_with_equal_expiry_are_evicted_deterministically() -> None:
     subject = listening(limits=Limits(gone=3))
     left = [row(record(f"x{number}", left=WALL + GONE)) for number in range(5)]
     deliver_rows(subject, *left)
@@ -96,7 +96,7 @@ def test_of_members_that_left_together_all_nodes_remember_the_same() -> None:
     assert table(subject).keys() == {"0xme", "teller", "x2", "x3", "x4"}
 
 
-def test_lost_members_make_room_for_a_living_one() -> None:
+def test_lost_member_is_evicted_from_full_table_for_live_member() -> None:
     subject = listening(limits=Limits(members=3))
     deliver_rows(subject, death("a", WALL + 3 * DAY), death("b", WALL + 3 * DAY))
     subject.joined(2, "x")
@@ -104,7 +104,7 @@ def test_lost_members_make_room_for_a_living_one() -> None:
     assert len(subject.statuses()) == 3
 
 
-def test_the_row_of_a_member_that_left_expires() -> None:
+def test_row_of_departed_member_expires() -> None:
     subject = listening()
     deliver_rows(subject, row(later("x", left=WALL + GONE)))
     subject.wait(62.0)
@@ -116,7 +116,7 @@ def test_the_row_of_a_member_that_left_expires() -> None:
 # Forgetting by the operator
 
 
-def test_an_operator_may_forget_a_lost_member_for_the_whole_cluster() -> None:
+def test_forgetting_lost_member_is_gossiped_and_clears_health_warning() -> None:
     subject = listening()
     deliver_rows(subject, death("x", WALL + 3 * DAY))
     assert subject.reasons()
@@ -129,21 +129,21 @@ def test_an_operator_may_forget_a_lost_member_for_the_whole_cluster() -> None:
     assert subject.reasons() == ()
 
 
-def test_an_absent_member_is_forgotten_only_once() -> None:
+def test_forgetting_departed_member_twice_is_gossiped_only_once() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", left=WALL + DAY)))
     assert "x" in pushed_rows(subject.handle(ForgetRequested("x")) + subject.wait(0.1))
     assert "x" not in pushed_rows(subject.handle(ForgetRequested("x")) + subject.wait(0.1))
 
 
-def test_a_linked_member_cannot_be_forgotten() -> None:
+def test_connected_member_cannot_be_forgotten() -> None:
     subject = listening()
     for node_id in ("teller", "nobody", "0xme"):
         assert subject.handle(ForgetRequested(node_id)) == []
     assert subject.statuses() == {"teller": "active"}
 
 
-def test_a_forgotten_member_returns_with_a_later_record() -> None:
+def test_forgotten_member_returns_with_newer_record() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     subject.handle(ForgetRequested("x"))

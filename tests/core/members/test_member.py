@@ -1,4 +1,4 @@
-"""From the first silence of a member until the nodes have forgotten it."""
+"""The life cycle of a failed member: suspected, then lost, and finally forgotten."""
 
 from typing import Any
 
@@ -42,7 +42,7 @@ def broken(**changes: Any) -> Subject:
 # Suspicion
 
 
-def test_a_member_is_suspected_when_its_link_broke_and_a_redial_failed() -> None:
+def test_member_is_suspected_after_broken_connection_and_refused_redial() -> None:
     subject = listening()
     subject.joined(2, "x")
     assert dials(subject.lose(2) + subject.wait(0.1)) == [endpoint("x")]
@@ -53,7 +53,7 @@ def test_a_member_is_suspected_when_its_link_broke_and_a_redial_failed() -> None
     assert verdict(pushed_rows(effects, SENDER_LINK)["x"]) == (WALL, SUSPECTED)
 
 
-def test_a_member_is_suspected_only_after_two_unanswered_dials() -> None:
+def test_member_is_suspected_only_after_two_dial_timeouts() -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.wait(10.0)
@@ -66,7 +66,7 @@ def test_a_member_is_suspected_only_after_two_unanswered_dials() -> None:
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_a_member_without_an_endpoint_has_five_seconds_to_reconnect() -> None:
+def test_member_without_endpoint_is_suspected_after_reconnect_timeout() -> None:
     subject = listening()
     subject.joined(2, "x", gossip_endpoint=None)
     subject.lose(2)
@@ -76,19 +76,19 @@ def test_a_member_without_an_endpoint_has_five_seconds_to_reconnect() -> None:
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_a_linked_member_stays_active_here_although_others_suspect_it() -> None:
+def test_connected_member_stays_active_despite_received_suspicion() -> None:
     subject = listening()
     subject.joined(2, "x")
     effects = deliver_rows(subject, suspicion("x")) + subject.wait(0.1)
     assert subject.statuses()["x"] == "active"
-    # It is told, so that it can refute.
+    # The member is sent the suspicion, so that it can refute it.
     assert verdict(pushed_rows(effects, 2)["x"]) == (WALL, SUSPECTED)
     subject.lose(2)
     assert subject.statuses()["x"] == "suspected"
 
 
 @pytest.mark.parametrize("said", [suspicion("x"), death("x")])
-def test_of_a_linked_member_only_the_refutation_is_forwarded(said: Entry) -> None:
+def test_verdict_about_connected_member_is_not_forwarded_but_refutation_is(said: Entry) -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.joined(3, "other")
@@ -101,7 +101,7 @@ def test_of_a_linked_member_only_the_refutation_is_forwarded(said: Entry) -> Non
 @pytest.mark.parametrize(
     "known", [row("x"), row(later("x"))], ids=["missed a refutation", "current"]
 )
-def test_a_suspicion_is_forwarded_without_the_record_that_the_others_have(known) -> None:
+def test_suspicion_is_forwarded_as_delta_without_record(known) -> None:
     subject = listening()
     subject.joined(2, "b")
     deliver_rows(subject, row(later("x")))
@@ -115,7 +115,7 @@ def test_a_suspicion_is_forwarded_without_the_record_that_the_others_have(known)
     assert other.statuses()["x"] == "suspected"
 
 
-def test_a_suspicion_of_an_earlier_release_has_no_value() -> None:
+def test_suspicion_with_empty_value_from_older_release_is_accepted() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     short = wire(suspicion("x")) | {"value": ""}
@@ -123,7 +123,7 @@ def test_a_suspicion_of_an_earlier_release_has_no_value() -> None:
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_a_refutation_ends_a_suspicion() -> None:
+def test_refutation_makes_suspected_member_active() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x"))
     effects = deliver_rows(subject, row(later("x")))
@@ -133,7 +133,7 @@ def test_a_refutation_ends_a_suspicion() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_a_refuted_suspicion_is_not_repeated_until_both_were_linked_again() -> None:
+def test_unreachable_member_is_not_suspected_again_until_after_reconnecting() -> None:
     """Two nodes that cannot reach each other would otherwise suspect each other for ever."""
     subject = broken()
     deliver_rows(subject, row(later("x")))
@@ -149,8 +149,8 @@ def test_a_refuted_suspicion_is_not_repeated_until_both_were_linked_again() -> N
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_a_member_that_refuted_a_suspicion_and_failed_later_is_found_dead() -> None:
-    """All others that could reach it may have failed with it."""
+def test_unreachable_member_that_stops_publishing_records_is_eventually_lost() -> None:
+    """All the nodes that could reach the member may have failed together with it."""
     subject = broken()
     deliver_rows(subject, row(later("x")))
     for _ in range(2_000):
@@ -159,10 +159,10 @@ def test_a_member_that_refuted_a_suspicion_and_failed_later_is_found_dead() -> N
     assert subject.statuses()["x"] == "lost"
 
 
-# Loss
+# Lost members
 
 
-def test_a_suspected_member_is_lost_after_a_minute_without_a_refutation() -> None:
+def test_suspected_member_is_lost_after_one_minute_without_refutation() -> None:
     subject = broken()
     subject.wait(59.0)
     assert subject.statuses()["x"] == "suspected"
@@ -181,7 +181,7 @@ def test_the_overview_counts_members_by_status() -> None:
     assert (seen.listed, seen.active, seen.suspected) == (1, 1, 0)
 
 
-def test_every_node_derives_the_same_row_for_a_lost_member() -> None:
+def test_all_nodes_derive_identical_row_for_lost_member() -> None:
     ends = []
     for node_id, late in (("0xme", 0.0), ("0xother", 7.5)):
         subject = listening(node_id=node_id)
@@ -196,7 +196,7 @@ def test_every_node_derives_the_same_row_for_a_lost_member() -> None:
     assert ends[0]["timestamp"] == WALL
 
 
-def test_a_lost_member_is_forgotten_when_its_time_is_over() -> None:
+def test_lost_member_is_forgotten_after_lost_for_timeout() -> None:
     subject = listening(lost_for=100.0)
     deliver_rows(subject, suspicion("x"))
     subject.wait(158.0)
@@ -206,7 +206,7 @@ def test_a_lost_member_is_forgotten_when_its_time_is_over() -> None:
     assert table(subject).keys() == {"teller", "0xme"}
 
 
-def test_a_lost_member_returns_with_a_later_record() -> None:
+def test_lost_member_returns_with_newer_record() -> None:
     subject = listening()
     deliver_rows(subject, death("x"))
     assert subject.statuses()["x"] == "lost"
@@ -215,14 +215,14 @@ def test_a_lost_member_returns_with_a_later_record() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_a_member_already_gone_when_first_heard_of_causes_no_notice() -> None:
+def test_learning_of_already_dead_or_departed_member_emits_no_notice() -> None:
     assert notices(deliver_rows(listening(), death("x"), row(record("y", left=WALL + GONE)))) == []
 
 
 # Health reasons
 
 
-def test_health_names_a_lost_member_with_the_time_until_it_returns() -> None:
+def test_health_reports_lost_member_with_timestamp_until_member_returns() -> None:
     subject = broken()
     assert subject.reasons() == ()
     subject.wait(70.0)
@@ -231,13 +231,13 @@ def test_health_names_a_lost_member_with_the_time_until_it_returns() -> None:
     assert subject.reasons() == ()
 
 
-def test_health_calls_a_member_by_its_name() -> None:
+def test_health_identifies_lost_member_by_node_name() -> None:
     subject = listening()
     deliver_rows(subject, death(record("x", name="node3")))
     assert subject.reasons()[0].startswith("lost: node3 since ")
 
 
-def test_health_names_three_lost_members_and_counts_the_others() -> None:
+def test_health_lists_three_lost_members_and_counts_remainder() -> None:
     subject = listening()
     deliver_rows(subject, *(death(record(f"x{number}", name=f"n{number}")) for number in range(9)))
     [reason] = subject.reasons()
@@ -245,7 +245,7 @@ def test_health_names_three_lost_members_and_counts_the_others() -> None:
     assert reason.count("since") == 3
 
 
-def test_health_dates_no_loss_in_the_future() -> None:
+def test_health_caps_future_lost_since_time_at_present() -> None:
     subject, said = listening(), death("x")
     ahead = Entry("x", said.version, said.value, said.expires_at, 2**53 - 1)
     deliver_rows(subject, ahead)
@@ -256,7 +256,7 @@ def test_health_dates_no_loss_in_the_future() -> None:
 
 
 @pytest.mark.parametrize("seconds", [1.0, 70.0], ids=["suspected", "lost"])
-def test_a_restarted_node_still_knows_which_members_are_silent(seconds: float) -> None:
+def test_suspected_or_lost_member_is_listed_as_lost_after_restart(seconds: float) -> None:
     subject = listening()
     subject.joined(2, "x")
     effects = subject.lose(2) + subject.wait(0.1)
@@ -272,10 +272,10 @@ def test_a_restarted_node_still_knows_which_members_are_silent(seconds: float) -
     assert again.reasons() == ("lost: x.example:3001 since 2026-11-22T06:03:21Z",)
 
 
-# Members that nobody can dial
+# Members that accept no connections
 
 
-def test_a_node_without_an_endpoint_renews_its_record_every_ten_minutes() -> None:
+def test_node_without_endpoint_republishes_record_every_ten_minutes() -> None:
     subject = quiet(gossip_endpoint=None)
     subject.reach(SENDER_LINK, endpoint("teller"))
     subject.joined(2, "teller")
@@ -286,19 +286,20 @@ def test_a_node_without_an_endpoint_renews_its_record_every_ten_minutes() -> Non
     assert subject.node.stats.refutations == 0
 
 
-def test_a_member_without_an_endpoint_has_half_an_hour_to_renew_its_record() -> None:
+def test_member_without_endpoint_is_suspected_after_thirty_minutes_without_new_record() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", gossip_endpoint=None)))
     for number in (1, 2, 3):
         subject.wait(1_700.0)
         assert subject.statuses()["x"] == "active"
         deliver_rows(subject, row(later("x", number, gossip_endpoint=None)))
-    # The next check may be five seconds away, and then the member has ten to refute.
+    # Allow up to five seconds until the next check, and ten more for the member to refute the
+    # suspicion.
     subject.wait(1_817.0)
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_a_member_with_an_endpoint_or_a_link_need_not_renew_its_record() -> None:
+def test_member_with_endpoint_or_connection_stays_active_without_new_record() -> None:
     subject = listening(interval=1e6, heartbeat_interval=1e5)
     subject.joined(2, "linked", gossip_endpoint=None)
     deliver_rows(subject, row("x"))
@@ -307,7 +308,7 @@ def test_a_member_with_an_endpoint_or_a_link_need_not_renew_its_record() -> None
     assert set(subject.statuses().values()) == {"active"}
 
 
-def test_a_linked_member_is_not_removed_when_the_verdict_of_others_ends() -> None:
+def test_connected_member_is_not_removed_when_dead_verdict_expires() -> None:
     subject = listening()
     subject.joined(2, "x")
     deliver_rows(subject, death("x", until=WALL + 12_000))
@@ -315,7 +316,7 @@ def test_a_linked_member_is_not_removed_when_the_verdict_of_others_ends() -> Non
     assert subject.statuses()["x"] == "active"
 
 
-def test_the_row_of_a_node_that_a_legacy_node_replaced_ends() -> None:
+def test_row_of_native_node_replaced_by_legacy_node_expires() -> None:
     subject = listening()
     deliver_rows(subject, death("x"))
     subject.legacy(2, "x")
@@ -328,8 +329,8 @@ def test_the_row_of_a_node_that_a_legacy_node_replaced_ends() -> None:
 # Clocks
 
 
-def test_a_suspicion_from_a_fast_clock_lasts_no_longer_than_others() -> None:
-    """A node that finds the member silent as well sets the end by its own clock."""
+def test_suspicion_from_node_with_fast_clock_is_shortened_by_local_suspicion() -> None:
+    """A node that also fails to reach the member sets the expiry by its own clock."""
     subject = listening()
     subject.joined(2, "x")
     deliver_rows(subject, suspicion("x", WALL + 3 * DAY))
@@ -343,12 +344,13 @@ def test_a_suspicion_from_a_fast_clock_lasts_no_longer_than_others() -> None:
 
 
 @pytest.mark.parametrize("days", [-30, -1, 1, 30])
-def test_a_member_with_a_wrong_clock_is_active_like_any_other(days: int) -> None:
+def test_member_with_wrong_clock_is_listed_as_active(days: int) -> None:
     subject = listening()
     subject.joined(2, "x", incarnation=WALL + days * DAY)
     subject.receive(2, heartbeat("x", timestamp=WALL + days * DAY))
     assert subject.statuses()["x"] == "active"
-    # Its clock is set right, and it starts again with a later incarnation all the same.
+    # The member restarts. Even if its clock has been corrected, its incarnation is higher than
+    # before.
     subject.lose(2)
     subject.joined(3, "x", incarnation=WALL + days * DAY + 1)
     assert subject.statuses()["x"] == "active"

@@ -1,4 +1,4 @@
-"""How the table finds, stores and judges a member whose record or link changes."""
+"""How the member table reacts when a member's record or connection changes."""
 
 from gossip.core.effects import NoticeKind, StorePeer
 from gossip.core.events import DialFailed
@@ -22,7 +22,7 @@ from tests.support.probing import spoken
 # Indexes
 
 
-def test_a_member_is_no_longer_found_by_a_tag_that_it_dropped() -> None:
+def test_removed_tag_is_dropped_from_tag_index() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", tags={"role": "web"})))
     assert subject.node._table.tagged("role")
@@ -33,14 +33,14 @@ def test_a_member_is_no_longer_found_by_a_tag_that_it_dropped() -> None:
 # Addresses
 
 
-def test_a_hint_with_our_own_address_is_not_dialed() -> None:
+def test_own_address_suggested_by_peer_is_not_dialed() -> None:
     subject = listening(gossip_endpoint=endpoint("own"))
     for name in ("own", "other"):
         subject.node._dials.hint(endpoint(name), name, loopback=False)
     assert dials(subject.wait(2)) == [endpoint("other")]
 
 
-def test_a_later_record_changes_the_address_of_a_member() -> None:
+def test_newer_record_updates_and_stores_member_address() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     effects = deliver_rows(subject, row(later("x", gossip_endpoint=MOVED)))
@@ -48,10 +48,10 @@ def test_a_later_record_changes_the_address_of_a_member() -> None:
     assert remembered(effects) == ["x"]
 
 
-# Rare cases of the table
+# Edge cases
 
 
-def test_a_step_of_the_clock_does_not_shorten_the_time_to_renew_a_record() -> None:
+def test_clock_jump_does_not_expire_member_without_endpoint() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", gossip_endpoint=None)))
     subject.wait(2)
@@ -60,7 +60,7 @@ def test_a_step_of_the_clock_does_not_shorten_the_time_to_renew_a_record() -> No
     assert subject.statuses()["x"] == "active"
 
 
-def test_a_member_without_an_address_gets_time_to_refute_that_its_link_broke() -> None:
+def test_suspicion_of_disconnected_member_without_endpoint_is_backdated() -> None:
     subject = listening()
     subject.joined(2, "x", gossip_endpoint=None)
     subject.wait(1)
@@ -69,28 +69,28 @@ def test_a_member_without_an_address_gets_time_to_refute_that_its_link_broke() -
     assert subject.wall - table(subject)["x"]["timestamp"] >= 3_000
 
 
-def test_a_verdict_of_others_applies_once_the_link_to_its_member_is_gone() -> None:
+def test_received_suspicion_takes_effect_when_connection_to_member_closes() -> None:
     subject = listening()
     subject.joined(2, "x")
     deliver_rows(subject, suspicion("x"))
     assert (NoticeKind.PEER_SUSPECTED, "x") in notices(subject.lose(2))
 
 
-def test_a_member_that_merely_renews_its_record_is_still_suspected_when_it_fails() -> None:
+def test_member_that_republished_record_is_still_suspected_after_refused_dial() -> None:
     subject = listening()
     deliver_rows(subject, row("x"), row(later("x")))
     subject.handle(DialFailed(endpoint("x"), refused=True))
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_a_failed_dial_does_not_accuse_a_member_that_has_a_link() -> None:
+def test_failed_dial_does_not_cause_suspicion_of_connected_member() -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.handle(DialFailed(endpoint("x"), refused=True))
     assert subject.statuses()["x"] == "active"
 
 
-def test_a_renewed_record_is_stored_as_seen_now() -> None:
+def test_newer_record_is_stored_with_current_last_seen_time() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     subject.wait(5)
@@ -98,13 +98,13 @@ def test_a_renewed_record_is_stored_as_seen_now() -> None:
     assert [it.peer.last_seen for it in effects if isinstance(it, StorePeer)] == [subject.wall]
 
 
-def test_a_legacy_node_is_announced_and_stored_again_when_it_moves() -> None:
+def test_legacy_node_is_announced_on_join_and_stored_again_on_address_change() -> None:
     subject = quiet()
     assert (NoticeKind.PEER_JOINED, "p") in notices(subject.legacy(1, "p"))
     assert remembered(subject.legacy(2, "p", gossipEndpoint=MOVED)) == ["p"]
 
 
-def test_a_loopback_address_is_dialed_once_its_member_has_joined_from_this_machine() -> None:
+def test_loopback_address_is_dialed_after_member_joins_from_same_machine() -> None:
     subject, url = listening(), "ws://127.0.0.1:3002/ws"
     deliver_rows(subject, row(record("x", gossip_endpoint=url)))
     subject.accept(2, loopback=True)
@@ -112,13 +112,13 @@ def test_a_loopback_address_is_dialed_once_its_member_has_joined_from_this_machi
     assert url in dials(subject.lose(2) + subject.wait(2))
 
 
-def test_the_former_addresses_of_a_member_take_no_memory() -> None:
+def test_old_member_address_is_removed_from_address_index() -> None:
     subject = listening()
     deliver_rows(subject, row("x"), row(later("x", gossip_endpoint=MOVED)))
     assert subject.node._table._at.keys() == {endpoint("teller"), MOVED}
 
 
-def test_a_suspicion_timeout_ends_although_another_node_has_given_its_verdict() -> None:
+def test_fixed_suspicion_timeout_fires_even_if_member_is_already_suspected_elsewhere() -> None:
     subject = listening(suspicion_timeout=5.0, suspicion_timeout_is_set=True, probe_interval=1.0)
     subject.joined(2, "x")
     deliver_rows(subject, suspicion("x"))
@@ -126,7 +126,7 @@ def test_a_suspicion_timeout_ends_although_another_node_has_given_its_verdict() 
     assert (NoticeKind.PEER_SUSPECTED, "x") in notices(effects)
 
 
-def test_the_row_of_a_replaced_node_is_not_ended_a_second_time() -> None:
+def test_forgotten_row_of_node_replaced_by_legacy_node_is_not_republished() -> None:
     subject = listening()
     subject.legacy(2, "x")
     subject.wait(5)

@@ -1,4 +1,4 @@
-"""Members of the last run that a restarted node has not met yet."""
+"""Members that a node stored before a restart, and hasn't heard about since."""
 
 import pytest
 from msgspec.structs import replace
@@ -22,7 +22,7 @@ def many(count: int) -> list[PeerRecord]:
     return [record(f"n{number}") for number in range(count)]
 
 
-def test_stored_members_that_never_answer_are_dialed_once_a_second() -> None:
+def test_unresponsive_stored_members_share_one_dial_per_second() -> None:
     subject, effects = restarted(*many(50))
     counts = []
     for _ in range(200):
@@ -33,7 +33,7 @@ def test_stored_members_that_never_answer_are_dialed_once_a_second() -> None:
     assert set(counts[100:]) == {1}
 
 
-def test_a_member_without_a_stored_row_is_sought_for_the_whole_time_whatever_the_clock() -> None:
+def test_member_stored_without_row_stays_lost_for_full_timeout_despite_clock_jump() -> None:
     subject, _ = restarted(record("x"), lost_for=100.0)
     subject.joined(1, "a")
     subject.skew = 10**10
@@ -43,21 +43,21 @@ def test_a_member_without_a_stored_row_is_sought_for_the_whole_time_whatever_the
     assert "x" not in subject.statuses()
 
 
-def test_an_operator_may_forget_a_member_without_a_stored_row() -> None:
+def test_operator_can_forget_member_stored_without_row() -> None:
     subject, _ = restarted(record("x"))
     assert forgotten(subject.handle(ForgetRequested("x"))) == ["x"]
     subject.wait(5.0)
     assert subject.statuses() == {}
 
 
-def test_a_legacy_node_that_left_is_not_stored() -> None:
+def test_departed_legacy_node_is_removed_from_storage() -> None:
     subject = quiet()
     effects = subject.legacy(1, "p") + subject.receive(1, message("leave", "p", {}, 5))
     stores = [type(effect) for effect in effects if isinstance(effect, StorePeer | ForgetPeer)]
     assert stores == [StorePeer, ForgetPeer]
 
 
-def test_a_peer_that_ignores_the_question_is_asked_seldom_and_about_a_bounded_number() -> None:
+def test_missing_member_requests_are_limited_in_rate_and_size() -> None:
     subject, _ = restarted(*many(MOST_MISSED + 1))
     subject.joined(1, "a")
     frames = [frame["data"] for frame in sent(subject.wait(60.0), 1)]
@@ -65,7 +65,7 @@ def test_a_peer_that_ignores_the_question_is_asked_seldom_and_about_a_bounded_nu
     assert asked == [MOST_MISSED] * 2
 
 
-def test_a_node_tells_which_members_it_misses_too_and_which_it_does_not_know() -> None:
+def test_missing_member_response_separates_missed_from_unknown_ids() -> None:
     subject, _ = restarted(record("x"))
     subject.joined(1, "a")
     [answer] = sent(subject.receive(1, exchange("a", "missing-req", ids=["a", "x", "y"])), 1)
@@ -78,7 +78,7 @@ def test_a_node_tells_which_members_it_misses_too_and_which_it_does_not_know() -
     ("peer", "answer", "dropped"),
     [("former", "unknown", True), ("former", "missed", False), ("new", "unknown", False)],
 )
-def test_a_member_is_dropped_only_if_a_peer_of_the_last_run_no_longer_knows_it(
+def test_missing_member_is_forgotten_only_if_former_peer_reports_it_unknown(
     peer: str, answer: str, dropped: bool
 ) -> None:
     stored = [
@@ -91,7 +91,7 @@ def test_a_member_is_dropped_only_if_a_peer_of_the_last_run_no_longer_knows_it(
     assert ("x" in forgotten(subject.receive(1, exchange(peer, "missing", **lists)))) is dropped
 
 
-def test_a_legacy_node_that_left_is_listed_for_a_minute() -> None:
+def test_departed_legacy_node_is_inactive_for_one_minute() -> None:
     subject = quiet()
     subject.legacy(1, "p")
     subject.receive(1, message("leave", "p", {}, 5))
@@ -102,7 +102,7 @@ def test_a_legacy_node_that_left_is_listed_for_a_minute() -> None:
     assert subject.statuses() == {}
 
 
-def test_a_missing_member_is_published_again_if_the_clock_ends_its_row_early() -> None:
+def test_missing_member_is_republished_if_clock_jump_expires_row() -> None:
     subject, _ = restarted(replace(record("x"), row=encode_entry(row("x")).decode()))
     subject.joined(1, "a")
     subject.receive(1, exchange("a", "missing", missed=["x"], unknown=[]))

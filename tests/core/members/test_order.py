@@ -1,4 +1,4 @@
-"""Which of two rows about a member wins: the same one on every node, in any order of arrival."""
+"""Conflicting rows about a member resolve identically on all nodes, in any order of arrival."""
 
 from itertools import permutations
 from random import Random
@@ -31,7 +31,7 @@ LEAVING = later("x", 2, left=WALL + GONE)
 
 
 def taken(*members: Entry) -> tuple[object, object]:
-    """The row and the status of `x` after these rows arrived one after the other."""
+    """Deliver these rows to a new node in order, and return the resulting row and status of `x`."""
     subject = listening()
     for member in members:
         deliver_rows(subject, member)
@@ -51,21 +51,21 @@ def taken(*members: Entry) -> tuple[object, object]:
     ],
     ids=["suspected", "dead", "forgotten", "refuted", "left", "left after all", "back"],
 )
-def test_a_later_incarnation_wins_then_the_worse_verdict(
+def test_higher_incarnation_wins_then_more_severe_verdict(
     lesser: Entry, greater: Entry, status: str
 ) -> None:
     assert taken(lesser, greater) == taken(greater, lesser) == taken(greater)
     assert taken(greater)[1] == status
 
 
-def test_of_two_suspicions_the_one_that_ends_sooner_wins() -> None:
+def test_suspicion_with_earlier_expiry_wins() -> None:
     sooner, longer = suspicion("x"), suspicion("x", WALL + 2 * MINUTE)
     for order in permutations([sooner, longer]):
         held, _ = taken(*order)
         assert held["expiresAt"] == WALL + MINUTE
 
 
-def test_of_two_records_with_one_incarnation_every_node_keeps_the_same() -> None:
+def test_records_with_equal_incarnation_resolve_identically_in_either_order() -> None:
     """Two nodes use one id, and started at the same moment."""
     here = row("x")
     there = row(record("x", node_key=OTHER_KEY.public, gossip_endpoint=MOVED), key=OTHER_KEY)
@@ -73,7 +73,7 @@ def test_of_two_records_with_one_incarnation_every_node_keeps_the_same() -> None
 
 
 def every_row() -> list[Entry]:
-    """Rows of one id in all their forms, of three incarnations and two keys."""
+    """Return many kinds of row for one node ID, across three incarnations and two keys."""
     made = [row(LEAVING)]
     for incarnation in (WALL, WALL + 1, WALL + 2):
         for key in (key_of("x"), OTHER_KEY):
@@ -84,7 +84,7 @@ def every_row() -> list[Entry]:
     return made
 
 
-def test_rows_give_the_same_table_in_any_order_of_arrival() -> None:
+def test_member_table_is_independent_of_row_arrival_order() -> None:
     rng, each = Random(1), every_row()
     ends = []
     for _ in range(40):
@@ -93,8 +93,8 @@ def test_rows_give_the_same_table_in_any_order_of_arrival() -> None:
     assert ends == [ends[0]] * 40
 
 
-def test_nodes_with_different_rows_end_with_the_same_table() -> None:
-    """They compare their tables in rounds, and exchange the rows that differ."""
+def test_anti_entropy_converges_different_member_tables() -> None:
+    """The nodes compare their tables in gossip rounds, and exchange the rows that differ."""
     pair = Pair()
     rng = Random(2)
     for node in (pair.ours, pair.theirs):
@@ -113,8 +113,8 @@ def _members(subject: Subject) -> object:
     return table(subject, link=9)
 
 
-def test_a_row_is_refused_beyond_its_greatest_length() -> None:
-    """Nodes remember the text of each row, so a peer must not be able to fill it up."""
+def test_row_over_size_limit_is_refused() -> None:
+    """Nodes cache the text of each row, so a peer must not be able to pad it without limit."""
     subject = listening()
     fields = wire(row("x"))
     most = subject.config.limits.row - len(to_json(fields | {"later": ""}))

@@ -1,4 +1,7 @@
-"""The three days of a lost member are counted across restarts."""
+"""A lost member is forgotten after three days, even if this node restarts in the meantime.
+
+A stored member whose three days have already passed at startup is called *overdue*.
+"""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -23,21 +26,21 @@ YEAR = 365 * DAY
 
 
 def kept(member: Entry, last_seen: int = WALL) -> PeerRecord:
-    """The member of this row as a run has stored it."""
+    """Return the record that a node would have stored on disk for this member row."""
     return replace(record(member.key), last_seen=last_seen, row=encode_entry(member).decode())
 
 
 def restarted(
     peers: Iterable[PeerRecord], after: int, **changes: Any
 ) -> tuple[Subject, list[Effect]]:
-    """Start a node whose clock is so many milliseconds past `WALL`."""
+    """Start a node with these stored peers, and its clock `after` milliseconds past `WALL`."""
     subject = quiet(started=False, **changes)
     subject.skew = after
     return subject, subject.handle(Started(WALL, tuple(peers)))
 
 
 def alone(subject: Subject, effects: list[Effect], seconds: float) -> list[Effect]:
-    """Let time pass while every dial is refused. Returns these effects and all later ones."""
+    """Advance time while refusing every dial. Return `effects` and all later effects."""
     seen, end = list(effects), subject.monotonic + seconds
     while dials(effects) or subject.monotonic < end:
         refused = [DialFailed(url, refused=True) for url in dials(effects)]
@@ -49,18 +52,18 @@ def alone(subject: Subject, effects: list[Effect], seconds: float) -> list[Effec
 
 
 def disk(effects: Iterable[Effect]) -> list[PeerRecord]:
-    """The last record that was stored of each member."""
+    """Return the most recently stored record of each member."""
     peers = (effect.peer for effect in effects if isinstance(effect, StorePeer))
     return list({peer.node_id: peer for peer in peers}.values())
 
 
 @pytest.mark.parametrize("member", [suspicion("x"), death("x", WALL + 3 * DAY)], ids=["1", "2"])
-def test_a_lost_member_is_listed_for_three_days_whatever_the_restarts(member: Entry) -> None:
+def test_lost_member_is_listed_for_three_days_across_restarts(member: Entry) -> None:
     assert "x" in restarted([kept(member)], 3 * DAY - MINUTE)[0].statuses()
     assert restarted([kept(member)], 3 * DAY + MINUTE)[0].statuses() == {}
 
 
-def test_an_overdue_member_is_dialed_for_an_hour_and_then_forgotten() -> None:
+def test_expired_stored_member_is_dialed_for_one_hour_then_forgotten() -> None:
     subject, effects = restarted([kept(death("x"))], YEAR)
     assert not forgotten(alone(subject, effects, LEAST_SEARCH - 30))
     last = alone(subject, [], 32)
@@ -69,14 +72,14 @@ def test_an_overdue_member_is_dialed_for_an_hour_and_then_forgotten() -> None:
     assert not dials(subject.wait(60))
 
 
-def test_an_overdue_member_is_still_dialed_after_another_peer_has_joined() -> None:
+def test_expired_stored_member_is_still_dialed_after_another_peer_joins() -> None:
     subject, effects = restarted([kept(death("x"))], YEAR)
     subject.joined(1, "a")
     alone(subject, effects, 60)
     assert endpoint("x") in dials(alone(subject, [], 30))
 
 
-def test_an_overdue_member_that_returns_is_kept() -> None:
+def test_expired_stored_member_that_rejoins_is_not_forgotten() -> None:
     subject, effects = restarted([kept(death("x"))], YEAR)
     alone(subject, effects, LEAST_SEARCH - 30)
     subject.joined(1, "x", incarnation=WALL + 1)
@@ -84,9 +87,9 @@ def test_an_overdue_member_that_returns_is_kept() -> None:
     assert subject.statuses() == {"x": "active"}
 
 
-def test_hundreds_of_overdue_members_are_all_dialed_before_any_is_forgotten() -> None:
+def test_hundreds_of_expired_stored_members_are_all_dialed_before_being_forgotten() -> None:
     ids = [f"n{number}" for number in range(300)]
-    # At this rate the first dials take longer than the search.
+    # At this rate, dialing each member once takes longer than `LEAST_SEARCH`.
     subject, effects = restarted((kept(death(each)) for each in ids), YEAR, dial_rate=0.07)
     effects = alone(subject, effects, LEAST_SEARCH + 500)
     assert sorted(forgotten(effects)) == sorted(ids)
@@ -96,7 +99,7 @@ def test_hundreds_of_overdue_members_are_all_dialed_before_any_is_forgotten() ->
 
 
 @pytest.mark.parametrize(("left", "listed"), [(MINUTE, HOUR), (HOUR + MINUTE, HOUR + MINUTE)])
-def test_a_lone_node_waits_only_for_the_rest_of_the_days_but_for_an_hour(
+def test_lone_node_keeps_lost_member_until_expiry_but_at_least_one_hour(
     left: int, listed: int
 ) -> None:
     subject, _ = restarted([kept(death("x", WALL + left))], 0)
@@ -104,7 +107,7 @@ def test_a_lone_node_waits_only_for_the_rest_of_the_days_but_for_an_hour(
     assert forgotten(subject.wait(4)) == ["x"]
 
 
-def test_a_step_of_the_clock_does_not_shorten_that_rest() -> None:
+def test_clock_jump_does_not_make_lone_node_forget_lost_member_early() -> None:
     subject, _ = restarted([kept(death("x", WALL + DAY))], 0)
     subject.skew = YEAR
     subject.wait(LEAST_SEARCH + 5)
@@ -116,7 +119,7 @@ def test_a_step_of_the_clock_does_not_shorten_that_rest() -> None:
     [(row("x"), YEAR), (row("x"), -YEAR), (death("x"), -YEAR)],
     ids=["healthy-long-ago", "healthy-by-a-later-clock", "lost-by-a-later-clock"],
 )
-def test_the_days_count_from_the_first_start_that_misses_a_member(
+def test_three_day_timeout_starts_at_first_restart_that_finds_member_missing(
     member: Entry, start: int
 ) -> None:
     subject, _ = restarted([kept(member)], start)
@@ -128,7 +131,7 @@ def test_the_days_count_from_the_first_start_that_misses_a_member(
     assert restarted(disk(effects), start + 3 * DAY + MINUTE)[0].statuses() == {}
 
 
-def test_the_days_of_a_legacy_node_count_from_its_last_frames() -> None:
+def test_three_day_timeout_of_legacy_node_starts_at_last_frame() -> None:
     subject = quiet()
     effects = subject.legacy(1, "p")
     subject.skew = 10 * DAY
@@ -139,7 +142,7 @@ def test_the_days_of_a_legacy_node_count_from_its_last_frames() -> None:
     assert restarted(disk(effects), 13 * DAY + MINUTE)[0].statuses() == {}
 
 
-def test_no_suspicion_ends_in_the_first_ten_seconds_after_a_start() -> None:
+def test_suspicion_does_not_expire_in_first_ten_seconds_after_start() -> None:
     subject, _ = restarted([kept(suspicion("x"))], after=MINUTE - 2_000)
     subject.wait(9)
     assert subject.statuses() == {"x": "suspected"}
@@ -147,23 +150,23 @@ def test_no_suspicion_ends_in_the_first_ten_seconds_after_a_start() -> None:
     assert subject.statuses() == {"x": "lost"}
 
 
-def test_a_node_that_took_the_id_of_a_stored_member_does_not_list_itself() -> None:
+def test_stored_member_with_own_node_id_is_not_listed() -> None:
     assert restarted([kept(suspicion("x"))], 0, node_id="x")[0].statuses() == {}
 
 
-def test_a_stored_member_that_left_long_ago_is_forgotten_at_once() -> None:
+def test_stored_member_that_left_long_ago_is_forgotten_immediately() -> None:
     _, effects = restarted([kept(death(record("x", left=WALL + DAY)))], YEAR)
     assert forgotten(effects) == ["x"]
 
 
-def test_an_overdue_member_that_the_members_file_omits_is_forgotten_at_once() -> None:
+def test_expired_stored_member_missing_from_members_file_is_forgotten_immediately() -> None:
     subject = quiet(started=False)
     subject.skew = YEAR
     subject.node._context.rules = rules(members=frozenset({("a", record("a").node_key)}))
     assert forgotten(subject.handle(Started(WALL, (kept(death("x")),)))) == ["x"]
 
 
-def test_overdue_members_share_their_dials_and_do_not_slow_those_of_the_bootstrap_peer() -> None:
+def test_expired_stored_members_are_dialed_less_often_than_bootstrap_peer() -> None:
     members = [kept(death(f"n{number}")) for number in range(20)]
     subject, effects = restarted(members, YEAR, bootstrap=(BOOTSTRAP,))
     tries = Counter(dials(alone(subject, effects, 300)))

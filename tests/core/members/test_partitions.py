@@ -1,4 +1,4 @@
-"""Verdicts from behind a partition, and a node that hears nobody."""
+"""Network partitions: suspicions that arrive late, and nodes that are cut off from all peers."""
 
 from typing import Any
 
@@ -26,7 +26,7 @@ from tests.support.members import (
 from tests.support.probing import OTHERS, helped, helpers, idle, probing, spoken
 
 FAR = [f"far{number}" for number in range(80)]
-"""So many members that a node has links to few of them."""
+"""Enough members that the cluster is a partial mesh, and a node connects to only a few of them."""
 
 
 def aged(said: Entry, seconds: float) -> Entry:
@@ -39,17 +39,17 @@ def knowing_x() -> Subject:
     return subject
 
 
-# Late verdicts
+# Verdicts that arrive late
 
 
-def test_a_fresh_verdict_is_shown_at_once() -> None:
+def test_recent_suspicion_is_shown_immediately() -> None:
     subject = knowing_x()
     deliver_rows(subject, aged(suspicion("x"), 1.9))
     assert subject.statuses()["x"] == "suspected"
 
 
 @pytest.mark.parametrize("said", [suspicion("x"), death("x")], ids=["suspected", "dead"])
-def test_a_late_verdict_that_is_refuted_is_never_shown(said: Entry) -> None:
+def test_delayed_suspicion_refuted_in_grace_period_is_never_shown(said: Entry) -> None:
     subject = knowing_x()
     effects = deliver_rows(subject, aged(said, 100)) + subject.wait(14)
     effects += deliver_rows(subject, row(later("x"))) + subject.wait(20)
@@ -57,9 +57,7 @@ def test_a_late_verdict_that_is_refuted_is_never_shown(said: Entry) -> None:
 
 
 @pytest.mark.parametrize(("age", "wait"), [(3, 3), (100, 15)])
-def test_a_late_verdict_waits_as_long_as_it_was_under_way_up_to_a_limit(
-    age: int, wait: int
-) -> None:
+def test_grace_period_equals_age_of_suspicion_up_to_fifteen_seconds(age: int, wait: int) -> None:
     subject = knowing_x()
     deliver_rows(subject, aged(suspicion("x"), age))
     assert notices(subject.wait(wait - 0.1)) == []
@@ -67,7 +65,7 @@ def test_a_late_verdict_waits_as_long_as_it_was_under_way_up_to_a_limit(
 
 
 @pytest.mark.parametrize("refutations", [0, 1])
-def test_a_late_verdict_stays_late_when_it_is_forwarded(refutations: int) -> None:
+def test_forwarded_suspicion_keeps_age_and_grace_period(refutations: int) -> None:
     forwarder, subject = knowing_x(), knowing_x()
     forwarder.joined(2, "next")
     said = aged(suspicion(later("x", refutations)), 3)
@@ -77,21 +75,21 @@ def test_a_late_verdict_stays_late_when_it_is_forwarded(refutations: int) -> Non
     assert notices(subject.wait(1.1)) == [(NoticeKind.PEER_SUSPECTED, "x")]
 
 
-def test_our_own_evidence_ends_the_wait() -> None:
+def test_refused_dial_ends_grace_period_of_delayed_suspicion() -> None:
     subject = knowing_x()
     deliver_rows(subject, aged(suspicion("x"), 100))
     subject.handle(DialFailed(endpoint("x"), refused=True))
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_a_late_verdict_makes_no_suspected_member_active() -> None:
+def test_delayed_dead_verdict_gives_suspected_member_no_grace_period() -> None:
     subject = knowing_x()
     deliver_rows(subject, suspicion("x"), aged(death("x"), 100))
     assert subject.statuses()["x"] == "lost"
 
 
 @pytest.mark.parametrize(("silent", "late"), [("", False), ("e", True)])
-def test_a_verdict_is_dated_back_if_a_helper_sends_no_ack(silent: str, late: bool) -> None:
+def test_suspicion_is_backdated_if_probe_helper_sends_no_ack(silent: str, late: bool) -> None:
     subject = helped()
     for name in sorted(OTHERS.keys() - {silent}):
         subject.receive(OTHERS[name], exchange("", "ack"))
@@ -102,7 +100,7 @@ def test_a_verdict_is_dated_back_if_a_helper_sends_no_ack(silent: str, late: boo
 @pytest.mark.parametrize(
     ("refused", "others", "age"), [(True, [], 0), (False, FAR, 3_000), (False, [], 10_000)]
 )
-def test_a_verdict_is_dated_back_if_dials_only_time_out(
+def test_suspicion_is_backdated_if_dials_time_out_instead_of_being_refused(
     refused: bool, others: list[str], age: int
 ) -> None:
     subject = knowing_x()
@@ -112,7 +110,7 @@ def test_a_verdict_is_dated_back_if_dials_only_time_out(
     assert table(subject)["x"]["timestamp"] == WALL - age
 
 
-def test_a_verdict_that_waited_for_the_suspicion_timeout_is_dated_back() -> None:
+def test_suspicion_after_fixed_suspicion_timeout_is_backdated() -> None:
     subject = listening(suspicion_timeout=5.0, suspicion_timeout_is_set=True)
     deliver_rows(subject, row("x"))
     for _ in range(2):
@@ -121,7 +119,7 @@ def test_a_verdict_that_waited_for_the_suspicion_timeout_is_dated_back() -> None
     assert subject.wall - said["timestamp"] >= 3_000
 
 
-def test_a_verdict_is_dated_back_if_a_peer_was_not_asked_for_help() -> None:
+def test_suspicion_is_backdated_if_some_peer_was_not_asked_to_probe() -> None:
     names = "abcdefghijklmnopqrstuvwxyz"
     others = {name: link for link, name in enumerate(names, 1) if name != "a"}
     subject = probing(*names)
@@ -132,7 +130,7 @@ def test_a_verdict_is_dated_back_if_a_peer_was_not_asked_for_help() -> None:
     assert subject.wall - said["timestamp"] >= 3_000
 
 
-def test_a_lost_member_that_returns_is_not_called_unreachable() -> None:
+def test_returning_lost_member_is_not_reported_as_unreachable() -> None:
     subject = knowing_x()
     subject.handle(DialFailed(endpoint("x"), refused=True))
     subject.hear(70, teller=SENDER_LINK)
@@ -141,9 +139,9 @@ def test_a_lost_member_that_returns_is_not_called_unreachable() -> None:
     assert subject.reasons() == ()
 
 
-def test_an_unreachable_member_is_dialed_although_its_link_was_closed_as_surplus() -> None:
+def test_unreachable_member_is_redialed_even_after_connection_closed_as_surplus() -> None:
     subject = helped()
-    # With enough links, the node seldom dials a random member.
+    # Give the node enough connections, so that it rarely dials a random member.
     peers = OTHERS | {f"peer{link}": link for link in range(20, 32)}
     for name in sorted(peers.keys() - OTHERS.keys()):
         subject.joined(peers[name], name)
@@ -156,7 +154,7 @@ def test_an_unreachable_member_is_dialed_although_its_link_was_closed_as_surplus
     assert endpoint("a") in dials(spoken(subject, 11, **peers))
 
 
-# A node that hears nobody
+# Isolation: no peer responds
 
 
 def cut_off(**changes: Any) -> Subject:
@@ -170,7 +168,7 @@ def active(subject: Subject) -> int:
     return subject.node.overview(subject.now).active
 
 
-def test_a_node_that_hears_nobody_lists_nobody_as_active_and_stops_accusing() -> None:
+def test_isolated_node_shows_all_members_as_suspected_and_stops_publishing_suspicions() -> None:
     subject = cut_off()
     subject.wait(2.9)
     assert active(subject) > len(FAR)
@@ -179,7 +177,7 @@ def test_a_node_that_hears_nobody_lists_nobody_as_active_and_stops_accusing() ->
     assert not [each for each in pushed_rows(subject.wait(20)).values() if verdict(each)[1]]
 
 
-def test_one_peer_vouches_for_no_other_member_and_makes_the_node_ask_them() -> None:
+def test_first_response_after_isolation_activates_only_sender_and_triggers_probes() -> None:
     subject = cut_off()
     for url in dials(subject.wait(8)):
         subject.reach(99, url)
@@ -190,7 +188,7 @@ def test_one_peer_vouches_for_no_other_member_and_makes_the_node_ask_them() -> N
     assert 5 <= sum("far" in url for url in dials(subject.wait(1))) <= 12
 
 
-def test_the_isolation_ends_once_six_members_respond() -> None:
+def test_isolation_ends_once_six_members_respond() -> None:
     subject = cut_off()
     subject.wait(8)
     spoken(subject, 0.1, a=1, **OTHERS)
@@ -199,7 +197,7 @@ def test_the_isolation_ends_once_six_members_respond() -> None:
     assert {(NoticeKind.PEER_REFUTED, name) for name in FAR} <= set(notices(effects))
 
 
-def test_after_an_isolation_a_new_record_or_the_lack_of_an_address_is_enough() -> None:
+def test_members_with_new_record_or_no_address_become_active_after_isolation() -> None:
     subject = cut_off()
     deliver_rows(subject, row(record("hidden", gossip_endpoint=None)))
     subject.wait(8)
@@ -208,7 +206,7 @@ def test_after_an_isolation_a_new_record_or_the_lack_of_an_address_is_enough() -
     assert [statuses[name] for name in ("hidden", "far1", "far2")] == [*["active"] * 2, "suspected"]
 
 
-def test_the_end_of_the_isolation_also_clears_the_peers_that_have_not_responded_yet() -> None:
+def test_end_of_isolation_also_reactivates_peers_that_have_not_responded() -> None:
     subject = cut_off()
     subject.wait(8)
     unheard = {member.record.node_id for member in subject.node._table.isolation.unheard()}
@@ -217,7 +215,7 @@ def test_the_end_of_the_isolation_also_clears_the_peers_that_have_not_responded_
     assert {subject.statuses()[name] for name in unheard & set("abcde")} == {"active"}
 
 
-def test_after_an_isolation_an_unreachable_member_need_not_respond_itself() -> None:
+def test_unreachable_member_becomes_active_when_any_peer_responds_after_isolation() -> None:
     subject = cut_off()
     subject.handle(DialFailed(endpoint("far1"), refused=True))
     deliver_rows(subject, row(later("far1")))
@@ -231,11 +229,11 @@ def is_isolated(subject: Subject) -> bool:
     return subject.node._table.isolation.isolated
 
 
-def test_a_node_does_not_start_isolated() -> None:
+def test_new_node_is_not_isolated() -> None:
     assert not is_isolated(probing())
 
 
-def test_the_isolation_lasts_until_no_member_is_left_unheard() -> None:
+def test_isolated_flag_stays_set_until_all_members_are_reactivated() -> None:
     subject = cut_off()
     subject.wait(8)
     spoken(subject, 1, a=1, **OTHERS)
@@ -245,7 +243,7 @@ def test_the_isolation_lasts_until_no_member_is_left_unheard() -> None:
     assert not is_isolated(subject)
 
 
-def test_a_node_that_accused_its_only_peer_is_isolated_until_that_responds() -> None:
+def test_node_that_suspects_only_peer_is_isolated_until_peer_responds() -> None:
     subject = probing("a")
     subject.wait(2)
     subject.lose(1)
@@ -259,7 +257,7 @@ def test_a_node_that_accused_its_only_peer_is_isolated_until_that_responds() -> 
 
 
 @pytest.mark.parametrize(("silence", "status"), [(5.9, "active"), (6.1, "suspected")])
-def test_isolation_takes_three_probe_periods(silence: float, status: str) -> None:
+def test_isolation_begins_after_three_silent_probe_periods(silence: float, status: str) -> None:
     subject = probing("a", probe_interval=2.0)
     deliver_rows(subject, row("x"))
     subject.lose(1)
@@ -268,7 +266,7 @@ def test_isolation_takes_three_probe_periods(silence: float, status: str) -> Non
     assert subject.statuses()["x"] == status
 
 
-def test_the_silence_of_a_peer_that_was_not_pinged_isolates_no_node() -> None:
+def test_silent_peer_that_was_never_pinged_does_not_cause_isolation() -> None:
     subject = idle("a")
     deliver_rows(subject, row("x"))
     subject.wait(4)
@@ -276,7 +274,7 @@ def test_the_silence_of_a_peer_that_was_not_pinged_isolates_no_node() -> None:
     assert subject.statuses() == {"a": "active", "x": "suspected"}
 
 
-def test_an_unheard_member_that_others_suspect_does_not_prolong_the_isolation() -> None:
+def test_member_suspected_by_other_nodes_does_not_prolong_isolation() -> None:
     subject = probing("a")
     deliver_rows(subject, row("x"), row("y"))
     subject.wait(8)
@@ -292,25 +290,25 @@ def rounds(effects: list[Effect], link: int | None = None) -> int:
     return sum(frame["data"].get("x") == "round" for frame in sent(effects, link))
 
 
-def test_rounds_go_to_the_peers_that_respond() -> None:
+def test_gossip_rounds_prefer_responsive_peers() -> None:
     subject = cut_off(interval=1.0, fanout=1)
     spoken(subject, 20, a=1)
     assert rounds(spoken(subject, 10, a=1), 1) == 10
 
 
-def test_rounds_go_on_if_no_peer_responds() -> None:
+def test_gossip_rounds_continue_if_no_peer_responds() -> None:
     subject = cut_off(interval=1.0, fanout=1)
     subject.wait(120)
     assert rounds(subject.wait(10)) == 10
 
 
-def test_a_node_that_hears_one_peer_is_not_isolated() -> None:
+def test_node_with_one_responsive_peer_is_not_isolated() -> None:
     subject = cut_off()
     spoken(subject, 20, a=1)
     assert active(subject) == len(FAR) + 1
 
 
-def test_a_node_is_not_isolated_before_a_set_timeout_not_even_by_a_refused_dial() -> None:
+def test_isolation_waits_for_fixed_suspicion_timeout_even_after_refused_dial() -> None:
     subject = cut_off(suspicion_timeout=30.0, suspicion_timeout_is_set=True)
     subject.wait(28)
     subject.handle(DialFailed(endpoint(FAR[0]), refused=True))
@@ -319,16 +317,16 @@ def test_a_node_is_not_isolated_before_a_set_timeout_not_even_by_a_refused_dial(
     assert active(subject) == 0
 
 
-def test_an_isolated_node_dials_other_members_than_its_peers() -> None:
+def test_isolated_node_dials_members_other_than_current_peers() -> None:
     subject = cut_off()
     subject.wait(8)
     assert {endpoint(name) for name in FAR} & set(dials(subject.wait(300)))
 
 
-# A minority
+# Detecting the minority side of a partition
 
 
-def test_members_that_were_lost_long_ago_make_no_minority() -> None:
+def test_members_lost_long_ago_do_not_cause_minority_status() -> None:
     subject = listening()
     deliver_rows(subject, death("x"), death("y"))
     assert subject.node._table.in_minority()
@@ -337,7 +335,7 @@ def test_members_that_were_lost_long_ago_make_no_minority() -> None:
     assert not subject.node._table.in_minority()
 
 
-def test_links_to_suspected_peers_do_not_hide_that_a_node_is_stranded() -> None:
+def test_connections_to_suspected_peers_do_not_prevent_minority_status() -> None:
     subject = probing(*"abcdefg")
     deliver_rows(subject, *map(row, FAR), *(suspicion(f"x{number}") for number in range(12)))
     assert not subject.node._table.in_minority()
@@ -345,7 +343,7 @@ def test_links_to_suspected_peers_do_not_hide_that_a_node_is_stranded() -> None:
     assert subject.node._table.in_minority()
 
 
-def test_an_isolated_node_does_not_suspect_a_legacy_node_that_replaces_a_silent_peer() -> None:
+def test_isolated_node_does_not_suspect_legacy_node_that_replaces_silent_peer() -> None:
     subject = probing(*"abc")
     subject.wait(9)
     assert is_isolated(subject)
@@ -354,7 +352,7 @@ def test_an_isolated_node_does_not_suspect_a_legacy_node_that_replaces_a_silent_
     assert subject.statuses()["a"] == "active"
 
 
-def test_a_member_has_the_whole_time_to_refute_a_second_late_verdict() -> None:
+def test_second_delayed_suspicion_after_refutation_gets_full_grace_period() -> None:
     subject = knowing_x()
     deliver_rows(subject, replace(suspicion("x"), timestamp=subject.wall - 5_000))
     deliver_rows(subject, replace(row(later("x")), timestamp=subject.wall - 5_000))
@@ -364,7 +362,7 @@ def test_a_member_has_the_whole_time_to_refute_a_second_late_verdict() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_an_isolated_node_dials_few_members_while_nobody_responds() -> None:
+def test_isolated_node_dials_at_low_rate_while_nobody_responds() -> None:
     subject = cut_off()
     for url in dials(subject.wait(8)):
         subject.reach(99, url)
@@ -372,13 +370,13 @@ def test_an_isolated_node_dials_few_members_while_nobody_responds() -> None:
     assert sum("far" in url for url in dials(subject.wait(2))) <= 2
 
 
-def test_a_node_that_hears_its_peer_does_not_dial_whom_others_suspect() -> None:
+def test_node_with_responsive_peer_does_not_dial_members_suspected_by_others() -> None:
     subject = probing("a")
     deliver_rows(subject, suspicion("x"))
     assert not dials(spoken(subject, 50, a=1))
 
 
-def test_a_node_of_a_sparse_cluster_sends_no_rounds_to_a_suspected_peer() -> None:
+def test_node_in_partial_mesh_sends_no_gossip_rounds_to_suspected_peer() -> None:
     subject = cut_off(interval=1.0)
     spoken(subject, 8, **OTHERS)
     assert subject.statuses()["a"] == "suspected"
@@ -386,7 +384,7 @@ def test_a_node_of_a_sparse_cluster_sends_no_rounds_to_a_suspected_peer() -> Non
     assert ["round" in kinds(effects, link) for link in (1, 2)] == [False, True]
 
 
-def test_an_ack_about_a_third_member_does_not_count_as_the_answer_of_a_helper() -> None:
+def test_ack_for_different_target_does_not_count_as_helper_acknowledgement() -> None:
     subject = helped()
     for link in OTHERS.values():
         subject.receive(link, exchange("", "ack", target="other"))

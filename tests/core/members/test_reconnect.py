@@ -33,39 +33,40 @@ def names(count: int) -> list[str]:
 
 
 def among(count: int, **changes: Any) -> tuple[Subject, list[Effect]]:
-    """A node that heard of `count` members from its first peer, and the effects of that."""
+    """Return a node that learned of `count` members from its first peer, and its effects."""
     subject = listening(**changes)
     return subject, deliver_rows(subject, *map(row, names(count))) + subject.wait(1.0)
 
 
 def crowded(count: int, **changes: Any) -> Subject:
-    """A node that `count` members are linked to."""
+    """Return a node that is connected to `count` members."""
     subject = quiet(**changes)
     for link, name in enumerate(names(count), 1):
         subject.joined(link, name)
     return subject
 
 
-# How many links
+# Number of connections
 
 
 @pytest.mark.parametrize("others", [1, 5, OLDER_MESH_DEGREE - 1])
-def test_a_newcomer_dials_every_member_of_a_cluster_of_some_thirty(others: int) -> None:
+def test_new_node_dials_every_member_of_small_cluster(others: int) -> None:
     _, effects = among(others)
     assert sorted(dials(effects)) == sorted(map(endpoint, names(others)))
 
 
-def test_a_newcomer_dials_a_dozen_random_members_of_a_larger_cluster() -> None:
+def test_new_node_dials_about_twelve_random_members_of_large_cluster() -> None:
     chosen = []
     for seed in (1, 2):
         subject, effects = among(OLDER_MESH_DEGREE + 20, seed=seed)
         chosen.append(set(dials(effects + subject.wait(8.0))))
-        # The link to its first peer completes the dozen. One or two more are dialed by chance.
+        # The existing connection to the first peer counts towards the twelve. Random dials can add
+        # one or two more.
         assert SPARSE_DEGREE - 1 <= len(chosen[-1]) <= SPARSE_DEGREE + 1
     assert chosen[0] != chosen[1]
 
 
-def test_a_node_with_too_many_links_closes_some_and_does_not_redial_them() -> None:
+def test_surplus_connections_are_closed_and_not_redialed() -> None:
     subject = crowded(OLDER_MESH_DEGREE + SLACK + 11)
     effects = subject.wait(20.0)
     assert set(closed(effects).values()) == {4430}
@@ -76,14 +77,14 @@ def test_a_node_with_too_many_links_closes_some_and_does_not_redial_them() -> No
     assert set(subject.statuses().values()) == {"active"}
 
 
-def test_a_node_at_its_link_limit_closes_no_link() -> None:
+def test_no_connections_are_closed_at_full_mesh_limit_plus_slack() -> None:
     assert closed(crowded(OLDER_MESH_DEGREE + SLACK).wait(25.0)) == {}
 
 
 # Redials
 
 
-def test_a_link_that_keeps_breaking_is_redialed_with_growing_delays() -> None:
+def test_repeatedly_breaking_connection_is_redialed_with_backoff() -> None:
     subject, waits = listening(), []
     subject.joined(2, "x")
     for link in range(3, 20):
@@ -97,14 +98,14 @@ def test_a_link_that_keeps_breaking_is_redialed_with_growing_delays() -> None:
     assert max(waits[-8:]) >= 1.0
 
 
-def test_a_broken_link_is_not_redialed_if_a_second_one_is_open() -> None:
+def test_broken_connection_is_not_redialed_if_second_connection_is_open() -> None:
     subject = listening()
     for link in (2, 3):
         subject.joined(link, "x")
     assert dials(subject.lose(2) + subject.wait(5.0)) == []
 
 
-def test_a_newcomer_dials_its_only_peer_again_that_soon_made_room_for_others() -> None:
+def test_new_node_redials_only_peer_that_closed_connection_as_surplus() -> None:
     subject = quiet()
     subject.joined(1, "x")
     assert dials(subject.lose(1, CloseCode.ENOUGH) + subject.wait(1.1)) == [endpoint("x")]
@@ -114,7 +115,7 @@ def test_a_newcomer_dials_its_only_peer_again_that_soon_made_room_for_others() -
     ("code", "status"),
     [(CloseCode.ENOUGH, "active"), (CloseCode.TOO_MANY, "active"), (None, "suspected")],
 )
-def test_a_member_that_says_before_its_join_that_it_is_full_is_alive(code, status):
+def test_member_that_rejects_connection_as_full_is_not_suspected(code, status):
     subject = listening()
     subject.joined(2, "x")
     assert endpoint("x") in dials(subject.lose(2) + subject.wait(1.0))
@@ -123,7 +124,7 @@ def test_a_member_that_says_before_its_join_that_it_is_full_is_alive(code, statu
     assert subject.statuses()["x"] == status
 
 
-def test_a_silent_member_is_dialed_again_and_again() -> None:
+def test_suspected_member_is_redialed_repeatedly() -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.lose(2)
@@ -134,22 +135,22 @@ def test_a_silent_member_is_dialed_again_and_again() -> None:
             tries += 1
             subject.handle(DialFailed(endpoint("x"), refused=True))
         effects = subject.wait(0.1)
-    # One of the two other members dials it each second.
+    # The node keeps retrying, with backoff, for the whole minute.
     assert 15 < tries < 60
 
 
-def test_a_member_is_redialed_at_its_latest_address() -> None:
+def test_member_is_redialed_at_latest_address() -> None:
     subject = listening()
     subject.joined(2, "x")
     deliver_rows(subject, row(later("x", gossip_endpoint=MOVED)))
     assert dials(subject.lose(2) + subject.wait(0.1)) == [MOVED]
 
 
-def test_a_loopback_address_is_dialed_only_if_a_loopback_peer_named_it() -> None:
+def test_loopback_address_is_dialed_only_if_learned_from_loopback_peer() -> None:
     local = record("x", gossip_endpoint="ws://localhost:3002/ws")
     effects = deliver_rows(listening(), row(local))
     assert dials(effects) == []
-    # The next start would dial it.
+    # The address must not be stored, or the node would dial it after a restart.
     assert not any(isinstance(effect, StorePeer) for effect in effects)
     subject = quiet()
     subject.accept(SENDER_LINK, loopback=True)
@@ -159,13 +160,13 @@ def test_a_loopback_address_is_dialed_only_if_a_loopback_peer_named_it() -> None
     ]
 
 
-def test_an_active_but_unreachable_member_is_dialed_every_ten_seconds() -> None:
+def test_active_but_unreachable_member_is_dialed_about_every_ten_seconds() -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.lose(2)
     subject.wait(0.1)
     subject.handle(DialFailed(endpoint("x"), refused=True))
-    # Others reach it, so that it could refute the suspicion.
+    # The member refutes the suspicion through other nodes, which can still reach it.
     deliver_rows(subject, row(later("x")))
     tries = 0
     for _ in range(600):
@@ -176,10 +177,10 @@ def test_an_active_but_unreachable_member_is_dialed_every_ten_seconds() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_ten_unreachable_members_are_dialed_every_ten_seconds() -> None:
+def test_ten_unreachable_members_are_each_dialed_about_every_ten_seconds() -> None:
     subject, effects = among(10)
     for refutation in range(2):
-        # It refutes the suspicion that follows, so others reach it.
+        # Each member refutes the resulting suspicion, which shows that other nodes can reach it.
         for url in dials(effects):
             subject.handle(DialFailed(url, refused=True))
         effects = deliver_rows(subject, *(row(later(name, 1 + refutation)) for name in names(10)))
@@ -195,14 +196,14 @@ def test_ten_unreachable_members_are_dialed_every_ten_seconds() -> None:
     assert 40 <= tries.total() / 10 <= 90
 
 
-def test_health_names_the_address_of_an_active_but_unreachable_member() -> None:
+def test_health_reports_address_of_active_but_unreachable_member() -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.lose(2)
     subject.wait(0.1)
     subject.handle(DialFailed(endpoint("x"), refused=True))
     assert subject.reasons() == ()
-    # It refutes the suspicion, so others reach it.
+    # The member refutes the suspicion, which shows that other nodes can reach it.
     deliver_rows(subject, row(later("x")))
     assert subject.reasons() == (f"unreachable: {endpoint('x')}: members that others see",)
 
@@ -210,17 +211,17 @@ def test_health_names_the_address_of_an_active_but_unreachable_member() -> None:
 # Random dials
 
 
-def test_members_without_a_link_to_this_node_are_dialed_now_and_then() -> None:
-    """So every member is watched, however large the cluster."""
+def test_unconnected_members_are_dialed_periodically_at_random() -> None:
+    """This ensures that every member is monitored, however large the cluster is."""
     subject = crowded(SPARSE_DEGREE)
     deliver_rows(subject, *(row(f"far{number}") for number in range(OLDER_MESH_DEGREE)), link=1)
     subject.wait(5.0)
     dialed = dials(subject.wait(600.0))
-    # One about every half minute.
+    # The node makes about one random dial every 30 seconds.
     assert 10 <= len(dialed) <= 41
 
 
-def test_a_member_that_refuses_a_random_dial_is_suspected() -> None:
+def test_member_that_refuses_random_dial_is_suspected() -> None:
     subject = crowded(SPARSE_DEGREE)
     deliver_rows(
         subject, *(row(record(f"far{number}")) for number in range(OLDER_MESH_DEGREE)), link=1
@@ -237,7 +238,7 @@ def test_a_member_that_refuses_a_random_dial_is_suspected() -> None:
 # Lost members
 
 
-def test_the_whole_cluster_together_dials_a_lost_member_once_a_second() -> None:
+def test_lost_members_are_dialed_about_once_per_second_across_whole_cluster() -> None:
     subject = crowded(9)
     deliver_rows(subject, *(death(f"lost{number}") for number in range(5)), link=1)
     effects: list[Effect] = []
@@ -246,12 +247,12 @@ def test_the_whole_cluster_together_dials_a_lost_member_once_a_second() -> None:
         for url in dials(now):
             subject.handle(DialFailed(url, refused=True))
         effects += now
-    # This node is one of ten.
+    # This node is one of ten, so it makes about a tenth of the cluster's 300 dials.
     assert 15 <= len(dials(effects)) <= 50
     assert set(dials(effects)) == {endpoint(f"lost{number}") for number in range(5)}
 
 
-def test_a_lost_member_that_answers_is_active_again() -> None:
+def test_lost_member_becomes_active_after_successful_dial() -> None:
     subject = listening()
     deliver_rows(subject, death("x"))
     effects: list[Effect] = []
@@ -266,35 +267,35 @@ def test_a_lost_member_that_answers_is_active_again() -> None:
 # Bootstrap
 
 
-def test_bootstrap_peers_are_dialed_for_ever() -> None:
+def test_failing_bootstrap_peer_is_retried_indefinitely() -> None:
     subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
     effects = subject.handle(Started(**STARTED))
     for _ in range(20):
         assert dials(effects) == [BOOTSTRAP]
         effects = subject.handle(DialFailed(BOOTSTRAP, refused=True))
         assert dials(effects) == []
-        # Alone, it never waits longer than five seconds.
+        # A node without peers never waits more than five seconds between attempts.
         waited = subject.monotonic
         while not dials(effects):
             effects = subject.wait(0.25)
         assert subject.monotonic - waited <= 5.25
 
 
-def test_health_and_the_log_say_why_a_bootstrap_peer_cannot_be_joined() -> None:
+def test_health_and_log_report_why_bootstrap_peer_failed() -> None:
     subject = bootstrapped()
     failure = DialFailed(BOOTSTRAP, refused=True, detail="connection refused")
     assert notices(subject.handle(failure)) == [(NoticeKind.BOOTSTRAP_SILENT, BOOTSTRAP)]
     [reason] = subject.node.overview(subject.now).reasons
     assert reason == f"bootstrap: nobody to join at {BOOTSTRAP} (connection refused)"
     subject.wait(5.0)
-    # The log names each cause once.
+    # Each distinct cause is logged only once.
     assert notices(subject.handle(failure)) == []
     subject.joined(1, "a")
     assert subject.node.overview(subject.now).reasons == ()
 
 
-def test_a_bootstrap_name_of_several_nodes_is_dialed_again_for_the_others() -> None:
-    """A headless service, or a balancer: each dial may lead to another node."""
+def test_bootstrap_url_shared_by_several_nodes_is_redialed_to_find_others() -> None:
+    """With a headless service or a load balancer, each dial may reach a different node."""
     subject = bootstrapped(heartbeat_interval=1e6, suspicion_timeout=1e6)
     subject.reach(1, BOOTSTRAP)
     subject.receive(1, join("a"))
@@ -305,7 +306,7 @@ def test_a_bootstrap_name_of_several_nodes_is_dialed_again_for_the_others() -> N
     assert subject.statuses() == {"a": "active", "b": "active"}
 
 
-def test_a_bootstrap_peer_is_not_dialed_while_it_is_linked() -> None:
+def test_bootstrap_peer_is_not_dialed_while_connected() -> None:
     subject = bootstrapped(heartbeat_interval=1e6, suspicion_timeout=1e6)
     subject.reach(1, BOOTSTRAP)
     subject.receive(1, join("boot", gossip_endpoint=BOOTSTRAP))
@@ -316,21 +317,21 @@ def test_a_bootstrap_peer_is_not_dialed_while_it_is_linked() -> None:
 # After a restart
 
 
-def test_a_restarted_node_dials_the_stored_addresses_of_members() -> None:
+def test_restarted_node_dials_stored_member_addresses() -> None:
     subject = Subject(started=False)
     effects = subject.handle(Started(**STARTED, peers=(record("a"), record("b"))))
     assert sorted(dials(effects)) == [endpoint("a"), endpoint("b")]
     assert subject.statuses() == {"a": "lost", "b": "lost"}
 
 
-def test_many_stored_addresses_do_not_delay_those_that_a_peer_names() -> None:
+def test_many_stored_addresses_do_not_delay_dialing_address_learned_from_peer() -> None:
     subject = Subject(started=False)
     subject.handle(Started(**STARTED, peers=tuple(map(record, names(200)))))
     subject.legacy(1, "p")
     assert dials(subject.receive(1, frames.names("p", ["x"]))) == [endpoint("x")]
 
 
-def test_a_member_is_stored_when_it_joins_and_forgotten_after_it_left() -> None:
+def test_member_is_stored_on_join_and_forgotten_after_leaving() -> None:
     subject = quiet()
     assert "x" in remembered(subject.joined(1, "x"))
     effects = deliver_rows(subject, row(later("x", left=WALL + GONE)))
@@ -339,7 +340,7 @@ def test_a_member_is_stored_when_it_joins_and_forgotten_after_it_left() -> None:
 
 
 @pytest.mark.parametrize(("is_set", "status"), [(True, "suspected"), (False, "active")])
-def test_a_set_timeout_does_not_wait_for_dials_to_a_silent_legacy_node(
+def test_fixed_suspicion_timeout_suspects_silent_legacy_node_without_waiting_for_dials(
     is_set: bool, status: str
 ) -> None:
     subject = Subject(suspicion_timeout_is_set=is_set)
@@ -350,11 +351,13 @@ def test_a_set_timeout_does_not_wait_for_dials_to_a_silent_legacy_node(
     assert subject.statuses() == {"p": status}
 
 
-# Rare cases of dials
+# Edge cases of connection attempts
 
 
 @pytest.mark.parametrize(("own", "prunes"), [(endpoint("me"), False), (None, True)])
-def test_only_a_hidden_node_prunes_its_links_to_hidden_members(own, prunes) -> None:
+def test_connections_to_members_without_endpoint_are_pruned_only_by_node_without_one(
+    own, prunes
+) -> None:
     subject = quiet(gossip_endpoint=own)
     for link, name in enumerate(names(50), 1):
         subject.joined(link, name, gossip_endpoint=None)
@@ -362,7 +365,9 @@ def test_only_a_hidden_node_prunes_its_links_to_hidden_members(own, prunes) -> N
 
 
 @pytest.mark.parametrize(("members", "least", "most"), [(1, 50, 200), (20, 5, 20)])
-def test_the_members_share_the_dials_of_a_silent_bootstrap_peer(members, least, most) -> None:
+def test_retry_rate_for_failing_bootstrap_peer_decreases_with_cluster_size(
+    members, least, most
+) -> None:
     subject, tries, dialing = crowded(members, bootstrap=(BOOTSTRAP,)), 0, True
     for _ in range(200):
         if dialing:
@@ -372,13 +377,13 @@ def test_the_members_share_the_dials_of_a_silent_bootstrap_peer(members, least, 
     assert least <= tries <= most
 
 
-def test_the_log_repeats_why_a_dial_failed() -> None:
+def test_log_includes_error_detail_of_failed_bootstrap_dial() -> None:
     effects = bootstrapped().handle(DialFailed(BOOTSTRAP, refused=False, detail="no such name"))
     assert [it.detail for it in effects if isinstance(it, Notice)] == ["no such name; retrying"]
 
 
 @pytest.mark.parametrize(("unlinked", "starting"), [(0, False), (1, True), (80, False)])
-def test_the_start_waits_for_a_link_to_each_member_of_a_full_mesh(unlinked, starting) -> None:
+def test_startup_waits_for_connection_to_every_member_of_full_mesh(unlinked, starting) -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     subject.receive(1, join("seed"))
@@ -387,20 +392,20 @@ def test_the_start_waits_for_a_link_to_each_member_of_a_full_mesh(unlinked, star
     assert subject.node.starting == starting
 
 
-def test_the_start_waits_for_the_first_dial_of_a_stored_member() -> None:
+def test_startup_waits_for_first_dial_to_stored_member() -> None:
     subject = quiet(started=False)
     subject.handle(Started(WALL, (record("x"),)))
     subject.wait(0.5)
     assert subject.node.starting
 
 
-def test_a_connection_of_a_stranger_does_not_count_as_a_dial() -> None:
+def test_incoming_connection_before_join_does_not_count_as_pending_dial() -> None:
     subject = listening()
     subject.accept(2)
     assert dials(deliver_rows(subject, row("x")) + subject.wait(1.0)) == [endpoint("x")]
 
 
-def test_a_linked_member_that_refused_a_second_link_is_suspected_when_it_fails() -> None:
+def test_member_that_refused_second_connection_is_still_suspected_after_failing() -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.reach(3, endpoint("x"))
@@ -410,7 +415,7 @@ def test_a_linked_member_that_refused_a_second_link_is_suspected_when_it_fails()
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_a_search_does_not_dial_a_bootstrap_peer_again_that_is_slow_to_join() -> None:
+def test_searching_node_does_not_redial_bootstrap_peer_while_awaiting_join() -> None:
     subject = bootstrapped(started=False)
     subject.handle(Started(WALL, sync_status=NEW))
     subject.reach(1, BOOTSTRAP)

@@ -1,4 +1,4 @@
-"""A node refutes what others publish about it by a later record of its own."""
+"""A node refutes other nodes' verdicts about it by publishing a newer record."""
 
 from itertools import pairwise
 from typing import Any
@@ -37,7 +37,7 @@ def twin(subject: Subject, by: int = 1, **changes: Any) -> Entry:
 
 
 def reasons(subject: Subject) -> list[str]:
-    """The health reasons about the id."""
+    """Return the health warnings about a duplicate node ID."""
     all_reasons = subject.node.overview(subject.now).reasons
     return [reason for reason in all_reasons if reason.startswith("identity")]
 
@@ -46,7 +46,7 @@ def reasons(subject: Subject) -> list[str]:
 
 
 @pytest.mark.parametrize("said", [SUSPECTED, DEAD, FORGOTTEN])
-def test_a_node_refutes_a_verdict_at_once_with_its_next_incarnation(said: int) -> None:
+def test_verdict_is_refuted_immediately_with_next_incarnation(said: int) -> None:
     subject = listening()
     effects = accuse(subject, said) + subject.wait(0.1)
     assert verdict(pushed_rows(effects, SENDER_LINK)[ME]) == (WALL + 1, 0)
@@ -54,12 +54,12 @@ def test_a_node_refutes_a_verdict_at_once_with_its_next_incarnation(said: int) -
     assert subject.node.stats.refutations == 1
 
 
-def test_a_refutation_is_sent_without_the_record_that_the_others_have() -> None:
+def test_refutation_is_sent_as_delta_without_record() -> None:
     subject, other = listening(), listening(node_id="other")
     whole = own_row(subject)
     short = pushed_rows(accuse(subject) + subject.wait(0.1), SENDER_LINK)[ME]
     assert len(short["value"]) == SIGNATURE
-    # A node that lacks the record drops the row.
+    # A node that doesn't have the record drops the delta.
     other.receive(SENDER_LINK, exchange("", "rows", entries=[short]))
     assert ME not in other.statuses()
     other.receive(SENDER_LINK, exchange("", "rows", entries=[whole]))
@@ -67,14 +67,14 @@ def test_a_refutation_is_sent_without_the_record_that_the_others_have() -> None:
     assert other.record(ME).incarnation == subject.own().incarnation
 
 
-def test_a_refutation_has_a_later_incarnation_than_the_suspicion() -> None:
+def test_refutation_has_higher_incarnation_than_suspicion() -> None:
     subject = listening()
     deliver_rows(subject, suspicion(record(ME, incarnation=WALL + 1_000)))
     assert subject.own().incarnation == WALL + 1_001
 
 
-def test_nobody_can_use_up_the_incarnations_of_a_node() -> None:
-    """Its later records would be invalid, so it could never join again."""
+def test_row_with_incarnation_near_maximum_is_rejected() -> None:
+    """Otherwise, the node's next record would be invalid, and it could never join again."""
     subject, greatest = listening(), (2**53 - 1) // 4
     deliver_rows(
         subject, twin(subject, greatest - WALL), suspicion(record("x", incarnation=greatest))
@@ -83,7 +83,7 @@ def test_nobody_can_use_up_the_incarnations_of_a_node() -> None:
     assert subject.statuses() == {"teller": "active"}
 
 
-def test_a_verdict_on_an_earlier_incarnation_is_ignored() -> None:
+def test_verdict_about_earlier_incarnation_is_ignored() -> None:
     subject = listening()
     accuse(subject)
     deliver_rows(subject, suspicion(ME), death(ME), row(ME))
@@ -91,7 +91,7 @@ def test_a_verdict_on_an_earlier_incarnation_is_ignored() -> None:
     assert subject.own().incarnation == WALL + 1
 
 
-def test_a_node_refutes_at_most_once_a_second() -> None:
+def test_node_refutes_at_most_once_per_second() -> None:
     subject = listening()
     for _ in range(100):
         accuse(subject)
@@ -101,20 +101,20 @@ def test_a_node_refutes_at_most_once_a_second() -> None:
     assert subject.own().incarnation == WALL + 2
 
 
-def test_another_node_with_our_id_that_leaves_again_and_again_costs_no_more() -> None:
+def test_repeated_leaves_by_node_with_duplicate_id_do_not_bypass_refutation_rate_limit() -> None:
     subject = listening()
     for _ in range(100):
         deliver_rows(subject, twin(subject, left=subject.wall + 60_000))
     assert subject.node.stats.refutations == 1
 
 
-def test_a_stopping_node_refutes_nothing() -> None:
+def test_stopping_node_does_not_refute_suspicion() -> None:
     subject = listening()
     subject.handle(StopRequested())
     assert deliver_rows(subject, suspicion(record(ME, incarnation=WALL + 9))) == []
 
 
-def test_a_joining_member_learns_of_a_suspicion_and_can_refute_it() -> None:
+def test_suspected_member_is_sent_suspicion_on_join() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x"))
     effects = subject.joined(2, "x") + subject.wait(0.1)
@@ -122,11 +122,11 @@ def test_a_joining_member_learns_of_a_suspicion_and_can_refute_it() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-# A restart
+# Restarts
 
 
-def test_a_node_that_lost_its_store_continues_above_its_old_incarnation() -> None:
-    """The old row names the address of this node, so no other node with its id is reported."""
+def test_node_that_lost_database_continues_above_old_incarnation() -> None:
+    """The old row has this node's address, and no duplicate ID is reported."""
     subject = listening()
     effects = deliver_rows(
         subject, twin(subject, by=50, gossip_endpoint=subject.own().gossip_endpoint)
@@ -136,30 +136,30 @@ def test_a_node_that_lost_its_store_continues_above_its_old_incarnation() -> Non
     assert reasons(subject) == []
 
 
-def test_the_first_incarnation_after_a_start_comes_from_the_store() -> None:
+def test_first_incarnation_comes_from_started_event() -> None:
     subject = Subject(started=False)
     subject.handle(Started(incarnation=7))
     subject.joined(SENDER_LINK, "a")
     assert verdict(own_row(subject)) == (7, 0)
 
 
-# Another node with this id
+# Duplicate node IDs
 
 
 def outdone(subject: Subject) -> list[Effect]:
-    """Another node uses this id, and refutes what this one says."""
+    """Simulate another node with the same ID, which replaces this node's row twice."""
     deliver_rows(subject, twin(subject))
     return deliver_rows(subject, twin(subject))
 
 
-def test_health_and_the_log_name_another_node_with_the_same_id() -> None:
+def test_health_and_log_report_duplicate_node_id() -> None:
     subject = listening()
     effects = outdone(subject)
     assert notices(effects) == [(NoticeKind.ID_TAKEN, MOVED)]
     assert reasons(subject) == [f"identity: another node uses this node's id, at {MOVED}"]
 
 
-def test_two_nodes_with_one_id_refute_each_other_with_growing_delays() -> None:
+def test_nodes_with_duplicate_id_refute_each_other_with_backoff() -> None:
     subject = listening()
     outdone(subject)
     moments = []
@@ -171,16 +171,16 @@ def test_two_nodes_with_one_id_refute_each_other_with_growing_delays() -> None:
         deliver_rows(subject, twin(subject))
     waits = [after - before for before, after in pairwise(moments)]
     assert waits == sorted(waits)
-    # At most a quarter of the time after which a suspected member is lost.
+    # The delay is capped at a quarter of `cleanup_timeout`, which is one minute.
     assert 14 <= waits[-1] <= 16
 
 
-def test_health_drops_the_other_node_five_minutes_after_it_left() -> None:
+def test_duplicate_id_warning_clears_five_minutes_after_other_node_leaves() -> None:
     subject = listening()
     outdone(subject)
     gone = twin(subject, by=5, left=subject.wall + 60_000)
     deliver_rows(subject, gone)
-    # It may refute again after a second, and does so with the next tick.
+    # The other node's departure resets the backoff, so this node soon refutes the row.
     subject.wait(2.1)
     assert subject.own().incarnation > gone.version // 4
     assert reasons(subject)
@@ -188,7 +188,7 @@ def test_health_drops_the_other_node_five_minutes_after_it_left() -> None:
     assert reasons(subject) == []
 
 
-def test_a_node_that_joins_with_our_id_is_disconnected_and_reported() -> None:
+def test_node_joining_with_duplicate_id_is_disconnected_and_reported() -> None:
     subject = listening()
     subject.accept(2)
     effects = subject.receive(2, join(ME, gossip_endpoint=MOVED))
@@ -197,7 +197,7 @@ def test_a_node_that_joins_with_our_id_is_disconnected_and_reported() -> None:
     assert ME not in subject.statuses()
 
 
-def test_other_nodes_cannot_change_our_own_row() -> None:
+def test_own_row_is_never_overwritten_by_other_nodes() -> None:
     subject = listening()
     key = subject.own().node_key
     deliver_rows(subject, twin(subject))

@@ -1,4 +1,4 @@
-"""Links on which long frames, or many, keep pings from passing."""
+"""Slow connections, on which large frames or streams of frames delay pings."""
 
 import pytest
 
@@ -14,7 +14,7 @@ from tests.support.probing import spoken
 
 
 def linked(*peers: str) -> Subject:
-    """A node that probes its peers, on links 1, 2 …"""
+    """Return a node with probing enabled, connected to these peers on links 1, 2 and so on."""
     subject = Subject(probe_interval=1.0)
     for link, peer in enumerate(peers, 1):
         subject.joined(link, peer, heartbeat=10_000)
@@ -27,7 +27,9 @@ def until_pinged(subject: Subject, link: int) -> None:
 
 
 @pytest.mark.parametrize(("follows", "waits"), [(40_000, 10), (2**50, 64)])
-def test_an_announced_frame_excuses_silence_for_a_bounded_time(follows: int, waits: int) -> None:
+def test_announced_large_frame_postpones_suspicion_for_bounded_time(
+    follows: int, waits: int
+) -> None:
     subject = linked("a")
     subject.receive(1, exchange("a", "ack", follows=follows))
     effects = subject.wait(waits - 0.1)
@@ -36,7 +38,7 @@ def test_an_announced_frame_excuses_silence_for_a_bounded_time(follows: int, wai
     assert closed(effects) or subject.statuses() == {"a": "suspected"}
 
 
-def test_the_next_frame_ends_the_excuse() -> None:
+def test_extra_time_for_announced_frame_ends_when_next_frame_arrives() -> None:
     subject = linked("a")
     subject.receive(1, exchange("a", "ack", follows=200_000))
     subject.receive(1, exchange("a", "ping"))
@@ -44,7 +46,7 @@ def test_the_next_frame_ends_the_excuse() -> None:
     assert subject.statuses() == {"a": "suspected"}
 
 
-def test_a_long_frame_of_ours_gives_other_peers_more_time_but_not_much() -> None:
+def test_sending_large_frame_briefly_extends_probe_timeout_for_other_peers() -> None:
     subject = linked("a", "b")
     effects: list[Effect] = []
     for seconds in 5, 4:
@@ -56,7 +58,7 @@ def test_a_long_frame_of_ours_gives_other_peers_more_time_but_not_much() -> None
 
 
 @pytest.mark.parametrize("full", [True, False])
-def test_a_stream_makes_the_line_busy_only_if_it_holds_up_a_ping(full: bool) -> None:
+def test_stream_triggers_busy_acks_only_if_ping_is_delayed(full: bool) -> None:
     subject = linked("a", "b")
     effects: list[Effect] = []
     for number in range(40):
@@ -70,7 +72,7 @@ def test_a_stream_makes_the_line_busy_only_if_it_holds_up_a_ping(full: bool) -> 
     assert any(frame["data"].get("busy") for frame in sent(effects, 2)) is full
 
 
-def test_nobody_is_suspected_while_all_helpers_are_stuck_behind_long_frames() -> None:
+def test_probe_does_not_fail_while_all_helpers_are_sending_large_frames() -> None:
     subject = linked("a", "b")
     subject.receive(1, exchange("a", "ack", follows=200_000))
     subject.wait(20.0)
@@ -80,7 +82,7 @@ def test_nobody_is_suspected_while_all_helpers_are_stuck_behind_long_frames() ->
     assert subject.statuses()["b"] == "suspected"
 
 
-def test_a_peer_that_says_that_its_line_is_busy_gets_more_time_but_not_much() -> None:
+def test_busy_ack_briefly_extends_probe_timeout() -> None:
     subject = linked("a")
     subject.receive(1, exchange("a", "ack", busy=True))
     assert dials(subject.wait(5.5)) == []
@@ -89,14 +91,14 @@ def test_a_peer_that_says_that_its_line_is_busy_gets_more_time_but_not_much() ->
 
 
 @pytest.mark.parametrize(("silent", "vouches"), [(0.4, True), (0.6, False)])
-def test_a_helper_vouches_for_a_member_that_it_has_just_heard(silent: float, vouches: bool) -> None:
+def test_helper_acks_immediately_for_recently_heard_target(silent: float, vouches: bool) -> None:
     subject = linked("a", "b")
     subject.wait(silent)
     answers = sent(subject.receive(1, exchange("a", "ping", target="b")), 1)
     assert ({"x": "ack", "target": "b"} in [frame["data"] for frame in answers]) is vouches
 
 
-def test_a_peer_on_a_long_line_may_answer_later_when_the_line_is_full() -> None:
+def test_probe_timeout_grows_with_measured_round_trip_time() -> None:
     subject = linked("a")
     for trip in 0.3, 1.0:
         until_pinged(subject, 1)
@@ -104,14 +106,14 @@ def test_a_peer_on_a_long_line_may_answer_later_when_the_line_is_full() -> None:
         subject.receive(1, exchange("a", "ack"))
 
 
-def test_an_idle_link_carries_no_ack_that_nobody_asked_for() -> None:
+def test_idle_connection_carries_no_unsolicited_acks() -> None:
     subject = linked("a")
     for _ in range(100):
         until_pinged(subject, 1)
         assert sent(subject.receive(1, exchange("a", "ack"))) == []
 
 
-def test_only_a_long_frame_is_announced_and_only_to_native_peers() -> None:
+def test_only_large_frames_are_announced_and_only_to_native_peers() -> None:
     subject = linked("a")
     subject.legacy(2, "p")
     assert "ack" not in kinds(subject.write("short", to_json("x" * 3_000)))
@@ -121,9 +123,7 @@ def test_only_a_long_frame_is_announced_and_only_to_native_peers() -> None:
 
 
 @pytest.mark.parametrize(("kind", "slow"), [("ack", False), ("ping", True)])
-def test_a_blocked_link_stays_open_while_the_peer_shows_that_it_reads(
-    kind: str, slow: bool
-) -> None:
+def test_blocked_connection_stays_open_while_peer_sends_acks(kind: str, slow: bool) -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.handle(LinkBlocked(LinkId(1)))
@@ -134,14 +134,16 @@ def test_a_blocked_link_stays_open_while_the_peer_shows_that_it_reads(
 
 
 @pytest.mark.parametrize(("capabilities", "waits"), [((NATIVE,), True), ((NATIVE, MESH), False)])
-def test_only_an_earlier_release_may_be_sending_an_unannounced_page(capabilities, waits) -> None:
+def test_unannounced_large_sync_page_is_expected_only_from_older_release(
+    capabilities, waits
+) -> None:
     subject = linked()
     subject.joined(1, "a", capabilities=capabilities)
     subject.receive(1, exchange("a", "round", root=root(1_000)))
     assert any(each["data"].get("waiting") for each in sent(subject.wait(2))) == waits
 
 
-def test_an_ack_behind_a_long_frame_is_no_sign_of_packet_loss() -> None:
+def test_ack_delayed_by_large_frame_is_not_treated_as_packet_loss() -> None:
     subject = linked("a")
     subject.receive(1, exchange("a", "ack", follows=40_000))
     until_pinged(subject, 1)
@@ -151,7 +153,7 @@ def test_an_ack_behind_a_long_frame_is_no_sign_of_packet_loss() -> None:
 
 
 @pytest.mark.parametrize("full", [True, False])
-def test_a_stream_costs_a_paced_cluster_few_pings_and_acks(full: bool) -> None:
+def test_stream_in_large_cluster_causes_few_pings_and_busy_acks(full: bool) -> None:
     peers = {f"p{link}": link for link in range(1, 34)}
     subject, effects = linked(*peers), []
     for number in range(80):

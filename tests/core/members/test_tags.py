@@ -1,4 +1,4 @@
-"""Tags in the core: what a node publishes, and what it tells of the tags of others."""
+"""Tags in the core: how a node publishes its own tags, and reports changes to other nodes' tags."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -28,7 +28,7 @@ from tests.support.members import (
 from tests.support.pair import Pair
 
 ROOM = MOST_BYTES - len('{"a":""}')
-"""Bytes of the longest value of the only tag `a`."""
+"""The maximum length of a tag's value, in bytes, if it is the only tag and is named `a`."""
 
 
 def tag(subject: Subject, name: str, value: str | None, ttl: float | None = None) -> list[Effect]:
@@ -36,7 +36,7 @@ def tag(subject: Subject, name: str, value: str | None, ttl: float | None = None
 
 
 def published(subject: Subject) -> dict[str, str]:
-    """The tags in the row that peers get."""
+    """Return the tags in the node's published row, as its peers see them."""
     return unseal(own_row(subject)["value"]).tags
 
 
@@ -57,14 +57,14 @@ def refusal(subject: Subject, name: str, value: str | None) -> str:
     return caught.value.reason
 
 
-def test_a_peer_learns_the_tags_of_the_settings_and_each_change() -> None:
+def test_peer_receives_configured_tags_and_runtime_changes() -> None:
     pair = Pair(tags={"role": "signer"})
     assert pair.ours.record("0xpeer").tags == {"role": "signer"}
     pair.deliver([*tag(pair.theirs, "zone", "a"), *pair.theirs.wait(0.2)], pair.theirs)
     assert pair.ours.record("0xpeer").tags == {"role": "signer", "zone": "a"}
 
 
-def test_a_tag_that_looks_like_a_field_survives_a_refutation_without_its_record() -> None:
+def test_tag_named_incarnation_survives_delta_encoded_refutation() -> None:
     tags = {"incarnation": "5", "text": '{"incarnation":7}\\"\n'}
     pair = Pair(tags=tags)
     before = pair.ours.record("0xpeer").incarnation
@@ -80,7 +80,7 @@ def accuse_peer(pair: Pair) -> list[Effect]:
     return deliver_rows(pair.theirs, verdict)
 
 
-def test_changes_are_published_at_most_once_a_second_and_the_last_one_stays() -> None:
+def test_tag_changes_are_published_at_most_once_per_second_and_last_value_wins() -> None:
     subject = listening()
     first = subject.own().incarnation
     for number in range(100):
@@ -92,7 +92,7 @@ def test_changes_are_published_at_most_once_a_second_and_the_last_one_stays() ->
     assert (subject.own().incarnation, published(subject)) == (first + 4, {"load": "99"})
 
 
-def test_a_change_that_is_undone_before_its_turn_is_never_sent() -> None:
+def test_tag_change_reverted_before_publishing_is_never_sent() -> None:
     subject = listening()
     tag(subject, "a", "1")
     subject.wait(0.5)
@@ -100,7 +100,7 @@ def test_a_change_that_is_undone_before_its_turn_is_never_sent() -> None:
     assert (pushed_rows(effects), updates(effects)) == ({}, [])
 
 
-def test_changing_tags_delay_no_refutation() -> None:
+def test_tag_change_does_not_delay_refutation() -> None:
     subject = listening()
     tag(subject, "a", "1")
     before = subject.own().incarnation
@@ -108,7 +108,7 @@ def test_changing_tags_delay_no_refutation() -> None:
     assert subject.own().incarnation == before + 1
 
 
-def test_a_renewal_sends_nothing_and_the_tag_ends_after_the_last_one() -> None:
+def test_refreshing_tag_ttl_sends_nothing_and_postpones_expiry() -> None:
     subject = listening()
     assert updates(tag(subject, "signer", "x", ttl=15)) == [(ME, "signer=x", {"signer": "x"})]
     subject.wait(1.0)
@@ -119,7 +119,7 @@ def test_a_renewal_sends_nothing_and_the_tag_ends_after_the_last_one() -> None:
     assert published(subject) == {}
 
 
-def test_each_tag_ends_at_its_own_time_whatever_the_wall_clock_does() -> None:
+def test_tags_expire_independently_and_ignore_wall_clock_jumps() -> None:
     subject = listening()
     tag(subject, "late", "", ttl=20)
     tag(subject, "early", "", ttl=5)
@@ -133,7 +133,7 @@ def test_each_tag_ends_at_its_own_time_whatever_the_wall_clock_does() -> None:
 
 
 @pytest.mark.parametrize("ttl", [None, 2.0])
-def test_a_tag_of_the_settings_returns_when_the_one_that_covers_it_ends(ttl: float | None) -> None:
+def test_configured_tag_is_restored_when_runtime_override_ends(ttl: float | None) -> None:
     subject = listening(tags={"role": "signer"})
     tag(subject, "role", "draining", ttl)
     assert published(subject) == {"role": "draining"}
@@ -144,7 +144,7 @@ def test_a_tag_of_the_settings_returns_when_the_one_that_covers_it_ends(ttl: flo
     assert refusal(subject, "role", None) == "setting"
 
 
-def test_tags_are_refused_one_byte_past_their_bound() -> None:
+def test_tags_one_byte_over_size_limit_are_refused() -> None:
     subject = listening()
     assert refusal(subject, "a", "x" * (ROOM + 1)) == "tags"
     assert refusal(subject, "a", "\0" * (ROOM // 6 + 1)) == "tags"
@@ -153,7 +153,7 @@ def test_tags_are_refused_one_byte_past_their_bound() -> None:
     assert refusal(subject, "b", "") == "tags"
 
 
-def test_a_covered_tag_of_the_settings_keeps_its_room() -> None:
+def test_overridden_configured_tag_still_counts_towards_size_limit() -> None:
     subject = listening(tags={"a": "x" * ROOM})
     tag(subject, "a", "")
     assert refusal(subject, "b", "") == "tags"
@@ -167,7 +167,7 @@ LARGE: dict[str, Any] = {
 }
 
 
-def test_a_large_record_leaves_less_room_and_stays_valid_whatever_else_grows() -> None:
+def test_tag_size_limit_leaves_room_for_other_record_fields_to_grow() -> None:
     subject = listening(**LARGE)
     for size in range(ROOM):
         tag(subject, "a", "x" * size)
@@ -178,17 +178,17 @@ def test_a_large_record_leaves_less_room_and_stays_valid_whatever_else_grows() -
     assert (last.tags, len(last.cluster_keys)) == (subject.own().tags, 32)
 
 
-def test_a_node_behind_nat_keeps_room_for_the_id_of_a_witness() -> None:
+def test_tag_size_limit_leaves_room_for_witness_id_on_node_behind_nat() -> None:
     assert published(listening(**LARGE, tags={"a": "x"})) == {"a": "x"}
     assert refusal(listening(**LARGE, gossip_endpoint=None), "a", "x") == "tags"
 
 
-def test_a_node_does_not_start_with_tags_that_its_record_has_no_room_for() -> None:
+def test_configured_tags_too_large_for_record_raise_configuration_error() -> None:
     with pytest.raises(ConfigurationError, match="GOSSIP_TAGS: the tags of this node may take"):
         Subject(tags={"a": "x" * ROOM}, **LARGE)
 
 
-def test_only_other_tags_of_a_known_member_are_an_update() -> None:
+def test_update_notice_is_emitted_only_when_tags_of_known_member_change() -> None:
     subject = listening()
     first = record("x", tags={"role": "signer", "zone": "a"})
     [joined] = [each for each in deliver_rows(subject, row(first)) if isinstance(each, Notice)]
@@ -198,13 +198,13 @@ def test_only_other_tags_of_a_known_member_are_an_update() -> None:
     assert updates(changed) == [("x", "role=idle, zone removed", {"role": "idle"})]
 
 
-def test_a_record_whose_tags_are_no_texts_is_refused() -> None:
+def test_record_with_non_string_tag_value_is_refused() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", tags={"role": 1})))
     assert ("x" in subject.statuses(), subject.refused) == (False, {"record": 1})
 
 
 @pytest.mark.parametrize("name", ["", "a b", "-a", "a" * 65])
-def test_a_name_that_is_empty_long_or_needs_an_escape_is_refused(name: str) -> None:
+def test_invalid_tag_name_is_refused(name: str) -> None:
     with pytest.raises(EntryFault):
         checked_name(name)

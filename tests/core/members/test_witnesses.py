@@ -1,4 +1,4 @@
-"""A member that we cannot reach must prove that it is alive once its witness has gone."""
+"""A member that we can't reach is suspected if its witness, the node in contact with it, fails."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def without_witness(named: str = "w") -> Subject:
     return subject
 
 
-def test_a_member_is_accused_a_while_after_its_witness_and_shown_later_still() -> None:
+def test_member_is_suspected_after_witness_fails_and_shown_after_grace_period() -> None:
     subject = without_witness()
     assert "x" not in pushed_rows(subject.wait(10))
     effects = subject.wait(6)
@@ -34,7 +34,7 @@ def test_a_member_is_accused_a_while_after_its_witness_and_shown_later_still() -
     assert notices(subject.wait(3)) == [(NoticeKind.PEER_SUSPECTED, "x")]
 
 
-def test_a_refutation_with_a_new_witness_ends_the_doubt_unseen() -> None:
+def test_refutation_with_new_witness_clears_suspicion_without_notice() -> None:
     subject = without_witness()
     effects = subject.wait(20)
     deliver_rows(subject, row(later("x", gossip_endpoint=None, witness="teller")))
@@ -42,25 +42,25 @@ def test_a_refutation_with_a_new_witness_ends_the_doubt_unseen() -> None:
     assert (notices(effects + afterwards), pushed_rows(afterwards)) == ([], {})
 
 
-def test_a_witness_that_returns_soon_costs_no_row() -> None:
+def test_witness_that_returns_quickly_causes_no_suspicion() -> None:
     subject = without_witness()
     subject.wait(10)
     deliver_rows(subject, row(later("w")))
     assert "x" not in pushed_rows(subject.wait(60))
 
 
-def test_a_member_of_an_earlier_release_names_no_witness_and_is_not_accused() -> None:
+def test_member_of_older_release_without_witness_is_not_suspected() -> None:
     assert "x" not in pushed_rows(without_witness(named="").wait(60))
 
 
-def test_our_own_pause_does_not_use_up_the_time_of_a_witness() -> None:
+def test_local_pause_does_not_count_towards_witness_timeout() -> None:
     subject = without_witness()
     subject.monotonic += 30
     assert "x" not in pushed_rows(subject.wait(4))
 
 
 @pytest.mark.parametrize("refused", [False, True])
-def test_a_failed_dial_to_an_unreachable_member_does_not_end_its_time_to_refute(
+def test_failed_dial_to_unreachable_member_does_not_end_grace_period(
     refused: bool,
 ) -> None:
     subject = listening()

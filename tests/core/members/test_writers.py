@@ -1,4 +1,4 @@
-"""A member writes its own record, and any member may write a verdict about it."""
+"""Only a member can write its own record, but any member can write a verdict about it."""
 
 from base64 import b64encode
 
@@ -42,7 +42,7 @@ def refused(subject: Subject, member: Entry) -> None:
 # Records
 
 
-def test_a_record_is_taken_from_any_member_and_passed_on_byte_for_byte() -> None:
+def test_record_is_accepted_from_any_member_and_forwarded_byte_for_byte() -> None:
     subject = listening()
     subject.joined(2, "other")
     subject.wait(1.0)
@@ -54,12 +54,12 @@ def test_a_record_is_taken_from_any_member_and_passed_on_byte_for_byte() -> None
     assert table(subject)["x"]["value"] == sealed
 
 
-def test_a_record_that_its_node_did_not_sign_is_refused() -> None:
+def test_record_signed_with_wrong_key_is_refused() -> None:
     refused(listening(), row(record("x"), key=OTHER_KEY))
 
 
 @pytest.mark.parametrize("place", [0, 40, 86, 88, 89, 100, 200, -2, -1])
-def test_a_record_with_a_changed_byte_is_refused(place: int) -> None:
+def test_record_with_altered_byte_is_refused(place: int) -> None:
     member = row("x")
     sealed = msgspec.json.decode(member.value or b"")
     place %= len(sealed)
@@ -67,18 +67,18 @@ def test_a_record_with_a_changed_byte_is_refused(place: int) -> None:
     refused(listening(), Entry("x", member.version, to_json(changed), None, WALL))
 
 
-def test_a_signature_is_valid_for_one_id_and_one_incarnation() -> None:
+def test_signed_record_cannot_be_reused_for_other_id_or_incarnation() -> None:
     subject, member = listening(), row("x")
     refused(subject, Entry("y", member.version, member.value, None, WALL))
     refused(subject, Entry("x", member.version + 4, member.value, None, WALL))
 
 
 @pytest.mark.parametrize("value", [None, b"5", b"null", b'""', b'"x"', b'{"nodeId":"x"}'], ids=str)
-def test_a_row_without_a_record_is_refused(value: bytes | None) -> None:
+def test_row_without_record_is_refused(value: bytes | None) -> None:
     refused(listening(), Entry("x", 4 * WALL, value, None, WALL))
 
 
-def test_only_the_bad_rows_of_a_frame_are_dropped() -> None:
+def test_invalid_row_does_not_discard_other_rows_in_frame() -> None:
     subject = listening()
     deliver_rows(subject, row("x"), row(record("y"), key=OTHER_KEY), row("z"))
     assert subject.statuses() == dict.fromkeys(("teller", "x", "z"), "active")
@@ -127,7 +127,9 @@ LAST = WALL + 365_000 * DAY
         *("last incarnation", "first incarnation", "endpoint", "api endpoint", "kind", "last seen"),
     ],
 )
-def test_each_field_of_a_record_has_a_limit(fits: PeerRecord, too_much: PeerRecord) -> None:
+def test_record_with_field_outside_limits_is_refused(
+    fits: PeerRecord, too_much: PeerRecord
+) -> None:
     subject = listening()
     deliver_rows(subject, row(too_much))
     assert subject.statuses() == {"teller": "active"}
@@ -136,10 +138,8 @@ def test_each_field_of_a_record_has_a_limit(fits: PeerRecord, too_much: PeerReco
 
 
 @pytest.mark.parametrize(("beyond", "status"), [(0, "active"), (1, None)])
-def test_a_record_has_a_size_limit_that_includes_unknown_fields(
-    beyond: int, status: str | None
-) -> None:
-    """A later version may add fields, but no node may fill the memory of the others with them."""
+def test_record_size_limit_includes_unknown_fields(beyond: int, status: str | None) -> None:
+    """A future release may add fields, but they must not let a node exhaust its peers' memory."""
     said = to_json(record("x"))
     more = Limits().record + beyond - len(said) - len(',"more":""')
     text = said[:-1] + b',"more":"%b"}' % (b"x" * more)
@@ -149,7 +149,7 @@ def test_a_record_has_a_size_limit_that_includes_unknown_fields(
     assert subject.statuses().get("x") == status
 
 
-def test_the_number_of_members_has_a_limit() -> None:
+def test_new_members_are_refused_when_member_table_is_full() -> None:
     subject = listening(limits=Limits(members=3))
     deliver_rows(subject, row("x"), row("y"), row("z"))
     assert subject.statuses().keys() == {"teller", "x", "y"}
@@ -162,21 +162,21 @@ def test_the_number_of_members_has_a_limit() -> None:
 # Verdicts
 
 
-def test_any_member_may_give_a_verdict_on_an_unknown_node() -> None:
+def test_verdict_about_previously_unknown_node_is_accepted() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x"), death("y"), row("z", 3, WALL + GONE))
     expected = {"teller": "active", "x": "suspected", "y": "lost", "z": "inactive"}
     assert subject.statuses() == expected
 
 
-def test_a_verdict_needs_an_expiry_and_an_active_row_must_have_none() -> None:
+def test_verdict_requires_expiry_and_alive_row_forbids_expiry() -> None:
     subject, member = listening(), row("x")
     refused(subject, Entry("x", member.version, member.value, WALL + MINUTE, WALL))
     for verdict in (1, 2, 3):
         refused(subject, Entry("x", member.version + verdict, member.value, None, WALL))
 
 
-def test_a_leaving_node_signs_how_long_it_stays_listed() -> None:
+def test_expiry_of_leave_row_must_match_signed_record() -> None:
     subject, member = listening(), row(record("x", left=WALL + GONE))
     refused(subject, Entry("x", member.version, member.value, None, WALL))
     refused(subject, Entry("x", member.version, member.value, WALL + 2 * MINUTE, WALL))
@@ -184,7 +184,7 @@ def test_a_leaving_node_signs_how_long_it_stays_listed() -> None:
     assert subject.statuses()["x"] == "inactive"
 
 
-def test_an_expired_verdict_is_ignored() -> None:
+def test_expired_verdict_is_ignored() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x", WALL), row(record("y", left=WALL)))
     assert subject.statuses() == {"teller": "active"}
@@ -197,14 +197,14 @@ def with_key(node_id: str, key: NodeKey, by: int = 0) -> PeerRecord:
     return later(node_id, by, node_key=key.public, gossip_endpoint=MOVED)
 
 
-def test_a_chosen_id_may_return_with_another_key() -> None:
-    """The node lost its disk and with it the old key."""
+def test_manually_chosen_id_can_return_with_different_key() -> None:
+    """This happens when a node loses its disk, and its old key with it."""
     subject = listening()
     deliver_rows(subject, row("x"), row(with_key("x", OTHER_KEY, by=1), key=OTHER_KEY))
     assert subject.record("x").gossip_endpoint == MOVED
 
 
-def test_an_active_id_made_from_a_key_takes_no_other_key() -> None:
+def test_key_derived_id_of_active_member_rejects_different_key() -> None:
     owner = key_of("owner")
     bound = bound_id(bytes.fromhex(owner.public))
     subject = listening()
@@ -213,7 +213,7 @@ def test_an_active_id_made_from_a_key_takes_no_other_key() -> None:
 
 
 @pytest.mark.parametrize("ended", ["suspected", "lost", "inactive"])
-def test_a_silent_id_made_from_a_key_takes_another_key(ended: str) -> None:
+def test_key_derived_id_of_failed_or_departed_member_accepts_different_key(ended: str) -> None:
     owner = key_of("owner")
     bound = bound_id(bytes.fromhex(owner.public))
     said = record(bound, node_key=owner.public)
@@ -232,7 +232,7 @@ def test_a_silent_id_made_from_a_key_takes_another_key(ended: str) -> None:
     assert subject.record(bound).gossip_endpoint == MOVED
 
 
-def test_without_proofs_a_forger_takes_an_id_by_accusing_its_owner_first() -> None:
+def test_attacker_can_take_id_by_suspecting_owner_first_if_authentication_is_off() -> None:
     subject, said = listening(), record(BOUND, node_key=OWNER.public)
     deliver_rows(subject, row(said, key=OWNER))
     forged = row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)
@@ -247,7 +247,7 @@ BOUND = bound_id(bytes.fromhex(OWNER.public))
 
 
 def knowing_a_stopped_owner(ended: str = "left") -> Subject:
-    """A node that requires proofs, and has the row of a member whose id comes from its key."""
+    """Return a node that requires authentication, and knows a stopped member with a derived ID."""
     met = meeting.Meeting(meeting.rules(), meeting.rules())
     said = record(BOUND, node_key=OWNER.public, gossip_endpoint=None)
     last = {
@@ -262,7 +262,7 @@ def knowing_a_stopped_owner(ended: str = "left") -> Subject:
 
 
 @pytest.mark.parametrize("ended", ["suspected", "lost", "left", "off the lists"])
-def test_under_require_an_id_made_from_a_key_stays_with_that_key(ended: str) -> None:
+def test_require_mode_reserves_key_derived_id_after_member_stops(ended: str) -> None:
     subject = knowing_a_stopped_owner(ended)
     before = subject.statuses()
     subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
@@ -271,7 +271,7 @@ def test_under_require_an_id_made_from_a_key_stays_with_that_key(ended: str) -> 
     assert subject.statuses()[BOUND] == "active"
 
 
-def test_under_require_a_node_with_the_id_of_a_stopped_member_is_not_admitted() -> None:
+def test_require_mode_refuses_handshake_with_reserved_id_of_stopped_member() -> None:
     subject, other = knowing_a_stopped_owner(), meeting.node(BOUND, meeting.rules())
     subject.accept(2)
     [hello] = sent(other.reach(2, meeting.URL))
@@ -281,7 +281,7 @@ def test_under_require_a_node_with_the_id_of_a_stopped_member_is_not_admitted() 
     assert (closed(effects), sent(effects)) == ({2: 4401}, [])
 
 
-def test_a_members_file_can_give_an_id_made_from_a_key_to_another() -> None:
+def test_members_file_can_reassign_key_derived_id_to_different_key() -> None:
     subject = knowing_a_stopped_owner()
     listed = {(meeting.DIALER, meeting.key_of(meeting.DIALER).public), (BOUND, OTHER_KEY.public)}
     subject.handle(RulesChanged(meeting.rules(members=frozenset(listed))))
@@ -289,7 +289,7 @@ def test_a_members_file_can_give_an_id_made_from_a_key_to_another() -> None:
     assert subject.record(BOUND).node_key == OTHER_KEY.public
 
 
-def test_a_member_that_left_is_not_absent_once_the_members_file_omits_it() -> None:
+def test_departed_member_removed_from_members_file_is_not_listed_as_absent() -> None:
     subject = knowing_a_stopped_owner("off the lists")
     assert subject.node.absent()
     listed = {(meeting.DIALER, meeting.key_of(meeting.DIALER).public)}
@@ -297,7 +297,7 @@ def test_a_member_that_left_is_not_absent_once_the_members_file_omits_it() -> No
     assert not subject.node.absent()
 
 
-def test_under_require_the_id_of_a_legacy_signer_passes_to_its_replacements() -> None:
+def test_require_mode_lets_new_keys_take_over_id_of_legacy_signer() -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
     subject.legacy(2, BOUND)
     subject.lose(2)
@@ -307,10 +307,10 @@ def test_under_require_the_id_of_a_legacy_signer_passes_to_its_replacements() ->
         assert subject.record(BOUND).node_key == key.public
 
 
-# Rows on a link
+# Rows that a peer sends on its own connection
 
 
-def test_a_node_cannot_join_with_the_row_of_another() -> None:
+def test_join_with_row_of_different_node_is_refused() -> None:
     subject = listening()
     subject.accept(2)
     frame = join("x")
@@ -319,7 +319,7 @@ def test_a_node_cannot_join_with_the_row_of_another() -> None:
     assert subject.statuses() == {"teller": "active"}
 
 
-def test_a_node_cannot_join_with_a_row_that_it_did_not_sign() -> None:
+def test_join_with_invalid_row_signature_is_refused() -> None:
     subject = listening()
     subject.accept(2)
     frame = join("x")
@@ -327,7 +327,7 @@ def test_a_node_cannot_join_with_a_row_that_it_did_not_sign() -> None:
     assert closed(subject.receive(2, frame)) == {2: 4400}
 
 
-def test_rows_from_strangers_and_legacy_nodes_are_refused() -> None:
+def test_rows_from_unjoined_peers_and_legacy_nodes_are_refused() -> None:
     subject = Subject()
     subject.accept(1)
     subject.legacy(2, "p")
@@ -345,20 +345,20 @@ def without_the_row_of_the_owner() -> Subject:
     return subject
 
 
-def test_a_member_frees_no_id_by_ending_its_row_early() -> None:
+def test_id_stays_reserved_if_another_member_expires_row_early() -> None:
     subject = without_the_row_of_the_owner()
     subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
     assert (BOUND in subject.statuses(), subject.refused["record"]) == (False, 1)
 
 
-def test_the_owner_of_a_reserved_id_returns_after_its_row_has_ended() -> None:
+def test_owner_of_reserved_id_can_return_after_row_expires() -> None:
     subject = without_the_row_of_the_owner()
     subject.receive(1, rows(row(with_key(BOUND, OWNER, by=1), key=OWNER)))
     assert subject.statuses()[BOUND] == "active"
 
 
 @pytest.mark.parametrize("left", [GONE, DAY], ids=["listed", "off the lists"])
-def test_an_id_that_was_known_before_proofs_were_required_is_reserved(left: int) -> None:
+def test_id_known_before_switching_to_require_mode_is_reserved(left: int) -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
     said = record(BOUND, node_key=OWNER.public, left=WALL + left)
     subject.receive(1, rows(row(said, key=OWNER)))
@@ -368,7 +368,9 @@ def test_an_id_that_was_known_before_proofs_were_required_is_reserved(left: int)
 
 
 @pytest.mark.parametrize(("node_id", "mode"), [("x", Admission.REQUIRE), (BOUND, Admission.ACCEPT)])
-def test_a_chosen_or_unproven_id_is_free_once_its_row_ends(node_id: str, mode: Admission) -> None:
+def test_manually_chosen_or_unauthenticated_id_is_reusable_after_row_expires(
+    node_id: str, mode: Admission
+) -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(mode)).acceptor
     said = record(node_id, node_key=OWNER.public)
     subject.receive(1, rows(row(said, 3, WALL + 2_000, key=OWNER)))
@@ -378,7 +380,7 @@ def test_a_chosen_or_unproven_id_is_free_once_its_row_ends(node_id: str, mode: A
     assert subject.statuses()[node_id] == "active"
 
 
-def test_the_log_names_the_peer_of_a_row_that_does_not_fit_or_spoils_its_join() -> None:
+def test_log_identifies_peer_whose_row_is_refused() -> None:
     subject = listening(limits=Limits(members=1))
     assert notices(deliver_rows(subject, row("x"))) == [(NoticeKind.INPUT_REFUSED, "teller")]
     subject.accept(7)

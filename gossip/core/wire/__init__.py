@@ -2,11 +2,11 @@
 
     messages             the message types
     encoding, decoding   messages to bytes, and back
-    fields               the JSON shapes, and checks of single fields
+    fields               the raw JSON structures, and validation of individual fields
     json_split           splits JSON that is long or partly malformed
     ciphers              key agreement and encryption of a link
     addresses            validates URLs and IP addresses
-    export_lines         reads the lines of an export
+    export_lines         parses the lines of an export file
 
 Begin with `messages`. docs/internals/protocol.md has an example of each message.
 """

@@ -11,23 +11,23 @@ from gossip.core.limits import Limits
 
 _DEFAULT_PORTS = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 
-# Cloud metadata services that are not link-local: AWS and others over IPv6, Alibaba, Oracle.
+# Cloud metadata services outside the link-local range: AWS and others over IPv6, Alibaba, Oracle.
 _METADATA = frozenset(
     ipaddress.ip_address(address) for address in ("fd00:ec2::254", "100.100.100.200", "192.0.0.192")
 )
 
 
-# White space, characters that a URL may not have, and those that parsers read in different ways.
-# `@` ends credentials.
+# Matches whitespace, characters that aren't allowed in URLs, and characters that URL parsers
+# disagree about. It also matches `@`, which would mean that the URL contains credentials.
 _unsafe = re.compile(r'[\x00-\x20"\\<>^`{|}@\x7f]').search
 _final_dot = re.compile(r"\.(?=(:\d*)?$)")
 
 
 def gossip_url(text: object, limits: Limits) -> str | None:
-    """Return a valid gossip endpoint unchanged, or None.
+    """Return the URL unchanged if it is a valid gossip endpoint, or None otherwise.
 
-    It needs `ws` or `wss`, a host, and a path that ends in `/ws`. It may have no credentials, query
-    or fragment, nor anything that URL parsers read in different ways.
+    The URL must have the scheme `ws` or `wss`, a host, and a path that ends in `/ws`. It must not
+    contain credentials, a query, a fragment, or characters that URL parsers disagree about.
     """
     parts = _split(text, limits)
     if parts is None or parts.scheme not in ("ws", "wss") or not parts.path.endswith("/ws"):
@@ -36,51 +36,54 @@ def gossip_url(text: object, limits: Limits) -> str | None:
 
 
 def api_url(text: object, limits: Limits) -> str | None:
-    """Return an HTTP origin (with an optional path prefix) unchanged, or None."""
+    """Return the URL unchanged if it is a valid HTTP(S) base URL, or None otherwise."""
     parts = _split(text, limits)
     return None if parts is None or parts.scheme not in ("http", "https") else str(text)
 
 
 def http_url(url: str) -> str:
-    """The HTTP URL beside a gossip endpoint: nodes serve both at the same place."""
+    """Convert a node's WebSocket URL to its HTTP base URL, which has the same host and port."""
     parts = urlsplit(url)
     scheme = "https" if parts.scheme == "wss" else "http"
     return f"{scheme}://{parts.netloc}{parts.path.removesuffix('/ws')}"
 
 
 class Place(NamedTuple):
-    """A normalised URL: equal for all spellings of it."""
+    """A normalized URL. Different spellings of the same URL compare equal."""
 
     scheme: str
     host: str
-    """In lower case, without the final dot that only name servers need."""
+    """The host in lowercase, without a trailing dot."""
     port: int
     path: str
 
 
 def place(url: str) -> Place:
-    """Split a URL that `gossip_url` or `api_url` accepted."""
+    """Normalize a URL that `gossip_url` or `api_url` has accepted."""
     parts = urlsplit(url)
     host = (parts.hostname or "").removesuffix(".")
     return Place(parts.scheme, host, parts.port or _DEFAULT_PORTS[parts.scheme], parts.path)
 
 
 def node_place(url: str) -> Place:
-    """Like `place`, but the usual names of this machine are equal."""
+    """Normalize a URL like `place`, and also treat `127.0.0.1` and `::1` as `localhost`."""
     found = place(url)
     return found._replace(host="localhost") if found.host in ("127.0.0.1", "::1") else found
 
 
 def without_final_dot(url: str) -> str:
-    """The URL without its host's final dot, which no certificate has and few servers expect."""
+    """Remove the trailing dot from the URL's host name.
+
+    Certificates never include that dot, and few servers expect it.
+    """
     netloc = urlsplit(url).netloc
     return url.replace(netloc, _final_dot.sub("", netloc), 1)
 
 
 def forbidden(address: str, *, loopback_allowed: bool) -> str | None:
-    """Why this IP address must not be dialed; None if it may be.
+    """Return why the node must not connect to this IP address, or None if it may.
 
-    IPv4 addresses wrapped in IPv6 are judged as IPv4 addresses.
+    An IPv4 address that is embedded in an IPv6 address is checked as an IPv4 address.
     """
     ip = ipaddress.ip_address(address.partition("%")[0])
     wrapped = ip.ipv4_mapped or ip.sixtofour if isinstance(ip, ipaddress.IPv6Address) else None
@@ -98,7 +101,10 @@ def forbidden(address: str, *, loopback_allowed: bool) -> str | None:
 
 @lru_cache(maxsize=4_096)
 def host_and_port(url: str) -> str:
-    """Return a URL's `host:port`. The cache of `urlsplit` is too small for a large cluster."""
+    """Return a URL's `host:port`.
+
+    This has its own cache, because the cache in `urlsplit` is too small for a large cluster.
+    """
     return urlsplit(url).netloc
 
 
@@ -129,15 +135,18 @@ def _split(text: object, limits: Limits) -> SplitResult | None:
     return parts
 
 
-# What Node.js accepts. It follows the URL standard of browsers, which is stricter than `urlsplit`.
+# Checks for URLs that Node.js accepts. It follows the WHATWG URL standard, which is stricter than
+# `urlsplit`.
 
 _authority = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^\[\]%:]+))(?::[0-9]*)?").fullmatch
 _numeric = re.compile(r"[0-9]+|0x[0-9a-f]*").fullmatch
 _number = re.compile(r"0x(?P<x>[0-9a-f]*)|0(?P<o>[0-7]*)|(?P<d>[1-9][0-9]*)").fullmatch
 _BASES = {"x": 16, "o": 8, "d": 10}
-# Letters and marks that the standard drops or forbids, though they are in their normal form.
+# Invisible characters that the URL standard removes or forbids, although Unicode normalization
+# leaves them unchanged.
 _invisible = re.compile("[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180d\ufe00-\ufe0f]").search
-# RFC 5893, over the bidirectional classes of a label's characters.
+# The rule for right-to-left labels from RFC 5893. It is matched against the bidirectional classes
+# of a label's characters, joined by spaces.
 _one_direction = re.compile(
     r"L( (L|EN|ES|NSM))*(?<!ES)|(R|AL)(( (R|AL|EN|ES|NSM))*|( (R|AL|AN|ES|NSM))*)(?<!ES)"
 ).fullmatch
@@ -145,12 +154,14 @@ _one_direction = re.compile(
 
 @lru_cache(maxsize=4_096)
 def node_js_takes(url: str) -> bool:
-    """Whether `new URL()` surely accepts a URL that `gossip_url` or `api_url` accepted.
+    """Return True if `new URL()` in Node.js is certain to accept this URL.
 
-    Any other URL crashes a legacy node. Those two functions do not check this themselves, since
-    earlier releases sign records with such addresses, and must stay members. The result is also
-    False for a few hosts that Node.js accepts: those with `%`, and international ones with symbols
-    or recent letters.
+    A URL that Node.js rejects crashes a legacy node. The URL must already have passed `gossip_url`
+    or `api_url`. Those functions don't include this check, because members that run earlier
+    releases may have such URLs in their signed records, and must still be accepted.
+
+    The check is conservative. It also returns False for a few hosts that Node.js accepts: hosts
+    that contain `%`, and international names with symbols or recently added letters.
     """
     found = _authority(urlsplit(url).netloc.lower())
     if found is None:
@@ -166,7 +177,7 @@ def node_js_takes(url: str) -> bool:
 
 
 def _is_ipv4(labels: list[str]) -> bool:
-    """Whether these are up to four numbers, of which the last fills the remaining bytes."""
+    """Whether these labels form an IPv4 address, including short forms such as `127.1`."""
     numbers = []
     for found in map(_number, labels):
         if found is None or found.lastgroup is None:
@@ -177,7 +188,7 @@ def _is_ipv4(labels: list[str]) -> bool:
 
 
 def _is_name(labels: list[str]) -> bool:
-    """Whether the international labels among these are valid. Raises `ValueError` for some."""
+    """Whether these labels form a valid host name. Raises `ValueError` for a bad `xn--` label."""
     texts = [_international(label) if label.startswith("xn--") else label for label in labels]
     classes = [" ".join(map(unicodedata.bidirectional, text)) for text in texts]
     right_to_left = any({"R", "AL", "AN"}.intersection(each.split()) for each in classes)
@@ -187,9 +198,12 @@ def _is_name(labels: list[str]) -> bool:
 
 
 def _international(label: str) -> str:
-    """Decode a label that begins with `xn--`. Raises `ValueError` unless it is a plain word."""
+    """Decode a Punycode (`xn--`) label.
+
+    Raises `ValueError` unless the result consists of normalized letters, marks, digits and hyphens.
+    """
     text = label[4:].encode().decode("punycode")
-    # Unicode 3.2, since a legacy node may know fewer characters than this Python.
+    # Use Unicode 3.2, because a legacy node may know fewer characters than this Python version.
     kinds = [unicodedata.ucd_3_2_0.category(each) for each in text.replace("-", "0")]
     folded = text.replace("ß", "s").replace("ς", "s")
     if (

@@ -1,7 +1,8 @@
-"""Encrypts the frames of one link, with keys that its handshake agreed on.
+"""Encrypts the frames of a link, using keys that were negotiated during its handshake.
 
-Each end sends a fresh X25519 key, its share, and both proofs cover both shares. So nobody in
-between can replace or remove one, and a cluster key that leaks later opens no recorded traffic.
+Each end sends an ephemeral X25519 public key, called its *share*. Both authentication proofs cover
+both shares, so an attacker in the middle can't replace or remove one. Because the keys are
+ephemeral, a cluster key that leaks later can't be used to decrypt recorded traffic.
 
     RFC 7748 (X25519), RFC 5869 (HKDF), RFC 8439 (ChaCha20-Poly1305).
 """
@@ -15,15 +16,18 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 KEY_SIZE = 32
-"""Bytes of a share, of its secret, and of the key for one direction."""
+"""The size in bytes of an X25519 public or private key, and of each encryption key."""
 TAG_SIZE = 16
-"""Bytes by which encryption makes a frame longer."""
+"""The size in bytes of the authentication tag that encryption adds to each frame."""
 _NONCE_SIZE = 12
 _LABEL = b"gossipnode link 1"
 
 
 class Cipher:
-    """One direction of a link. The nonce counts frames: none can be dropped, repeated or moved."""
+    """Encrypts or decrypts the frames in one direction of a link.
+
+    The nonce is a frame counter, so decryption fails if a frame is dropped, replayed or reordered.
+    """
 
     def __init__(self, key: bytes) -> None:
         self._aead = ChaCha20Poly1305(key)
@@ -38,7 +42,7 @@ class Cipher:
         return self._aead.encrypt(self._nonce(), frame, None)
 
     def decrypt(self, data: bytes) -> bytes | None:
-        """Decrypt the next frame. None if this is not it: the caller must close the link."""
+        """Decrypt the next frame. On failure, return None. The caller must then close the link."""
         try:
             return self._aead.decrypt(self._nonce(), data, None)
         except InvalidTag:
@@ -46,21 +50,21 @@ class Cipher:
 
 
 class Ciphers(NamedTuple):
-    """Both directions of a link."""
+    """The ciphers for the two directions of a link."""
 
     from_dialer: Cipher
     to_dialer: Cipher
 
 
 class KeyPair:
-    """Our half of one key exchange. Never use it for a second link."""
+    """An ephemeral X25519 key pair for one key exchange. Never reuse it for another link."""
 
     def __init__(self, secret: bytes) -> None:
         self._key = X25519PrivateKey.from_private_bytes(secret)
         self.share = self._key.public_key().public_bytes_raw()
 
     def agree(self, theirs: bytes, cluster_secret: bytes, exchange_hash: bytes) -> Ciphers:
-        """Derive the keys of the link. Raises `ValueError` if `theirs` is no valid share."""
+        """Derive the link's ciphers. Raises `ValueError` if the public key `theirs` is invalid."""
         shared = self._key.exchange(X25519PublicKey.from_public_bytes(theirs))
         keys = HKDF(SHA256(), 2 * KEY_SIZE, cluster_secret, _LABEL + exchange_hash).derive(shared)
         return Ciphers(Cipher(keys[:KEY_SIZE]), Cipher(keys[KEY_SIZE:]))

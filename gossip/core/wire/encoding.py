@@ -1,4 +1,4 @@
-"""Encoding: typed messages to bytes, with the fields in the order of the deployed nodes."""
+"""Encodes messages as frames, with the fields in the same order as legacy nodes write them."""
 
 from collections.abc import Callable, Iterable, Iterator
 from random import Random
@@ -26,12 +26,14 @@ _LEGACY_FIELDS = (
 
 
 class Encoder:
-    """Writes the frames of one node. Message ids are unique for this run of the node."""
+    """Encodes a node's outgoing frames, and gives each of them a unique message ID."""
 
     def __init__(self, config: Config, rng: Random, stamp: Callable[[], tuple[int, int]]) -> None:
-        """`rng` makes message ids that nobody can use before us.
+        """Create an encoder.
 
-        `stamp` returns the wall time in milliseconds, and how many updates this node has applied.
+        `rng` makes the message IDs unpredictable, so that another node can't use an ID first and
+        have our frame dropped as a duplicate. `stamp` returns the Unix time in milliseconds, and
+        the number of updates that this node has applied.
         """
         self._config = config
         self._rng = rng
@@ -43,7 +45,7 @@ class Encoder:
         self._from = b',"from":' + to_json(config.node_id) + b',"data":'
 
     def is_own(self, message_id: str) -> bool:
-        """Whether this node made that message id in this run."""
+        """Whether this encoder generated the message ID."""
         return message_id.startswith(self._own_id)
 
     def _frame(self, kind: bytes, data: bytes, ttl: int = 0, hops: int | None = None) -> bytes:
@@ -57,7 +59,11 @@ class Encoder:
         return envelope % fields
 
     def greeting(self, me: PeerRecord, greeting: Greeting) -> bytes:
-        """The `join` before a proof: only what a node that refuses us needs for its log."""
+        """Return the minimal `join` that is sent before authentication.
+
+        Apart from the authentication fields, it contains only what the other node needs for its log
+        if it rejects us.
+        """
         fields = WireJoin(
             node_id=me.node_id,
             gossip_endpoint=_legacy_safe(me.gossip_endpoint),
@@ -70,7 +76,7 @@ class Encoder:
     def join(
         self, me: PeerRecord, row: Entry, roots: Roots, greeting: Greeting, *, anew: bool
     ) -> bytes:
-        """The full `join`: the fields that legacy nodes know, then our row and the roots."""
+        """Return the full `join`, with our description, membership entry and root hashes."""
         fields = WireJoin(
             node_id=me.node_id,
             **_description(me),
@@ -85,14 +91,17 @@ class Encoder:
         return self._frame(b"join", to_json(fields))
 
     def discovery(self, records: Iterable[PeerRecord]) -> Iterator[bytes]:
-        """Frames that name these nodes to a peer, except those that it could not dial."""
+        """Yield `peer_discovery` frames that list these nodes for a legacy peer.
+
+        Nodes are left out if they have no URL that a legacy node can connect to.
+        """
         dialable = (each for each in records if _legacy_safe(each.gossip_endpoint))
         named = (to_json(WireRecord(id=each.node_id, **_description(each))) for each in dialable)
         for page in pages(named, self._config.limits.frame_sent):
             yield self._frame(b"join", b'{"type":"peer_discovery","peers":[%b]}' % b",".join(page))
 
     def leave(self) -> bytes:
-        """A frame that says that this node leaves."""
+        """Return the `leave` frame for legacy peers."""
         ttl = self._config.hops_left(self._config.max_ttl)
         return self._frame(b"leave", b'{"reason":"shutdown"}', ttl)
 
@@ -111,20 +120,20 @@ class Encoder:
         return self._frame(b"heartbeat", to_json(data), ttl)
 
     def gossip(self, entry: bytes, hops: int | None) -> bytes:
-        """A frame with one new entry."""
+        """Return a `gossip` frame that pushes one entry."""
         return self._frame(b"gossip", entry, hops=hops)
 
     def sync(self, entries: Iterable[bytes], hops: int | None) -> Iterator[bytes]:
-        """Frames with arrays of entries, each under the frame limit."""
+        """Yield `sync` frames that push these entries, each within the frame size limit."""
         for page in pages(entries, self._config.limits.frame_sent):
             yield self._frame(b"sync", b"[%b]" % b",".join(page), hops=hops)
 
 
-# Exchanges. Their envelope leaves out what the link already implies, such as the sender.
+# Exchanges. These frames omit the fields that the link already implies, such as the sender.
 
 
 def framed(exchange: Exchange, about: str = "data") -> bytes:
-    """The whole frame of an exchange. `about`: the set that it is about."""
+    """Encode an exchange as a frame. `about` is the set it refers to, `"data"` or `"members"`."""
     data = to_json(exchange)
     if about != "data":
         data = b'{"set":"%b",%b' % (about.encode(), data[1:])
@@ -132,7 +141,7 @@ def framed(exchange: Exchange, about: str = "data") -> bytes:
 
 
 def rows(entries: Iterable[bytes], hops: int | None, limits: Limits) -> Iterator[bytes]:
-    """Frames with member rows, for native peers."""
+    """Yield frames that push these member table entries to native peers."""
     tail = b"" if hops is None else b',"hops":%d' % hops
     for page in pages(entries, limits.frame_sent):
         data = b'{"x":"rows","entries":[%b]}' % b",".join(page)
@@ -161,7 +170,7 @@ def encode_entry(entry: Entry) -> bytes:
 
 
 def _description(record: PeerRecord) -> dict[str, Any]:
-    """What legacy nodes know of a node besides its id."""
+    """Return the fields of a record that legacy nodes understand, except for the node ID."""
     fields = {name: getattr(record, name) for name in _LEGACY_FIELDS}
     return fields | {
         name: _legacy_safe(fields[name]) for name in ("api_endpoint", "gossip_endpoint")
@@ -169,14 +178,14 @@ def _description(record: PeerRecord) -> dict[str, Any]:
 
 
 def _legacy_safe(url: str | None) -> str | None:
-    """This address, unless it would kill a legacy node."""
+    """Return the URL, or None if it could crash a legacy node because Node.js can't parse it."""
     return url if url and node_js_takes(url) else None
 
 
 def pages(items: Iterable[bytes], most: int) -> Iterator[list[bytes]]:
-    """Split items into lists that stay under `most` bytes, with room for an envelope.
+    """Split items into lists that each fit in a frame of `most` bytes, including the envelope.
 
-    A single item always fits: its parts are limited to much less than a frame.
+    A single item always fits, because the limits on keys and values are far below the frame size.
     """
     room = most - 2_048
     page: list[bytes] = []

@@ -1,7 +1,7 @@
-"""Reads a line of an export, in a file or in a batch.
+"""Parses one line of an export, from a file or from a batch of writes.
 
-Peers may send a delete without `deleted`, and fields of any name. In a line that somebody has
-edited, the first is a mistake, and so is a name that resembles a field of ours.
+This is stricter than decoding an entry from a peer, because a person may have edited the line. A
+delete must have `deleted`, and a field name that looks like a misspelling is rejected.
 """
 
 from collections.abc import Collection
@@ -18,7 +18,7 @@ from gossip.core.wire.fields import MALFORMED, WireEntry
 
 FIELDS: Final = WireEntry.__struct_encode_fields__
 MOST_OTHERS: Final = 16
-"""Unknown fields that an entry may have. To compare each with our own takes time."""
+"""The maximum number of unknown fields in an entry. Checking each one for typos takes time."""
 NO_VALUE: Final = "it has neither `value` nor `deleted`"
 
 _KNOWN: Final = frozenset(FIELDS)
@@ -26,7 +26,7 @@ _decode_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 def decode_line(line: bytes, limits: Limits) -> Entry:
-    """Read and normalise one entry. Raises `EntryFault`, whose text says what to correct."""
+    """Parse and normalize one entry. Raises `EntryFault` with a message that says what to fix."""
     try:
         members = _decode_members(line)
     except MALFORMED as error:
@@ -40,7 +40,7 @@ def decode_line(line: bytes, limits: Limits) -> Entry:
 
 
 def check_names(names: Collection[str], *, strict: bool = False) -> None:
-    """Raise `EntryFault` for a near miss of a field; if `strict`, for any unknown name."""
+    """Raise `EntryFault` for a misspelled field name or, if `strict`, for any unknown name."""
     others = [name for name in names if name not in _KNOWN]
     for count, name in enumerate(others):
         if strict or count == MOST_OTHERS or closest_match(name, FIELDS):

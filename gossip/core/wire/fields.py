@@ -1,7 +1,7 @@
-"""The fields of messages: how they are written, and checks of single ones.
+"""The raw JSON structures of messages, and functions that validate individual fields.
 
-Legacy nodes get some fields wrong, so `decoding` checks each. An invalid value becomes None or an
-empty text.
+Legacy nodes send invalid values in some fields, so `decoding` validates each field separately. An
+invalid value is replaced with None or an empty string.
 """
 
 from collections.abc import Iterable
@@ -14,7 +14,8 @@ from gossip.core.replica.digests import Root
 from gossip.core.replica.entries import MAX_VERSION
 
 MALFORMED = (msgspec.DecodeError, ValueError, RecursionError)
-"""What decoding hostile JSON raises: syntax, types, UTF-8, huge integers, nesting."""
+"""The exceptions that decoding untrusted JSON can raise, for invalid syntax, types or UTF-8, huge
+integers, or deep nesting."""
 
 to_json = msgspec.json.Encoder().encode
 
@@ -60,50 +61,55 @@ class WireJoin(WireRecord, omit_defaults=True, rename="camel"):
     peer: Raw = Raw(b"null")
 
 
-# Checks
+# Validation of individual fields
 
 
 def is_text(value: object, most: int) -> bool:
-    """Whether this is text of 1 to `most` bytes."""
+    """Whether the value is a string of 1 to `most` bytes in UTF-8."""
     if not isinstance(value, str) or not value:
         return False
     return len(value) * 4 <= most or len(value.encode()) <= most
 
 
 def text(value: object, most: int) -> str:
-    """This text if it has 1 to `most` bytes, else an empty one."""
+    """Return the value if it is a string of 1 to `most` bytes, or an empty string otherwise."""
     return value if isinstance(value, str) and is_text(value, most) else ""
 
 
 def integer(value: object) -> int | None:
-    """An integer in 1 … 2^53 - 1 as JavaScript writes it: never a boolean, never text."""
+    """Return the value as an integer from 1 to 2^53 - 1, or None if it isn't one.
+
+    Whole floats are accepted, because JavaScript has only one number type. Booleans and strings are
+    not.
+    """
     if type(value) is int:
         return value if 1 <= value <= MAX_VERSION else None
     return integer(int(value)) if isinstance(value, float) and value.is_integer() else None
 
 
 def ttl(value: object) -> int | None:
-    """Hops left: 0 … 255."""
+    """Return the value if it is a valid hop count (0 to 255), or None otherwise."""
     return value if type(value) is int and 0 <= value <= 255 else None
 
 
 def count(value: object) -> int | None:
-    """An integer in 0 … 2^53 - 1."""
+    """Return the value as an integer from 0 to 2^53 - 1, or None if it isn't one."""
     return 0 if value == 0 and type(value) is int else integer(value)
 
 
-# Packed numbers: the cells of sketches, elements, and ranges
+# Packing of the lists of numbers that anti-entropy exchanges contain
 
 WIDTH, RANGE = 8, 2
-"""Bytes of a cell or an element, and of a range."""
+"""The packed size in bytes of a digest sum or entry identifier (`WIDTH`), and of a range
+(`RANGE`)."""
 
 
 def pack(numbers: Iterable[int], width: int = WIDTH) -> bytes:
-    """The numbers one after another, big-endian."""
+    """Concatenate the numbers as big-endian integers of `width` bytes each."""
     return b"".join(number.to_bytes(width, "big") for number in numbers)
 
 
 def unpack(packed: bytes, width: int = WIDTH) -> list[int]:
-    """The numbers in packed bytes."""
+    """Split the output of `pack` back into numbers."""
     starts = range(0, len(packed), width)
     return [int.from_bytes(packed[start : start + width], "big") for start in starts]

@@ -1,8 +1,8 @@
-"""Splits JSON texts that are long, or that our parser cannot read as a whole.
+"""Splits JSON documents that are very large, or that msgspec can't parse as a whole.
 
-JavaScript accepts half of a surrogate pair in a string, and deeper nesting than a parser with a
-stack can read. Legacy nodes accept texts with such values. So we read the parts one by one, and
-drop only the bad ones.
+JavaScript accepts unpaired surrogates in strings, and deeper nesting than a recursive parser can
+handle, so legacy nodes may store and send such values. Splitting a document first lets us parse its
+entries one by one, and drop only the invalid ones.
 """
 
 import re
@@ -17,22 +17,24 @@ from gossip.core.wire.fields import MALFORMED
 T = TypeVar("T")
 
 _STRING = rb'"[^"\\]*+(?:\\.[^"\\]*+)*+"'
-"""Possessive quantifiers: otherwise each character takes a hundred bytes during a match."""
+"""Matches a JSON string. Without possessive quantifiers, matching would use about a hundred bytes
+of memory per character."""
 _structure = re.compile(_STRING + rb"|[\[\]{},]", re.DOTALL).finditer
 _is_member = re.compile(rb"(%b)\s*:\s*(\{.*)\}" % _STRING, re.DOTALL).fullmatch
 _has_surrogate = re.compile(rb"\\u[dD][89a-fA-F]").search
 
 _SMALLEST = len('"a":{"version":1}')
-"""Bytes of the smallest entry that a list may hold."""
+"""The size in bytes of the smallest possible entry."""
 
 
 def elements(text: bytes) -> Iterator[bytes]:
-    """The elements of a JSON array, or the members of an object, each as its text.
+    """Yield the source text of each element of a JSON array, or each member of an object.
 
-    They are found one by one, as the caller iterates. The whole state of a legacy node is one text,
-    and a hostile text may have millions of elements: neither may be split in one step. If a text
-    has more elements than entries would fit, the iteration ends early, with an item that is no
-    entry.
+    The splitting is lazy so that it doesn't block the node. A legacy node sends all its data as one
+    document, and a malicious document may have millions of elements.
+
+    If the document has more elements than valid entries could fit in its size, yield an empty item,
+    which the caller will reject as an invalid entry, and stop.
     """
     depth, start = 0, 1
     left = max(1, len(text) // _SMALLEST)
@@ -54,15 +56,22 @@ def elements(text: bytes) -> Iterator[bytes]:
 
 
 def entry_of(member: bytes) -> bytes:
-    """The entry in the member `"key":{…}` of an object, or an empty text for any other member."""
+    """Convert an object member `"key":{…}` to an entry that has a `key` field.
+
+    Returns empty bytes if the member's value isn't an object.
+    """
     found = _is_member(member)
     return b'%b,"key":%b}' % (found[2], found[1]) if found else b""
 
 
 def read_apart(read: Callable[[bytes], T], text: bytes, closing: int) -> tuple[T, Raw | None]:
-    """Read a text. If that fails because of its `data`, read the rest, and return the data apart.
+    """Parse a document with `read`, and retry without its `data` field if that is unparsable.
 
-    `closing`: how many brackets close after the data, which must be an array or an object.
+    The retry happens only for unpaired surrogates and excessive nesting, and only if `data` is an
+    array or object. `closing` is the number of closing brackets that follow `data`.
+
+    Returns:
+        The parsed document, and the raw `data` if it had to be left out, or None otherwise.
     """
     try:
         return read(text), None

@@ -1,7 +1,7 @@
-"""The message types as typed values.
+"""The types of the messages that nodes send to each other.
 
-`decoding.decode` makes them from bytes. A body is what was sent; the node decides whether to
-believe it.
+`decoding.decode` creates these objects from frames. They contain what the peer claimed, and the
+rest of the node decides whether to trust it.
 """
 
 from collections.abc import Iterable
@@ -18,33 +18,37 @@ from gossip.core.wire.fields import RANGE, WIDTH
 
 _LIMITS = Limits()
 AT_ONCE = 64
-"""Parts whose sketches one request asks for: 22 kB."""
+"""The maximum number of sub-digests in one `SketchRequest`. The response is then 22 kB."""
 MOST_LINKS = 64
-"""Links in one response: more than a node wants in a cluster that is small enough to draw."""
+"""The maximum number of peers in a `LinkList`. This is enough for any cluster that is small enough
+to draw on the status page."""
 MOST_MISSED = 100
-"""Members that one request names: 7 kB with ids like ours, and less than a frame with any."""
+"""The maximum number of IDs in a `MissingRequest`. That is 7 kB with generated IDs, and still fits
+in a frame with IDs of the maximum length."""
 MOST_NAMED = 16_384
-"""Elements that one request names: 175 kB."""
+"""The maximum number of entry identifiers in `PageRequest.held`, which then takes 175 kB."""
 MOST_POSTED = 500
-"""Messages of users in one frame, which a node checks without a pause."""
+"""The maximum number of application messages in a frame. A node validates them without yielding."""
 LONGEST_TIMEOUT = 86_400_000
-"""Milliseconds that the sender of a query may give as its timeout: far more than ours do."""
+"""The maximum timeout of a query in milliseconds. This is far longer than our own queries use."""
 MOST_HOPS = 16
-"""Nodes that may forward such a frame one after another. Each forwards only its first copy, which
-may have come a long way round."""
+"""The maximum number of times that an application message is forwarded. The limit is generous
+because each node forwards only the first copy that it receives, which may have taken a long
+route."""
 MOST_TTL = 255
-"""Hops of an entry, as in an envelope."""
+"""The maximum hop count in a `Keep`, which is the same as for the `hops` field of a frame."""
 
 Element = Annotated[bytes, Meta(min_length=WIDTH, max_length=WIDTH)]
+"""The 8-byte hash that identifies an entry during anti-entropy."""
 Hex = Annotated[str, Meta(max_length=128, pattern=r"^([0-9a-f]{2})*\Z")]
 NodeId = Annotated[str, Meta(min_length=1, max_length=_LIMITS.node_id)]
 MaybeNodeId = Annotated[str, Meta(max_length=_LIMITS.node_id)]
 Share = Annotated[bytes, Meta(max_length=KEY_SIZE)]
-"""A fresh public X25519 key."""
+"""An ephemeral X25519 public key, used to set up the encryption of a link."""
 
 
 class Roots(NamedTuple):
-    """The roots of a node's two sets; None for one that it did not send."""
+    """The root hashes of a node's data and member table. Each is None if it wasn't sent."""
 
     data: Root | None
     members: Root | None
@@ -55,37 +59,41 @@ class Body(msgspec.Struct, frozen=True):
 
 
 class Greeting(msgspec.Struct, frozen=True):
-    """The part of a `join` that is for admission (`members.admission`)."""
+    """The fields of a `join` that are used for authentication. See `members.admission`."""
 
     cluster: str = ""
     """The name of the sender's cluster."""
     node_key: str = ""
     nonce: str = ""
-    """32 random bytes in hexadecimal digits, from a sender that can prove itself."""
+    """32 random bytes in hex, present if the sender is able to authenticate."""
 
 
 class Join(Body, frozen=True):
-    """The description of the sender, or of the node whose `join` was relayed."""
+    """Introduces a node.
+
+    This is normally the sender, but legacy nodes also relay these messages.
+    """
 
     record: PeerRecord
-    """The fields that legacy nodes know."""
+    """The unsigned description of the node, with the fields that legacy nodes understand."""
     row: bytes | None = None
-    """The sender's row in the member table, as text: only native nodes have one."""
+    """The sender's signed entry in the member table, as JSON. Only native nodes send this."""
     roots: Roots = Roots(None, None)
     anew: bool = False
-    """The sender gave up its other links to us, and this one replaces them."""
+    """Whether the sender has abandoned its other links to us, and opened this one to replace
+    them."""
     greeting: Greeting = Greeting()
     timestamp: int | None = None
-    """Milliseconds of the sender's clock."""
+    """The time on the sender's clock, as Unix time in milliseconds."""
 
 
 class PeerList(Body, frozen=True):
-    """`peer_discovery` or `peer_announcement`: nodes to dial, from or for legacy nodes."""
+    """A list of nodes to connect to, from a legacy `peer_discovery` or `peer_announcement`."""
 
     records: tuple[PeerRecord, ...]
     refused: int = 0
-    """Records left out because they were malformed or too many; the rest of a very long list is not
-    counted."""
+    """The number of records that were dropped as malformed. If the list exceeded the length limit,
+    all the excess records together count as one."""
 
 
 class Leave(Body, frozen=True):
@@ -96,90 +104,96 @@ class Leave(Body, frozen=True):
 
 
 class Entries(Body, frozen=True):
-    """One update (`gossip`), many (`sync` array) or rows (`x: rows`), each still as JSON text."""
+    """The entries that a peer pushed in a `gossip`, `sync` or `rows` frame, still as raw JSON."""
 
     items: Iterable[bytes]
-    """A tuple, or for a long or malformed array an iterable that finds them one by one."""
+    """The entries as a tuple, or as a lazy iterator if the array is very large or malformed."""
     hops: int | None
-    """Hops left among native nodes; None if the sender gave none."""
+    """How many more times native nodes may forward the entries, or None if the sender didn't
+    say."""
 
 
 class Heartbeat(Body, frozen=True):
     """The sender is alive."""
 
     timestamp: int | None
-    """Milliseconds of the sender's clock."""
+    """The time on the sender's clock, as Unix time in milliseconds."""
     signed: bool = False
-    """It was stamped before it was signed, which may have taken seconds."""
+    """Whether a legacy node signed the heartbeat. Signing can take seconds, so `timestamp` may be
+    outdated."""
     bad_address: bool = False
-    """It names an endpoint that Node.js may not take."""
+    """Whether the heartbeat contains a URL that Node.js might reject, which crashes a legacy
+    node."""
 
 
 class Cosign(Body, frozen=True):
-    """`cosign-request` or `cosign-response`, which concern only signers."""
+    """A `cosign-request` or `cosign-response` between legacy nodes. Native nodes ignore these."""
 
 
 class Unknown(Body, frozen=True):
-    """An exchange of a newer version. It is ignored and counted."""
+    """An unknown kind of exchange, perhaps from a newer release. It is counted and ignored."""
 
 
 class Envelope(msgspec.Struct, frozen=True):
-    """One valid frame."""
+    """A decoded frame: the message body, and the outer fields that all message types share."""
 
     sender: str
-    """The envelope's `from`; empty in an exchange, which is between the two ends of a link."""
+    """The frame's `from` field. It is empty in an exchange, whose sender is always the link's
+    peer."""
     id: str
-    """Empty in an exchange as well."""
+    """The frame's `messageId` field, which is empty in an exchange."""
     ttl: int | None
-    """Hops left, as sent; None unless that is an integer in 0 … 255."""
+    """How many more times legacy nodes may forward the frame, or None if `ttl` is missing or
+    invalid."""
     body: Body
     about: str = "data"
-    """The set that it is about."""
+    """The replicated set that the message refers to, `"data"` or `"members"`."""
     updates: int | None = None
-    """Updates that the sender has applied, by its own count."""
+    """The number of updates that the sender reports having applied."""
 
 
-# Exchanges: messages between the two ends of a link of native nodes. Each is defined only here,
-# except `rows`, which is `Entries`. It is sent as its fields, without those that have their default
-# value. Bytes become Base64.
+# Exchanges are messages between two native peers. The classes below define their wire format,
+# except for `rows`, which is decoded as `Entries`. Fields that have their default value are
+# omitted, and bytes are encoded in Base64.
 
 
 class Exchange(Body, frozen=True, tag_field="x", omit_defaults=True):
-    """Base of all exchanges. `x` says which one it is."""
+    """The base class of the messages between two native peers. The field `x` gives the kind."""
 
 
 class Round(Exchange, frozen=True, tag="round"):
-    """The sender starts a round, and sends its roots."""
+    """Starts a gossip round, with the root hashes of the sender's data and member table."""
 
     timestamp: Count | None = None
-    """Milliseconds of the sender's clock."""
+    """The time on the sender's clock, as Unix time in milliseconds."""
     root: Root | None = None
     mroot: Root | None = None
 
 
 class RootExchange(Exchange, frozen=True, tag="root"):
-    """The root of the sender's set."""
+    """Reports the root hash of the sender's data or member table."""
 
     root: Root
     answer: bool = False
-    """Whether the receiver should pull now."""
+    """Whether it is now the receiver's turn to pull the entries that it is missing."""
     leaving: bool = False
-    """The sender is about to stop: the receiver pulls at once, and responds with
-    `Pulled`."""
+    """Whether the sender is shutting down. If so, the receiver pulls the entries that it is missing
+    immediately, and responds with `Pulled`."""
 
 
 class Pulled(Exchange, frozen=True, tag="pulled"):
-    """The sender has all entries of the receiver, which is about to stop."""
+    """Tells a node that is shutting down that the sender has downloaded all of its entries."""
 
     stored: bool = False
-    """They are on its disk. Earlier releases respond before that, and do not say it."""
+    """Whether the entries are on the sender's disk. Earlier releases respond before they have
+    stored the entries, and omit this field."""
 
 
 class Keep(Exchange, frozen=True, tag="keep"):
-    """Pushes entries of a write, which the receiver stores at once and confirms with `Kept`."""
+    """Pushes the entries of a write, and asks the receiver to commit them and reply with `Kept`."""
 
     n: Count
-    """The number of this frame, which returns in the response."""
+    """A request number, which the `Kept` response repeats."""
     entries: Annotated[tuple[Raw, ...], Meta(max_length=_LIMITS.slice_entries)]
     hops: Annotated[int, Meta(ge=0, le=MOST_TTL)] = 0
 
@@ -189,45 +203,50 @@ class Kept(Exchange, frozen=True, tag="kept"):
 
     n: Count
     stored: bool
-    """Whether all its entries, or greater ones, are on the sender's disk."""
+    """Whether the sender has all the requested entries on disk, or newer ones for the same keys."""
 
 
 class SketchRequest(Exchange, frozen=True, tag="sketch-req"):
-    """Requests the sketch of the receiver's set, or those of some of its parts."""
+    """Requests the digest ("sketch") of the receiver's set, or the sub-digests of some parts.
+
+    A set is divided into 256 parts by key hash. Its digest has one sum of hashes for each part.
+    """
 
     parts: Annotated[bytes, Meta(max_length=AT_ONCE)] = b""
-    """The number of each part in one byte; empty: the whole set."""
+    """The numbers of the requested parts, one byte each. If empty, the whole set is requested."""
 
 
 class Cells(Exchange, frozen=True, tag="sketch"):
-    """The sketch of the sender's set, or those of some of its parts."""
+    """The response to a `SketchRequest`, with the sums of a digest or of several sub-digests."""
 
     cells: Annotated[bytes, Meta(max_length=AT_ONCE * CELLS * WIDTH)]
-    """Packed."""
+    """The sums, encoded with `fields.pack`."""
     root: Root
 
 
 class PageRequest(Exchange, frozen=True, tag="page-req"):
-    """Requests the entries in these ranges that the sender lacks."""
+    """Requests the entries in these hash ranges that the sender doesn't have."""
 
     ranges: Annotated[bytes, Meta(min_length=RANGE, max_length=PARTS * CELLS * RANGE)]
-    """Packed."""
+    """The ranges, encoded with `fields.pack` as two bytes each."""
     start: Element = b""
-    """The first element to send."""
+    """The identifier at which the page should start, normally the `next` of the previous page."""
     held: Annotated[bytes, Meta(max_length=MOST_NAMED * WIDTH)] = b""
-    """Elements that the sender has and does not need, packed."""
+    """The packed identifiers of the entries that the sender already has, which the response
+    omits."""
     room: Count = 0
-    """The page is to end with the entry that fills so many bytes; 0: the receiver decides."""
+    """The preferred page size in bytes. The page ends with the entry that reaches this size. With
+    0, the receiver chooses the size."""
     after: Annotated[str, Meta(max_length=_LIMITS.key)] | None = None
-    """Requests instead all entries whose keys follow this one, in the order of their keys."""
+    """If set, ignore the ranges, and request the entries after this key, in key order."""
 
 
 class EntryPage(Exchange, frozen=True, tag="page"):
-    """The entries that were requested, as many as fit into a frame."""
+    """The response to a `PageRequest`, with as many of the requested entries as fit in a page."""
 
     entries: Annotated[tuple[Raw, ...], Meta(max_length=_LIMITS.slice_entries)]
     next: Element = b""
-    """The element with which the next page begins; empty at the end."""
+    """The `start` value for requesting the next page, or empty if this is the last page."""
 
 
 class Ping(Exchange, frozen=True, tag="ping"):
@@ -243,19 +262,20 @@ class Ack(Exchange, frozen=True, tag="ack"):
     """The sender is alive."""
 
     target: MaybeNodeId = ""
-    """This member has acked the sender's ping."""
+    """In an indirect probe, the member that responded to the sender's ping."""
     asker: MaybeNodeId = ""
-    """See `Ping`."""
+    """In an indirect probe, the member that requested the probe, copied from `Ping.asker`."""
     follows: Count = 0
-    """Bytes of the sender's next frame, which is long (`members.slow_links`)."""
+    """Announces that a large frame of this many bytes follows. See `members.slow_links`."""
     waiting: bool = False
-    """The sender has been waiting for a long frame of the receiver."""
+    """Whether the sender is still waiting for a large frame from the receiver to arrive."""
     busy: bool = False
-    """Long frames saturate the sender's network, so its next responses may be late."""
+    """Whether large frames are saturating the sender's network, so that its responses may be
+    late."""
 
 
 class Eager(Exchange, frozen=True, tag="eager"):
-    """Whether the sender has chosen this link for forwarded entries."""
+    """Tells the peer whether the sender has chosen this link for forwarding entries."""
 
     chosen: bool
 
@@ -271,53 +291,61 @@ class LinkList(Exchange, frozen=True, tag="links"):
 
 
 class MissingRequest(Exchange, frozen=True, tag="missing-req"):
-    """Asks about members of the sender's last run for which it has found no row."""
+    """Asks about members that the sender knew before its restart, but has no entries for now."""
 
     ids: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)]
 
 
 class MissingList(Exchange, frozen=True, tag="missing"):
-    """Those of the members in question for which the sender has no row either."""
+    """The response to a `MissingRequest`, listing the members that the sender has no entry for."""
 
     missed: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
-    """It has them from its own last run."""
+    """The members that the sender also remembers from before its own restart."""
     unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
+    """The members that the sender doesn't know at all."""
 
 
 class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """One message of a user in a `Post`."""
+    """One application message in a `Post`."""
 
     topic: str
     value: Raw
     reply: str = ""
     sent: Count = 0
-    """For a query, milliseconds of the sender's clock."""
+    """When a query was sent, as Unix time in milliseconds on the sender's clock."""
     timeout: Annotated[int, Meta(ge=0, le=LONGEST_TIMEOUT)] = 0
-    """Milliseconds for which the sender of the query waits from then on. Earlier releases do not
-    say."""
+    """How many milliseconds after `sent` the sender stops waiting for replies. Earlier releases
+    omit this field."""
 
 
 class Post(Exchange, frozen=True, tag="post"):
-    """Messages of users; without any, a trailer (`gossip.core.user_messages`)."""
+    """A numbered frame of application messages. See `gossip.core.user_messages`.
+
+    A frame without messages is a *trailer*. It repeats the last sequence number, so that the
+    receiver can detect that the last frames were lost.
+    """
 
     run: Count
-    """`started` in the record of the sender."""
+    """Identifies the sender's current process. This is the `started` value from its record."""
     n: Count
-    """The number of this frame for its destination; in a trailer, that of the last one."""
+    """The sequence number, counted separately for each destination. A trailer repeats the last
+    one."""
     idle: Count = 0
-    """Milliseconds since the last frame with messages for this destination."""
+    """Milliseconds since the previous frame that carried messages to this destination."""
     items: Annotated[tuple[Raw, ...], Meta(max_length=MOST_POSTED)] = ()
-    """Each is a `PostItem`. They stay text, which the signature covers."""
+    """The `PostItem` objects, kept as raw JSON because the signature covers their exact bytes."""
     to: MaybeNodeId = ""
-    """Empty: all members."""
+    """The recipient's node ID, or empty for a broadcast to all members."""
     origin: MaybeNodeId = ""
-    """The sender, in a frame that others forward. Only such a frame has the following fields."""
+    """The original sender's ID. This field and the following ones are set only in signed frames,
+    which other nodes can forward."""
     at: Count = 0
-    """Milliseconds of the majority's clocks when it was sent."""
+    """When the frame was sent, as Unix time in milliseconds according to the majority of clocks."""
     signature: Annotated[bytes, Meta(max_length=64)] = b""
     hops: Annotated[int, Meta(ge=0, le=MOST_HOPS)] = 0
     flood: bool = False
-    """A node on its way knew no way to `to`."""
+    """Whether the frame is forwarded to all peers, because some node had no route to the
+    recipient."""
 
 
 class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
@@ -333,17 +361,24 @@ class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
     keys: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
     """Names of the cluster keys that it accepts."""
     share: Share = b""
-    """Offers to encrypt the link. Only the first challenge on a link has one."""
+    """The sender's ephemeral public key, which offers to encrypt the link. Only the first challenge
+    on a link includes it."""
 
 
 class Proof(Exchange, frozen=True, tag="proof"):
-    """The response to a challenge, or to a proof."""
+    """Authenticates the sender.
+
+    The initiator sends a proof in response to a `Challenge`, and the acceptor responds with its
+    own.
+    """
 
     signature: bytes = b""
-    """With the node key; empty: the sender proves nothing."""
+    """A signature made with the sender's private key, or empty if the sender doesn't
+    authenticate."""
     key: str = ""
-    """The name of the cluster key; empty: the sender has none that the other end named."""
+    """The name of the cluster key that was used, or empty if the nodes have no key in common."""
     mac: bytes = b""
-    """The HMAC with that key."""
+    """An HMAC of the handshake, made with the cluster key."""
     share: Share = b""
-    """Of a dialer that takes the offer. Each end encrypts all that follows its proof."""
+    """The initiator's ephemeral public key, if it accepts the offer of encryption. Each end then
+    encrypts every frame that it sends after its own proof."""

@@ -1,15 +1,20 @@
-"""User messages, to all members or to one: at most once, in order, and never stored.
+"""Application messages, which are sent to one member or broadcast to all of them.
 
-Theory of operation. A node numbers its frames for each destination: all members, or one. A receiver
-delivers each such *stream* by number, and reports a *gap* where a frame is lost. No frame is sent
-twice. A *trailer* is a frame without messages that repeats the last number, so that the loss of a
-last frame shows too. On the wire, a frame of messages is a `Post`.
+Messages are delivered at most once and in order, and are never stored. They travel in `Post`
+frames. The frames from one sender to one destination form a *stream*, and have consecutive sequence
+numbers. Broadcasts are a separate stream. Lost frames aren't retransmitted. Instead, the receiver
+reports a *gap* to its listeners.
 
-    items       the messages that users send, and that listeners get
-    outbound    `UserMessages`, the entry point; our own sequence numbers and trailers
-    inbound     puts the frames of other members in order, and reports gaps
-    router      which links a frame takes, and backpressure
-    deadlines   when the sender of a query stops waiting
+To let receivers detect the loss of its last frames, the sender follows them with a *trailer*: an
+empty frame that repeats the last sequence number.
+
+    items       the message types that clients send and listeners receive
+    outbound    `UserMessages`, the entry point; assigns sequence numbers and sends trailers
+    inbound     puts incoming frames in order, and reports gaps
+    router      chooses the links for each frame, and applies backpressure
+    deadlines   calculates when the sender of a query stops waiting for replies
+
+Start reading at `UserMessages` in `outbound`.
 """
 
 from gossip.core.user_messages.items import CAPABILITY, DeliveredMessage, DeliveryGap, Outgoing

@@ -1,15 +1,16 @@
-"""Query deadlines: when the sender of a query stops waiting, by the clock of this node.
+"""Calculates when the sender of a query stops waiting for replies, on this node's clock.
 
-Theory of operation. A query says when it was sent, by the sender's clock, and how long the sender
-waits. The receiver subtracts the time that it was under way. To drop a query that is still wanted
-is worse than to start on one that is not, so every estimate errs towards a later deadline.
+A query contains its send time on the sender's clock, and a timeout. The receiver subtracts the time
+in transit from that timeout. Dropping a query that is still wanted is worse than answering one that
+has expired, so every estimate errs towards a later deadline.
 
-A reading of a peer's clock is behind by the time that its frame took, which is long exactly when a
-query is late. `members.clock_skew` filters that delay out of `Member.clock`.
+A sample of a peer's clock is behind by the transit time of its frame, and that time is long in
+exactly the situations in which queries are late. `members.clock_skew` therefore filters this delay
+out of `Member.clock`.
 
-There is one exception. If the sender's virtual machine is paused, its clock may fall behind while
-the receivers still use their earlier readings of it. Its queries can then expire early, for up to a
-minute.
+A deadline can be too early in one case. If the sender's virtual machine is paused, its clock may
+fall behind while receivers still use their earlier samples of that clock. Its queries can then
+expire early, for up to a minute.
 """
 
 from collections import deque
@@ -19,14 +20,15 @@ from gossip.core.members.member import Member
 from gossip.core.wire.messages import PostItem
 
 _OWN_READINGS = 600
-"""After our clock is set back, we go on stamping queries by its old time for so many ticks. By then
-every peer has read our new time from a round, and has forgotten the old one."""
+"""For how many seconds queries still use the old time after our clock is set back. By then, every
+peer has learned our new time from a gossip round, and has discarded its older samples."""
 
 
 class Deadlines:
-    """Stamps our queries, and reads those of others. Times are milliseconds.
+    """Provides the send time of outgoing queries, and the deadline of incoming ones.
 
-    A reading is the offset of a wall clock to our monotonic one, as in `Member.clock`.
+    All times are in milliseconds. As in `Member.clock`, a clock sample is stored as the offset
+    between a wall clock and our monotonic clock.
     """
 
     def __init__(self, context: Context) -> None:
@@ -34,18 +36,24 @@ class Deadlines:
         self._own: deque[int] = deque(maxlen=_OWN_READINGS)
 
     def tick(self) -> None:
-        """Keep a reading of our clock. Called once a second."""
+        """Record a sample of our own wall clock. Called once a second."""
         self._own.append(self._context.now.wall - self._monotonic)
 
     def stamp(self) -> int:
-        """Return `PostItem.sent` for a query of ours."""
+        """Return the send time for an outgoing query, as Unix time in milliseconds.
+
+        This is normally the current time. If our clock was set back in the last ten minutes, use
+        the time that it would have shown without the change. Peers may still be using our old clock
+        offset, and would otherwise think that the query has already expired.
+        """
         readings = (self._monotonic + each for each in self._own)
         return max([self._context.now.wall, *readings])
 
     def of(self, query: PostItem, sender: Member, age: float) -> int | None:
-        """Return the deadline by our wall clock; None if the sender named none.
+        """Return a query's deadline on our wall clock, or None if the query has no timeout.
 
-        `age`: seconds that its frame was under way at least, by the clocks of most members.
+        `age` is a lower bound on the frame's time in transit, in seconds, based on the majority of
+        the members' clocks.
         """
         if not query.timeout:
             return None
@@ -53,7 +61,8 @@ class Deadlines:
         if sender.clock is not None:
             under_way = self._monotonic + sender.clock - query.sent
         else:
-            # We have no reading of its clock, so two other estimates must agree.
+            # We have no sample of the sender's clock. Use the smaller of two other estimates, so
+            # that the query doesn't expire early if one of them is wrong.
             under_way = min(round(age * 1000), wall - query.sent)
         return wall + query.timeout - min(max(0, under_way), query.timeout)
 

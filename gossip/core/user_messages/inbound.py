@@ -1,8 +1,9 @@
-"""Inbound streams: puts each member's frames in order for the listeners, and reports gaps.
+"""Puts the incoming frames from each member in order, and reports gaps to the listeners.
 
-A *run* is one process of a member, named by `started` in its record. Its streams end with it. A
-process that crashes cannot say what it sent last, so the end of a run is a gap, unless the member
-closed a link of ours gracefully.
+A *run* is the lifetime of one process of a member, identified by `started` in the member's record.
+Sequence numbers start again with each run. A process that crashes can't tell us its last sequence
+number, so we report a gap whenever a run ends, unless the member left the cluster and closed its
+link to us cleanly.
 """
 
 import re
@@ -21,13 +22,14 @@ from gossip.core.user_messages.items import CAPABILITY, DeliveredMessage, Delive
 from gossip.core.wire.messages import Post
 
 _OVERHEAD = 200
-"""Bytes of memory that a message takes besides its texts."""
+"""The estimated memory use of a message in bytes, in addition to its topics and value."""
 
 FRESH = 60.0
-"""Seconds for which a signed frame is valid. We remember its stream for longer, so that a replay
-delivers nothing twice."""
+"""How many seconds a signed frame stays valid. We remember each sender's sequence numbers for
+longer than this, so that a replayed frame is never delivered twice."""
 _BOUND_ID = re.compile("0x[0-9a-f]{64}")
-"""The form of an id that comes from a key. A node may never have seen that key."""
+"""Matches node IDs that have the format of an ID derived from a public key. The format lets a node
+recognize such an ID even if it has never seen the key."""
 
 
 def size_of(messages: tuple[DeliveredMessage, ...]) -> int:
@@ -36,9 +38,9 @@ def size_of(messages: tuple[DeliveredMessage, ...]) -> int:
 
 
 class ReorderBuffer:
-    """Puts the frames of one stream in order. They are numbered from 1.
+    """Buffers the frames of one stream, and releases them in order. Sequence numbers start at 1.
 
-    Methods yield what listeners get, and must be exhausted.
+    The methods return iterators of the messages and gaps to deliver. Callers must exhaust them.
     """
 
     __slots__ = ("_early", "_gap", "_last", "_next", "_overdue", "_stuck_at", "held")
@@ -47,14 +49,15 @@ class ReorderBuffer:
         self._gap = DeliveryGap(sender)
         self._next = 1
         self._last = 0
-        """The greatest number that the sender is known to have used."""
+        """The highest sequence number that the sender is known to have used."""
         self._early: dict[int, tuple[DeliveredMessage, ...]] = {}
         self.held = 0
-        """Bytes of the early frames."""
+        """The bytes that are buffered while we wait for an earlier frame."""
         self._stuck_at = 0
-        """`_next` at the last tick, if a frame was missing then."""
+        """The sequence number that we were waiting for at the last tick, or 0 if none was
+        missing."""
         self._overdue = 0
-        """`_last` at that tick."""
+        """The highest sequence number that was known at the last tick."""
 
     @property
     def waiting(self) -> bool:
@@ -62,18 +65,21 @@ class ReorderBuffer:
         return self._next <= self._last
 
     def has(self, number: int) -> bool:
-        """Whether this frame has come, or was given up."""
+        """Whether this frame has already arrived, or we have stopped waiting for it."""
         return number < self._next or number in self._early
 
     def begin_after(self, number: int) -> None:
-        """Do not wait for the frames up to this one: they were sent before this node started."""
+        """Skip the frames up to `number`, because they were sent before this node started."""
         if self._next == 1 and all(early > number for early in self._early):
             self._next = number + 1
 
     def take(
         self, number: int, messages: tuple[DeliveredMessage, ...]
     ) -> Iterator[DeliveredMessage]:
-        """Add a frame. Without messages, it only shows that this number was used."""
+        """Add a frame, and yield the messages that are now in order.
+
+        An empty frame only tells us that the sender has used this sequence number.
+        """
         self._last = max(self._last, number)
         if messages and not self.has(number):
             self._early[number] = messages
@@ -81,13 +87,16 @@ class ReorderBuffer:
         return self._release()
 
     def tick(self) -> Iterator[DeliveredMessage | DeliveryGap]:
-        """Give up the frames that were missing at the last tick, unless one has come since."""
+        """Report a gap for frames missing since the last tick, unless the stream has advanced."""
         if self._next == self._stuck_at:
             yield from self.give_up(self._overdue)
         self._stuck_at, self._overdue = self._next if self.waiting else 0, self._last
 
     def give_up(self, last: int | None = None) -> Iterator[DeliveredMessage | DeliveryGap]:
-        """Stop waiting for the frames up to this one, or for all."""
+        """Stop waiting for missing frames, and yield gaps in their place.
+
+        This applies to the frames up to `last`, or to all missing frames if `last` is None.
+        """
         last = self._last if last is None else last
         for number in [*sorted(each for each in self._early if each <= last), last + 1]:
             if self._next < number:
@@ -103,37 +112,38 @@ class ReorderBuffer:
 
 
 class _Sender(msgspec.Struct, gc=False):
-    """One member that can send messages."""
+    """The state of the incoming messages from one member."""
 
     listed: int
-    """The sender's run according to its latest record. A run is one life of its process."""
+    """The sender's run (process lifetime) according to its latest record in the member table."""
     run: int
-    """The latest run that we know of: a frame may arrive before the record. 0 for an earlier
-    release."""
+    """The sender's latest known run. This can be newer than `listed`, because a frame may arrive
+    before the new record. It is 0 for an earlier release that doesn't report its run."""
     previous: int = 0
     streams: dict[str, ReorderBuffer] = {}
-    """By destination: empty for all, or our id."""
+    """The sender's streams by destination, which is our node ID, or empty for broadcasts."""
     left_gracefully: bool = False
-    """The run ended gracefully, and sent us its last trailers or ended before we knew it."""
+    """Whether the process shut down cleanly, so that no gap needs to be reported. Either it sent us
+    its final sequence numbers, or it had already left when we learned about it."""
     last_received_at: float = -inf
 
 
 class InboundStreams:
-    """The streams of all other members."""
+    """Tracks the incoming message streams from all other members, and delivers their messages."""
 
     def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._table = table
         self._senders: dict[str, _Sender] = {}
         self._waiting: dict[ReorderBuffer, None] = {}
-        """The streams that lack a frame."""
+        """The streams that are waiting for a missing frame."""
         self._held = 0
-        """Bytes of the early frames of all streams."""
+        """The total bytes of out-of-order frames that all streams have buffered."""
         self._changed = table.follow()
-        """The members that we have not looked at since they changed."""
+        """The IDs of the members that have changed, and that `tick` hasn't processed yet."""
 
     def deliver(self, items: Iterable[DeliveredMessage | DeliveryGap]) -> None:
-        """Give these to the listeners."""
+        """Pass these messages and gaps to the local listeners."""
         if items := tuple(items):
             gaps = sum(type(item) is DeliveryGap for item in items)
             self._context.stats.gaps += gaps
@@ -143,10 +153,12 @@ class InboundStreams:
     # Frames
 
     def may_send_as(self, member: Member, node_key: str) -> bool:
-        """Whether this key may send as this member.
+        """Whether the holder of this public key may send messages under this member's ID.
 
-        The table gives the id of a suspected member to another key, and any member may suspect it.
-        Under `require`, only the members file can take an id from the key that it comes from.
+        The member table isn't enough to decide this. It lets another key take over the ID of a
+        suspected member, and any member can raise a suspicion. With `GOSSIP_ADMISSION=require`, an
+        ID that is derived from a key therefore works only with that key, unless the members file
+        assigns it to another.
         """
         rules = self._context.rules
         if rules.mode is not Admission.REQUIRE:
@@ -156,7 +168,7 @@ class InboundStreams:
         return not is_borrowed(member.record.node_id, node_key)
 
     def has(self, post: Post) -> bool:
-        """Whether these messages of `post.origin` have come, or were given up."""
+        """Whether this frame's messages have already arrived, or were already reported as a gap."""
         sender = self._senders.get(post.origin)
         if sender is None or sender.run != post.run or not post.items:
             return False
@@ -170,7 +182,11 @@ class InboundStreams:
         *,
         before_us: int = 0,
     ) -> None:
-        """Handle a frame. `before_us`: a number that was used before this node started."""
+        """Add a frame to its stream, and deliver the messages that are now in order.
+
+        If `before_us` isn't 0, the frames up to that sequence number were sent before this node
+        started, so we don't wait for them.
+        """
         sender, node_id = self._of(member), member.record.node_id
         if post.run > sender.run and post.run != sender.previous:
             self._begin(node_id, sender, post.run)
@@ -190,7 +206,7 @@ class InboundStreams:
     def _advance(
         self, stream: ReorderBuffer, step: Callable[[], Iterator[DeliveredMessage | DeliveryGap]]
     ) -> None:
-        """Let a stream take a step, and deliver the result."""
+        """Run an operation on a stream, deliver what it yields, and update the buffer totals."""
         before = stream.held
         self.deliver(step())
         self._held += stream.held - before
@@ -199,10 +215,10 @@ class InboundStreams:
         else:
             self._waiting.pop(stream, None)
 
-    # Runs
+    # Restarts and departures of senders
 
     def _of(self, member: Member) -> _Sender:
-        """Return what we know of a member, brought up to date with its record."""
+        """Return the sender state for a member, and start new streams if the member restarted."""
         record = member.record
         if (sender := self._senders.get(record.node_id)) is None:
             sender = self._senders[record.node_id] = _Sender(record.started, record.started)
@@ -225,17 +241,18 @@ class InboundStreams:
             self.deliver([DeliveryGap(node_id)])
 
     def on_leave(self, member: Member) -> None:
-        """Note that a member has left, and has closed its link to us after its last trailers."""
+        """Record that a member left cleanly, after sending us its final sequence numbers."""
         sender = self._of(member)
         sender.left_gracefully = sender.run == member.record.started
 
-    # Time
+    # Periodic work
 
     def tick(self) -> None:
-        """Give up overdue frames, and notice members that restarted or are gone."""
+        """Report gaps for overdue frames, and handle members that restarted or were removed."""
         for stream in list(self._waiting):
             self._advance(stream, stream.tick)
-        # The sender's clock may have been ahead by as much as a frame may be old.
+        # Keep a removed member's sequence numbers while its frames could still be replayed. That is
+        # twice `FRESH`, because a frame's timestamp may also be up to `FRESH` in the future.
         before = self._context.now.monotonic - 2 * FRESH
         for node_id in list(self._changed):
             member, sender = self._table.get(node_id), self._senders.get(node_id)
@@ -249,5 +266,5 @@ class InboundStreams:
 
 
 def is_borrowed(node_id: str, node_key: str) -> bool:
-    """Whether an id looks as if it came from a key, but does not come from this one."""
+    """Whether a node ID has the format of a key-derived ID, but isn't derived from this key."""
     return bool(_BOUND_ID.fullmatch(node_id)) and node_id != bound_id(bytes.fromhex(node_key))

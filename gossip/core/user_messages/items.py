@@ -1,24 +1,28 @@
-"""The types of user messages: what users send, and what listeners get."""
+"""The types of the application messages that clients send and listeners receive."""
 
 import msgspec
 
 CAPABILITY = "post1"
-"""In the record of a node that receives and forwards messages."""
+"""The capability that a node announces if it can receive and forward application messages."""
 REPLIES = "_reply/"
-"""The prefix of the topics of replies, which only the asker gets."""
+"""The topic prefix for replies to queries. A reply is delivered only to the sender of the query."""
 
 Position = tuple[int, int, int]
-"""The run of the sender, the number of its frame, and the index in that: equal at every node."""
+"""Identifies a broadcast message, with the same value on every node. It consists of the sender's
+process (`Post.run`), the frame's sequence number, and the index within the frame."""
 
 
 class Outgoing(msgspec.Struct, frozen=True, gc=False):
-    """A message of a local client. The caller has checked topics like keys."""
+    """A message that a local client wants to send.
+
+    The caller must already have validated the topics, which have the same limits as keys.
+    """
 
     topic: str
     value: bytes
     """JSON from `canonical_json.normalise`."""
     to: str = ""
-    """The id of a member or of this node; empty: all."""
+    """The recipient's node ID, which may be this node's own, or empty to broadcast the message."""
     reply: str = ""
     """The topic for replies; empty if the sender expects none."""
     timeout: int = 0
@@ -26,21 +30,23 @@ class Outgoing(msgspec.Struct, frozen=True, gc=False):
 
 
 class DeliveredMessage(msgspec.Struct, frozen=True, gc=False):
-    """A message for the listeners of this node. The other fields are those of `Outgoing`."""
+    """A message to pass to this node's listeners. See `Outgoing` for the undocumented fields."""
 
     sender: str
-    """A node id, which the link or a signature vouches for."""
+    """The sender's node ID, established by the link that the frame arrived on or by its
+    signature."""
     topic: str
     value: bytes
     to: str = ""
     reply: str = ""
     position: Position | None = None
-    """None unless the message is for all."""
+    """The position of a broadcast message in the sender's stream, or None for a direct message."""
     deadline: int | None = None
-    """When the sender stops waiting, in milliseconds of our wall clock; None if unknown."""
+    """When the sender stops waiting for replies, as Unix time in milliseconds on our clock, or None
+    if unknown."""
 
 
 class DeliveryGap(msgspec.Struct, frozen=True, gc=False):
-    """Messages of this sender may have been lost here."""
+    """Tells listeners that messages from this sender may have been lost at this point."""
 
     sender: str

@@ -1,13 +1,17 @@
-"""Sends user messages in numbered frames, and validates and forwards the frames of others.
+"""Sends application messages, and validates and forwards the frames of other nodes.
 
-A node that has a link to every addressee sends a plain frame: the link identifies the sender.
-Otherwise it adds its id, the time and its signature, and others forward the frame.
+If this node is connected to every recipient, it sends an unsigned frame, because the link
+identifies the sender. Otherwise, it adds its ID, the time and a signature, so that other nodes can
+forward the frame.
 
-A *trailer* is a frame without messages that repeats the number of a stream's last frame, so that a
-receiver can detect a loss at the end. A few trailers follow the last frame. A partition that
-outlasts them makes one side suspect the other. So the trailers start again when a member returns
-that may have missed them, or when we refute a suspicion. A stream of nothing but replies has no
-trailers, because an asker gets no gaps.
+A *trailer* is an empty frame that repeats the last sequence number of a stream, so that receivers
+can detect the loss of the last frames. A few trailers follow each stream's last frame. A network
+partition may outlast all of them, but then one side suspects the other. We therefore send the
+trailers again when a member that may have missed them comes back, or when we refute a suspicion
+about this node.
+
+Streams that contain only replies have no timed trailers, because gaps aren't reported to the sender
+of a query.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -44,17 +48,20 @@ from gossip.core.wire.fields import MALFORMED, to_json
 from gossip.core.wire.messages import MOST_HOPS, MOST_POSTED, Post, PostItem
 
 TRAILERS = 1.0, 4.0, 16.0
-"""Seconds from the last frame to each trailer."""
+"""How many seconds after a stream's last message each trailer (an empty frame that repeats the last
+sequence number) is sent."""
 _AT_ONCE = 100
-"""Trailers in one tick; each may need a signature."""
+"""The maximum number of trailers per tick. This limits CPU time, because each may need signing."""
 
 _LABEL = b"gossipnode post 1"
 _SEEN = 16_384
-"""Signed frames that we remember, so that we forward each once: some seconds of a flood."""
+"""How many signed frames are remembered so that each is forwarded only once. This covers a few
+seconds of heavy traffic."""
 _CLOCKS_DIFFER = 2.0
-"""Seconds by which two nodes' estimates of the majority's time may differ."""
+"""The assumed maximum difference, in seconds, between two nodes' estimates of the cluster's
+time."""
 _ADVERTISE_EVERY = 1.0
-"""Seconds between two trailers that only advertise the route to us."""
+"""The minimum time in seconds between two broadcasts that only announce a route to this node."""
 _NAMES = 2_048
 """Bytes of a frame reserved for two node ids. JSON escapes may make an id six times as long."""
 
@@ -62,32 +69,33 @@ _item = msgspec.json.Decoder(PostItem).decode
 
 
 class OutboundStream(msgspec.Struct):
-    """Our stream to all members, or to one. Instants are monotonic seconds."""
+    """The state of our outgoing messages to one destination. Times are on the monotonic clock."""
 
     last: int = 0
-    """The number of the last frame."""
+    """The sequence number of the last frame that was sent."""
     sent_at: float = 0.0
     trailers_from: float = 0.0
-    """When the present series of trailers began."""
+    """The time from which the delays in `TRAILERS` are counted."""
     only_replies: bool = True
 
 
 class OutboundStreams:
-    """Our streams by destination: a node id, or an empty text for all members."""
+    """Our outgoing streams by destination, which is a node ID, or empty for broadcasts."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
         self._table = table
         self._changed = table.follow()
         self._streams: dict[str, OutboundStream] = {}
-        """The one that was used last comes last."""
+        """The streams, ordered from least to most recently used."""
         self._forgotten = OutboundStream()
-        """A new stream numbers its frames from here, since a receiver may still remember a stream
-        that we have dropped."""
+        """The starting point for new streams, with the highest sequence number of any evicted
+        stream. Numbers must not be reused, because a receiver may still remember the evicted
+        stream."""
         self._trailing: dict[str, int] = {}
-        """The streams whose series of trailers is not over, and how many trailers each has had."""
+        """The number of trailers sent so far, for each stream that still has trailers to send."""
         self._silent: dict[str, float] = {}
-        """Since when we have listed each member as suspected or lost."""
+        """For each suspected or lost member, the time at which we first saw that status."""
         self._refutations = 0
 
     def get(self, to: str) -> OutboundStream | None:
@@ -95,7 +103,7 @@ class OutboundStreams:
         return self._streams.get(to)
 
     def advance(self, to: str, *, only_replies: bool) -> OutboundStream:
-        """Count a frame. Returns the stream as it was before."""
+        """Advance the stream's sequence number for a new frame, and return the previous state."""
         now = self._context.now.monotonic
         before = self._streams.pop(to, self._forgotten)
         self._streams[to] = OutboundStream(
@@ -110,7 +118,7 @@ class OutboundStreams:
         return before
 
     def pop_due(self) -> list[str]:
-        """Return the destinations that get a trailer now. Called once a second."""
+        """Return the destinations that are due to be sent a trailer. Called once a second."""
         # Call this even without streams, or the ids of changed members would pile up.
         self._detect_returns()
         now, streams = self._context.now.monotonic, self._streams
@@ -121,7 +129,8 @@ class OutboundStreams:
         for to in due[:_AT_ONCE]:
             if (trailers := self._trailing.pop(to) + 1) < len(TRAILERS):
                 self._trailing[to] = trailers
-        # A trailer for a silent member would flood the cluster in vain.
+        # Skip suspected and lost members, because a frame for them would be flooded through the
+        # whole cluster for nothing.
         return [to for to in due[:_AT_ONCE] if not (to in self._silent or streams[to].only_replies)]
 
     def _detect_returns(self) -> None:
@@ -143,14 +152,15 @@ class OutboundStreams:
                 self._mark_again(to)
 
     def _mark_again(self, to: str) -> None:
-        # Members that return one after another must not put the first trailer off.
+        # Don't restart the delay if the first trailer is still pending. Otherwise, members that
+        # come back one after another would keep postponing it.
         if self._trailing.get(to) != 0:
             self._streams[to].trailers_from = self._context.now.monotonic
             self._trailing[to] = 0
 
 
 class UserMessages:
-    """Sends and receives the user messages of one node."""
+    """Sends and receives the application messages of one node."""
 
     def __init__(self, context: Context, table: MemberTable, key: NodeKey) -> None:
         self._context = context
@@ -168,14 +178,15 @@ class UserMessages:
         self._advertised_at = -inf
 
     def start(self) -> None:
-        """Note that listeners can exist from now on."""
+        """Record the start time. Messages that were sent before this time don't count as lost."""
         self._started_at = self._context.now.monotonic
 
     def unreachable(self, to: str) -> str | None:
-        """Why a message cannot go to this member, or to all; None if it can."""
+        """Return why a message can't be sent to `to` (empty for all), or None if it can."""
         rules = self._context.rules
         if self._id_is_borrowed and rules.mode is Admission.REQUIRE and rules.members is None:
-            # All members would drop it: see `InboundStreams.may_send_as`.
+            # Our ID looks as if it was derived from a different key, so all members would drop the
+            # message. See `InboundStreams.may_send_as`.
             return "unproven"
         if to in ("", self._me):
             return None
@@ -187,15 +198,15 @@ class UserMessages:
 
     @property
     def congested(self) -> bool:
-        """Whether any sender may have to wait."""
+        """Whether messages are backing up on some link, so senders should check `must_wait`."""
         return self._router.congested
 
     def must_wait(self, to: str) -> bool:
-        """Whether a message for this member, or for all, should wait."""
+        """Whether a message to this member (or to all, if `to` is empty) should be delayed."""
         return to != self._me and self._router.must_wait(to)
 
     def reasons(self) -> Iterator[str]:
-        """The health reasons about messages."""
+        """Yield a health warning if some peers receive messages too slowly."""
         return self._router.reasons()
 
     # Sending
@@ -241,7 +252,7 @@ class UserMessages:
         return positions
 
     def _post(self, to: str, stream: OutboundStream, items: Iterable[Raw] = ()) -> Post:
-        """Return the frame that follows the last one of this stream; without items, its trailer."""
+        """Build the stream's next frame. Without items, the frame repeats the last number."""
         idle = round((self._context.now.monotonic - stream.sent_at) * 1000) if stream.last else 0
         items = tuple(items)
         return Post(self._context.me.started, stream.last + bool(items), idle, items, to)
@@ -257,10 +268,13 @@ class UserMessages:
         post = replace(post, origin=self._me, at=self._table.clocks.majority_time(), hops=hops)
         self._router.spread(replace(post, signature=self._key.sign(signed_text(post))))
 
-    # Trailers
+    # Trailers: empty frames that let receivers detect lost messages
 
     def tick(self) -> None:
-        """Report gaps and send trailers. Called once a second."""
+        """Report gaps in incoming streams, and send the trailers that are due.
+
+        Called each second.
+        """
         self._inbound.tick()
         self._deadlines.tick()
         self._router.tick()
@@ -269,11 +283,12 @@ class UserMessages:
                 self._route(self._post(to, stream))
         for link in self._context.links.best():
             if not link.has_trailer:
-                # Frames may have been lost with the previous link.
+                # Send our sequence numbers on each new link, so that the peer can detect frames
+                # that were lost when its previous link broke.
                 self._send_trailers(link)
 
     def stop(self) -> None:
-        """Send every peer the last trailers."""
+        """Send our final sequence numbers to every peer before shutting down."""
         for link in self._context.links.best():
             self._send_trailers(link)
 
@@ -285,7 +300,7 @@ class UserMessages:
                 self._router.send([link], self._post(to, stream))
 
     def closed(self, link: Link, code: int | None) -> None:
-        """Note a link that is gone."""
+        """Handle a closed link. If the peer left the cluster cleanly, no gap is reported for it."""
         member = self._table.get(link.peer or "")
         if code == CloseCode.GOODBYE and member is not None and member.record.left is not None:
             self._inbound.on_leave(member)
@@ -314,7 +329,8 @@ class UserMessages:
             self._context.stats.duplicates += 1
             self._router.learn_spare(post, link)
             return
-        # No fault of the peer: it may have another record of the origin than we have.
+        # Drop a frame with an unverifiable signature, but don't blame the peer that forwarded it.
+        # That peer may have a different record for the original sender than we do.
         if (member := self._signer(post)) is None:
             self._context.refuse("post-origin")
             return
@@ -324,7 +340,9 @@ class UserMessages:
         messages = self._read(member, post, age)
         self._seen[name] = None
         if not -FRESH <= age <= min(FRESH, self._uptime + _CLOCKS_DIFFER):
-            # It may be a replay of a frame that we forgot, or that our last process delivered.
+            # Drop the messages if the timestamp is too far from now, or from before our start. This
+            # could be a replay of a frame that we no longer remember, or that was delivered before
+            # our restart.
             self._context.refuse("post-stale")
             if post.to in ("", self._me) and post.run == member.record.started:
                 self._inbound.take(member, post, ())
@@ -342,24 +360,31 @@ class UserMessages:
             self._advertise_route()
 
     def _needs_few_links(self, post: Post) -> bool:
-        """Whether a few links suffice for this frame.
+        """Whether this frame can be forwarded on just the eager links, instead of all links.
 
-        They do if a later trailer takes all links, or if it only advertises a route.
+        This applies to an empty broadcast frame that only announces a route, or that will be
+        followed by a later trailer on all links.
         """
-        # The reverse paths of a few links are longer, and might exceed the operator's hop limit.
+        # If GOSSIP_MAX_TTL is set, always use every link. Nodes learn their route to the sender
+        # from the path that this frame takes. Fewer links would mean longer routes, which could
+        # exceed the hop limit.
         if post.items or post.to or self._context.config.max_ttl_is_set:
             return False
         return not post.n or TRAILERS[0] <= post.idle / 1000 < TRAILERS[-1]
 
     def _advertise_route(self) -> None:
-        """Send a trailer to all, so that further frames for us have a route and need no flood."""
+        """Broadcast an empty frame so that other nodes learn a route to this node.
+
+        Call this after receiving a frame that was flooded because some node had no route. It sends
+        at most one broadcast per second.
+        """
         now = self._context.now.monotonic
         if now - self._advertised_at >= _ADVERTISE_EVERY:
             self._advertised_at = now
             self._sign_and_spread(self._post("", self._outbound.get("") or OutboundStream()))
 
     def _signer(self, post: Post) -> Member | None:
-        """Return the origin of a frame if it has signed it."""
+        """Return the member that originally sent this frame, or None if that can't be verified."""
         member = self._table.get(post.origin)
         if member is None or not self._inbound.may_send_as(member, member.record.node_key):
             return None
@@ -367,7 +392,10 @@ class UserMessages:
         return member if signed else None
 
     def _read(self, member: Member, post: Post, age: float) -> tuple[DeliveredMessage, ...]:
-        """Check the messages of a frame. Raises `FrameFault`: no node forwards an invalid one."""
+        """Validate and decode the messages in a frame.
+
+        Raises `FrameFault` if any message is invalid, so that the frame isn't forwarded.
+        """
         sender, limits, messages = member.record.node_id, self._limits, []
         try:
             for index, text in enumerate(map(bytes, post.items)):
@@ -392,7 +420,8 @@ class UserMessages:
     def _take(
         self, member: Member, post: Post, messages: tuple[DeliveredMessage, ...], age: float
     ) -> None:
-        # Subtract the possible clock difference from the age, so that skew cannot hide a loss.
+        # Work out whether the previous frame was sent before this node started, in which case it
+        # doesn't count as lost. Allow for clock skew in `age`, so that skew can't hide a real loss.
         before_us = post.idle / 1000 + max(0.0, age - _CLOCKS_DIFFER) > self._uptime
         previous = post.n - bool(messages)
         self._inbound.take(member, post, messages, before_us=previous if before_us else 0)
@@ -403,6 +432,6 @@ class UserMessages:
 
 
 def signed_text(post: Post) -> bytes:
-    """Return what the origin of a frame signs."""
+    """Return the bytes that the signature of a frame covers."""
     signed = post.origin, post.run, post.to, post.n, post.idle, post.at, post.items
     return _LABEL + to_json(signed)

@@ -1,14 +1,18 @@
-"""Routing and backpressure of user messages: which links a frame takes, and who waits for them.
+"""Chooses the links for each frame of application messages, and applies backpressure.
 
-Theory of operation. A message for all goes to every peer: no anti-entropy follows, so a sample of
-them is not enough. A frame for one member takes its link, else the *reverse path*: the link on
-which the latest signed frame of that member came first. A node that knows neither floods the frame,
-and so do all nodes after it, since their reverse paths may lead to the one that is stuck.
+A broadcast is sent to every peer. A random sample of peers wouldn't be enough, because there is no
+anti-entropy to repair missed messages.
 
-A link that does not drain is *congested*: our own senders wait if their messages would take it. One
-that stays so is *slow*: it is no longer a reverse path, and messages that also take other links do
-not wait for it. Nor can we make other nodes wait. So beyond a bound the link gets no more messages,
-and its listeners get a gap.
+A frame for one member is sent on the direct link to that member, if there is one. Otherwise, it
+follows the *reverse path*: the link that first delivered that member's latest signed frame. A node
+that has neither floods the frame to all its peers. All later nodes then flood it too, because their
+reverse paths may lead back to the node that had no route.
+
+A link is *congested* when messages back up on it, and local senders then wait if their messages
+would use it. A link that stays congested is *slow*. It is no longer used as a reverse path, and
+messages that also use other links don't wait for it. Forwarded messages don't wait either, because
+we can't slow down their senders. Once too much is queued, we drop further messages for that link,
+and the peer's listeners are told of a gap.
 
 In practice, senders wait about two seconds for a congested peer before it counts as slow. If all
 peers are slow, senders continue to wait. A slow peer starts to miss messages once it is 4 MiB
@@ -35,27 +39,28 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Post
 
 SLACK = 65_536
-"""Bytes of messages that a blocked link takes before senders wait. So a link that is busy with
-entries does not hold up a few messages."""
+"""How many bytes of messages can be queued on a blocked link before senders have to wait. This lets
+a few messages through on a link that is busy replicating entries."""
 SLOW_AFTER = 1.5
-"""Seconds of congestion after which a link counts as slow. That must happen a tick before a waiting
-sender would be refused."""
+"""Seconds of congestion after which a link counts as slow. This must be at least one tick shorter
+than the time after which a waiting sender fails."""
 SLOW_FOR = 10.0
-"""Seconds for which a link stays slow. Otherwise it would stop all senders again each time that it
-fills up."""
+"""How many seconds a link keeps counting as slow. Without this delay, the link would block all
+senders again each time that its buffer filled up."""
 _MAX_PATHS = 4
-"""Links that we remember as reverse paths to one member, since nodes replace links often."""
+"""The maximum number of routes that are remembered for one member. Spare routes are useful because
+nodes often replace their links."""
 
 
 class _ReversePath(NamedTuple):
-    """The reverse paths to one member."""
+    """The routes to one member, which are the links that delivered its latest signed frame."""
 
     stamp: tuple[int, int]
-    """The time and the number of its latest signed frame."""
+    """The timestamp and sequence number of the member's latest signed frame."""
     hops: int
-    """The hops that the first copy of that frame had left."""
+    """The remaining hop count of the first copy of that frame that we received."""
     links: list[LinkId]
-    """The best comes first."""
+    """The links that delivered the frame, in order of arrival. The first is the preferred route."""
 
 
 class MessageRouter:
@@ -67,7 +72,7 @@ class MessageRouter:
         self._reverse_paths = BoundedDict[str, _ReversePath](context.config.limits.members)
 
     def links(self) -> list[Link]:
-        """The links to all peers that take messages."""
+        """Return the links to all peers that support application messages."""
         return [
             link
             for link in self._context.links.native()
@@ -76,12 +81,12 @@ class MessageRouter:
         ]
 
     def _works(self, link: Link) -> bool:
-        """Whether no probe has gone unanswered on this link since its last frame."""
+        """Whether the peer responds, and no probe has timed out since this link's last frame."""
         member = self._table.get(link.peer or "")
         return not link.silent and member is not None and member.responsive
 
     def direct(self, to: str) -> list[Link] | None:
-        """The links to all addressees; None if one of them has no link that works."""
+        """Return direct links to all recipients, or None if any recipient has no working link."""
         links = [link for link in self.links() if to in ("", link.peer)]
         reached = {link.peer for link in links if self._works(link)}
         if to:
@@ -91,15 +96,16 @@ class MessageRouter:
         return links if reached.issuperset(able) else None
 
     def learn(self, post: Post, link: Link) -> None:
-        """Note the link on which a signed frame came first, unless a later frame has come."""
+        """Record this link as the route to the frame's sender, unless we have a newer route."""
         stamp, path = (post.at, post.n), self._reverse_paths.get(post.origin)
         if path is None or stamp > path.stamp:
             self._reverse_paths[post.origin] = _ReversePath(stamp, post.hops, [link.id])
 
     def learn_spare(self, post: Post, link: Link) -> None:
-        """Note the link of a further copy, if its peer is no further from the origin than we are.
+        """Record the link that delivered a duplicate frame as a spare route to the frame's sender.
 
-        Spare paths form a loop only if three such nodes lose their best paths together.
+        The link qualifies only if its peer is no further from the sender than we are. Spare routes
+        can then form a loop only if three equally distant nodes all lose their preferred routes.
         """
         path = self._reverse_paths.get(post.origin)
         if path is None or path.stamp != (post.at, post.n):
@@ -108,28 +114,29 @@ class MessageRouter:
             path.links.append(link.id)
 
     def spread(self, post: Post, came_on: Link | None = None, *, eager_only: bool = False) -> int:
-        """Send a signed frame on its way. Returns the number of links that it takes."""
+        """Send or forward a signed frame, and return the number of links that it was sent on."""
         links = [link for link in self.links() if link.eager or not eager_only]
         sender = came_on.peer if came_on else None
         chosen = (self.direct(post.to) or []) if post.to else []
         if post.to and not chosen and not post.flood:
             chosen = self._reverse_path(post.to, links, sender)
             if not chosen:
-                # The nodes that it has passed may know another path.
+                # We have no route, so flood the frame. Include the link that it arrived on, because
+                # the nodes that it has already passed may know another route.
                 return self.send(links, replace(post, flood=True))
         others = [link for link in links if link.peer not in (sender, post.origin)]
         return self.send(chosen or others, post)
 
     def _reverse_path(self, to: str, links: list[Link], sender: str | None = None) -> list[Link]:
-        """The best of these links that leads to this member, if there is one."""
+        """Return a list with the best usable route to this member, or an empty list."""
         back = self._reverse_paths[to].links if to in self._reverse_paths else []
         paths = (link for each in back for link in links if link.id == each and link.peer != sender)
         return [link for link in paths if self._works(link) and not self._is_slow(link)][:1]
 
     def send(self, links: list[Link], post: Post) -> int:
-        """Send a frame on those of these links that have room. Returns their number."""
+        """Send a frame on each of these links that has room, and return how many did."""
         frame, ready = framed(post), []
-        # Trailers must still pass, since they reveal the frames that did not.
+        # Give empty frames twice the limit, because they tell the receiver about dropped frames.
         room = self._context.config.limits.posts_behind * (1 if post.items else 2) - len(frame)
         for link in links:
             self.note(link, post)
@@ -146,28 +153,29 @@ class MessageRouter:
         return len(ready)
 
     def note(self, link: Link, post: Post) -> None:
-        """Note that a link is in use for messages, so that the overlay prefers to close another."""
+        """Record that messages depend on this link, so that other links are closed first."""
         if post.items and (not post.origin or (post.to and not post.flood)):
             link.sole_way_at = self._context.now.monotonic
 
     @property
     def congested(self) -> bool:
-        """Whether messages pile up for a peer. One that is silent holds nobody up."""
+        """Whether messages are backing up for a peer. Peers that don't respond are ignored."""
         links = self._context.links.best()
         return any(link.behind > SLACK and self._works(link) for link in links)
 
     def must_wait(self, to: str) -> bool:
-        """Whether a message for this member, or for all, should wait."""
+        """Whether a message to this member (or to all, if `to` is empty) should be delayed."""
         links = self.links()
         if to:
             links = self.direct(to) or self._reverse_path(to, links) or links
         links = list(filter(self._works, links))
-        # If all are slow, nobody gains by a loss. It may be our own uplink that is slow.
+        # Don't wait for slow links, unless all links are slow. In that case, dropping messages
+        # wouldn't help any recipient, and the bottleneck may be our own uplink.
         links = [link for link in links if not self._is_slow(link)] or links
         return any(link.behind > SLACK for link in links)
 
     def tick(self) -> None:
-        """Find the slow links. Called once a second."""
+        """Mark links that have been congested for too long as slow. Called once a second."""
         now = self._context.now.monotonic
         for link in self._context.links.best():
             if link.behind > SLACK and now - link.congested_at >= SLOW_AFTER:
@@ -177,7 +185,7 @@ class MessageRouter:
         return self._context.now.monotonic < link.slow_until
 
     def reasons(self) -> Iterator[str]:
-        """The health reason that names the peers of slow links, if any."""
+        """Yield a health warning that lists the peers whose links are slow, if there are any."""
         links = filter(self._is_slow, self._context.links.best())
         if peers := sorted(link.peer or "" for link in links):
             yield Problem.SLOW.reason(f"messages pile up for {abbreviate(peers)}")

@@ -1,9 +1,9 @@
 """The gossip protocol as a state machine without I/O (sans-IO). Start reading here.
 
-`Node.handle(event, now)` in `node` is the only entry point: it takes an event and returns effects,
-which `gossip.runtime` or the simulator carries out. The core reads no clock, opens no socket and
-never calls the global random generator. So the same code runs on a server and in the simulator, and
-the same seed gives the same trace.
+`Node.handle(event, now)` in `node` is the only entry point. It receives an event and returns a list
+of effects, which `gossip.runtime` or the simulator carries out. The core never reads a clock, opens
+a socket or calls the global random generator. The same code therefore runs on a server and in the
+simulator, and the same seed always produces the same trace.
 
     node                     builds the components, and dispatches each event to one of them
     events, effects          the inputs and the outputs of a node
@@ -15,32 +15,37 @@ the same seed gives the same trace.
     context                  what the components share: time, timers, the effect queue
     links, link_timing       the open connections, and their latency and throughput
     config, limits           settings and resource limits
-    health                   the kinds of health reasons, and the marks of doubtful answers
+    health                   the kinds of health problems, and the values of `Gossip-Stale`
     errors, stats            exceptions; counters and status snapshots
     abbreviation, bounded, due_queue, spelling      small helpers
 
     members/         membership: SWIM failure detection, joining, admission, the overlay
     replica/         replication: the key-value state, broadcast, anti-entropy
-    user_messages/   messages and queries of programs, which are never stored
+    user_messages/   application messages and queries, which are never stored
     legacy/          interoperation with legacy nodes
     wire/            message types, encoding, decoding, encryption
 
 Terms:
 
     link         one WebSocket connection; to *dial* is to open one
-    member       another node of the cluster; a *peer* is one that we have a link to
-    native node  one that signs its member record; a *legacy node* (TypeScript, or 0.1) does not
-    entry        a key with its value and version; the greater version wins
-    row          the entry of a member: its signed *record*, and a *verdict* such as suspected
-    set          a replicated map of entries; its *root* is the digest that peers compare
+    member       another node of the cluster; a *peer* is a member that we have a link to
+    native node  a node that implements this protocol and signs its record
+    legacy node  a node of the TypeScript implementation, or an early node of release 0.1
+    entry        a key with its value and version; the entry with the greater version wins
+    record       a member's signed description of itself, also called its descriptor
+    row          a member's entry in the member table: its record, and a *verdict*, which is a
+                 status such as suspected
+    set          a replicated map of entries
+    root         the hash of a whole set, which peers compare to detect differences
+    exchange     a message between two native peers, such as a ping or a request for entries
 
 There are two sets, the data and the member table, and both replicate in the same way:
 `replica.broadcast` pushes new entries, and `replica.anti_entropy` finds differences and pulls what
 is missing. `members.failure_detector` and `members.reconnect` detect failed members, and
 `members.member_table` explains suspicion, refutation and removal.
 
-An incoming entry passes through `frames`, `wire.decoding` and `replica.broadcast`, which has
-`replica.replica` merge it into `replica.state`, and then forwards it with `wire.encoding`.
+An incoming entry passes through `frames` and `wire.decoding` to `replica.broadcast`. That module
+calls `replica.replica` to merge the entry into `replica.state`, and then forwards the entry.
 
 docs/internals/protocol.md shows each message.
 """

@@ -1,4 +1,4 @@
-"""Shortens a list for a health reason: "a, b, c and 4 more"."""
+"""Shortens a list of names for a health message, as in "a, b, c and 4 more"."""
 
 from collections.abc import Callable, Collection
 from itertools import islice
@@ -7,13 +7,13 @@ from typing import TypeVar
 T = TypeVar("T")
 
 MAX_NAMES = 3
-"""Items that a reason names; the rest is counted."""
+"""The number of items that are listed by name. The rest are only counted."""
 
 
 def abbreviate(things: Collection[T], name: Callable[[T], str] = repr) -> str:
-    """The names of the first things, and how many more there are.
+    """Return the names of the first few items, followed by the number of remaining items.
 
-    By default names have quotes, because a key may have commas and control characters.
+    Names are quoted by default, because a key may contain commas and control characters.
     """
     rest = f" and {len(things) - MAX_NAMES} more" if len(things) > MAX_NAMES else ""
     return ", ".join(map(name, islice(things, MAX_NAMES))) + rest

@@ -7,7 +7,7 @@ V = TypeVar("V")
 
 
 class BoundedDict(dict[K, V]):
-    """Evicts the item that was set longest ago when it is full."""
+    """A dictionary that evicts the least recently set item when it exceeds `max_size`."""
 
     def __init__(self, max_size: int) -> None:
         super().__init__()

@@ -1,7 +1,7 @@
-"""The settings of a node: meaning, unit, default, and where the default comes from.
+"""The settings of a node, with their units and defaults.
 
-Times are seconds. `gossip.conf` builds a `Config` from the environment and explains invalid values;
-the core never reads the environment.
+All times are in seconds. `gossip.conf` builds a `Config` from the environment and reports invalid
+values. The core itself never reads the environment.
 """
 
 import msgspec
@@ -23,36 +23,39 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     node_id: str
     public_key: str
     gossip_endpoint: str | None
-    """Our `ws(s)://host:port/ws`; None if nobody can dial this node, as behind NAT."""
+    """The `ws(s)://host:port/ws` URL of this node, or None if it can't accept connections, for
+    example because it is behind NAT."""
     api_endpoint: str
     region: str = "local"
-    """The value that TypeScript nodes send."""
+    """The region that this node announces. The default is the value that TypeScript nodes send."""
     name: str = ""
-    """`GOSSIP_NODE_NAME`: the name of this node for people."""
+    """`GOSSIP_NODE_NAME`: a human-readable name for this node."""
     tags: dict[str, str] = {}
-    """`GOSSIP_TAGS`: the tags that this node has from its start."""
+    """`GOSSIP_TAGS`: the tags that this node has at startup."""
     software: str = ""
-    """The release of this node."""
+    """The gossipnode version that this node runs."""
     node_key: NodeKey | None = None
-    """The key that signs our record. None: a new one for each process."""
+    """The private key that signs this node's record. If None, each process generates a new key."""
     bootstrap: tuple[str, ...] = ()
-    """URLs to dial first; retried for ever."""
+    """The URLs of the bootstrap peers. The node connects to them first, and retries
+    indefinitely."""
     found_after: float = 60.0
-    """`GOSSIP_FOUND_AFTER`: silence of a bootstrap peer after which a node without the state founds
-    a cluster; `inf`: never. Scripts start new clusters node by node, so there is a time-out."""
+    """`GOSSIP_FOUND_AFTER`: how long a new node waits for a bootstrap peer that doesn't respond
+    before it starts a new cluster. With `inf`, it waits forever. The default is finite because
+    scripts often start the nodes of a new cluster one at a time."""
     admission: Rules = Rules()
-    """The admission rules, until `RulesChanged`."""
+    """The initial rules for which nodes may join. A `RulesChanged` event replaces them."""
 
     interval: float = 5.0
-    """`GOSSIP_INTERVAL`: time between rounds. A shorter one repairs sooner, but costs more
-    traffic."""
+    """`GOSSIP_INTERVAL`: the time between two gossip rounds. A shorter interval repairs differences
+    sooner, but causes more traffic."""
     fanout: int = 3
-    """`GOSSIP_FANOUT`: peers per round."""
+    """`GOSSIP_FANOUT`: the number of peers that the node contacts in each gossip round."""
     max_ttl: int = 5
-    """`GOSSIP_MAX_TTL`: how many hops a new entry may travel. Unless it is set, the limit grows
-    with the cluster."""
+    """`GOSSIP_MAX_TTL`: how many hops a new entry may travel. If the operator didn't set this, the
+    limit grows with the size of the cluster."""
     max_ttl_is_set: bool = False
-    """Whether the operator set it. It is then a maximum: see `hops_left`."""
+    """Whether the operator set `max_ttl`. If so, `hops_left` enforces it as a strict maximum."""
     heartbeat_interval: float = 10.0
     """`GOSSIP_HEARTBEAT_INTERVAL`: the time between two heartbeats to each peer. It is also the
     longest wait for the `join` of a node that we dialed."""
@@ -60,68 +63,83 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """This has no effect, because nodes always send heartbeats. It is still accepted so that
     simulator scenarios that were written for release 0.8 keep working."""
     suspicion_timeout: float = 30.0
-    """`GOSSIP_SUSPICION_TIMEOUT`: the silence after which a link is closed, but no sooner than
-    after two seconds. A native peer is pinged after half of that time."""
+    """`GOSSIP_SUSPICION_TIMEOUT`: a link is closed if nothing arrives on it for this long. The
+    effective minimum is two seconds. A native peer is pinged after half of the timeout."""
     suspicion_timeout_is_set: bool = False
-    """Whether the operator set it. A shorter silence then makes no member suspected."""
+    """Whether the operator set `suspicion_timeout`. If so, a member must be silent for at least
+    that long before this node suspects it."""
     cleanup_timeout: float = 60.0
-    """`GOSSIP_CLEANUP_TIMEOUT`: time for a suspected member to refute; then it is dead."""
+    """`GOSSIP_CLEANUP_TIMEOUT`: how long a suspected member has to show that it is alive before it
+    is declared dead."""
     probe_interval: float = 1.0
-    """`GOSSIP_PROBE_INTERVAL`: time between probes, each of one silent member. The member has half
-    of this to respond, or longer if acks are usually late. An indirect probe then has as long
-    again."""
+    """`GOSSIP_PROBE_INTERVAL`: the time between two probes. Each probe pings one silent member,
+    which has half of this interval to respond, or longer if acks are usually late. If it doesn't
+    respond, other peers are asked to ping it, and have the same amount of time."""
     max_message_history: int = 1_000
-    """`GOSSIP_MAX_MESSAGE_HISTORY`: ids of messages remembered."""
+    """`GOSSIP_MAX_MESSAGE_HISTORY`: how many message IDs are remembered to detect duplicates."""
     max_clock_skew: float = 86_400.0
-    """`GOSSIP_MAX_CLOCK_SKEW`: a node further off from most peers refuses writes, and health names
-    keys whose versions are further ahead."""
+    """`GOSSIP_MAX_CLOCK_SKEW`: a node rejects writes if its clock differs from most of its peers'
+    clocks by more than this. The health check also reports keys whose versions are more than this
+    far in the future."""
 
     tombstone_grace: float = 86_400.0
     """`GOSSIP_TOMBSTONE_GRACE`: tombstones are kept at least this long, however many there are."""
     tombstone_look: float = 3_600.0
-    """Time between checks for too many old tombstones. Long, because a check reads all entries."""
+    """The time between two checks for excess old tombstones. The interval is long because each
+    check reads all entries."""
 
     max_state_bytes: int = 2**31
-    """`GOSSIP_MAX_STATE_BYTES`: the quota, in estimated bytes of memory. Beyond it, writes that
-    grow the state are refused. Tombstones may take half as much again."""
+    """`GOSSIP_MAX_STATE_BYTES`: the storage quota, in estimated bytes of memory. Above the quota,
+    writes that add data are rejected. Tombstones may use an additional 50%."""
     max_state_is_default: bool = True
-    """True if the operator set no quota. The quota then grows to fit a state that an upgrade
-    left."""
+    """True if the operator didn't set a quota. The default quota is then raised if necessary, to
+    fit the data that was stored by an earlier release without a quota."""
     legacy_state_bytes: int = 2**25
-    """`GOSSIP_LEGACY_MAX_STATE_BYTES`: the size of the state beyond which legacy nodes get no new
-    keys. With the heap of a small board, one died at 110 MB."""
+    """`GOSSIP_LEGACY_MAX_STATE_BYTES`: if the data is larger than this, no new keys are sent to
+    legacy nodes. A legacy node with the heap size of a single-board computer crashed at 110 MB."""
 
     dial_backoff: float = 0.25
-    """Upper bound of the wait before the first redial. It doubles each time, with full jitter."""
+    """The maximum delay before the first attempt to reconnect. The maximum doubles after each
+    failure, and the actual delay is random between zero and the maximum (full jitter)."""
     dial_backoff_max: float = 5.0
-    """Greatest upper bound. For bootstrap URLs it holds for the whole cluster: each of N nodes
-    waits N times as long, up to `dial_scheduler.MAX_BACKOFF`. So the cluster finds a late bootstrap
-    peer within this time."""
+    """The limit up to which `dial_backoff` doubles.
+
+    For bootstrap URLs, the limit applies to the cluster as a whole: each of N nodes waits N times
+    as long, up to `dial_scheduler.MAX_BACKOFF`. Some node therefore still finds a bootstrap peer
+    that starts late within about this time.
+    """
     dial_burst: int = 20
-    """Dials at once to addresses that legacy nodes named, or that an earlier run stored."""
+    """The number of connection attempts that may start together, before `dial_rate` applies. This
+    limits addresses that came from legacy nodes or were stored before a restart."""
     dial_rate: float = 2.0
-    """Such dials per second after that burst."""
+    """The number of connection attempts per second once `dial_burst` is used up."""
     dial_queue: int = 1_000
-    """Addresses of legacy nodes that wait to be dialed; beyond it new ones are ignored."""
+    """The maximum number of addresses from legacy nodes that wait for a connection attempt. Further
+    addresses are ignored."""
     news_delay: float = 0.1
-    """Longest wait before rows of members are forwarded. Rows that wait share a frame, which
-    saves traffic when many packets are lost."""
+    """The maximum delay before membership updates are forwarded. Updates that arrive during the
+    delay are sent in one frame, which saves traffic when many packets are lost."""
     lost_for: float = 3 * 86_400.0
-    """Time for which lost members are listed and dialed again: a long weekend. If a node forgot
-    them at once, slower nodes would bring them back, and the halves of a split network would not
-    find each other."""
+    """How long the node keeps listing lost members and trying to reconnect to them.
+
+    The default covers a long weekend. If lost members were removed immediately, slower nodes would
+    add them again, and the two sides of a network partition would never reconnect.
+    """
     pull_timeout: float = 5.0
-    """Time without a response after which a pull is given up; longer if its link is slow."""
+    """An anti-entropy pull is abandoned after this long without a response. The timeout is extended
+    on slow links."""
     pull_longest: float = 300.0
-    """Time after which a pull makes room for another; it continues later."""
+    """An anti-entropy pull is interrupted after this long, so that a pull from another peer can
+    run. The interrupted pull continues later."""
 
     limits: Limits = Limits()
 
     def hops_left(self, wanted: int, *, forwarded: bool = False) -> int:
-        """Return how often others may forward what we send now; negative if we may not send it.
+        """Return how many more times a frame that we send may be forwarded.
 
-        Our own frame counts as one hop. An entry that we forward has already made at least one,
-        whatever count it carries.
+        A negative result means that we must not send the frame at all. Sending the frame uses one
+        hop. If we are forwarding an entry, it has already used at least one more, whatever hop
+        count it arrived with.
         """
         if not self.max_ttl_is_set:
             return wanted

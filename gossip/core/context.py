@@ -1,10 +1,13 @@
 """The state that the components of a node share: its record, links, timers and effects.
 
-When a node runs late, it must neither do extra work nor accuse a peer. To a node that lacks CPU
-time, it looks as if peers were silent and packets were lost: acks come late, and links seem quiet.
-If it reacted with more pings, dials and copies, the overload would outlast its cause. So the
-runtime fires a timer only after it has delivered the waiting frames, and a late timer sets
-`stalled_at`. Every rule that draws a conclusion from a delay uses `late`, `lossy` or `waited`.
+An overloaded node must not do extra work or suspect its peers. When a node is short of CPU time,
+acks are read late and links seem quiet, which looks the same as packet loss or silent peers. If the
+node reacted with more pings, connection attempts and forwarded entries, it would prolong the
+overload.
+
+To prevent this, the runtime delivers waiting frames before it fires a timer, and a timer that fires
+late sets `stalled_at`. All code that draws a conclusion from a delay must use `late`, `lossy` or
+`waited`, which account for such stalls.
 """
 
 from collections import defaultdict, deque
@@ -38,13 +41,14 @@ from gossip.core.wire.encoding import Encoder
 LOSSY_FOR = 60.0
 """Seconds after a late response for which we assume that the network loses many packets."""
 LATE_FOR = LOSSY_FOR
-"""Seconds after a late timer during which this node blames delays on itself. It equals `LOSSY_FOR`,
-so that an ack which we read late never counts as packet loss."""
+"""Seconds after a late timer during which this node attributes delays to its own overload. This
+equals `LOSSY_FOR`, so that an ack that we were slow to read never counts as packet loss."""
 MOST_PATIENCE = 10
-"""The factor by which a node that keeps running late may extend its wait for a dead peer."""
+"""The maximum factor by which an overloaded node extends its timeouts. See `Context.waited`."""
 COMPLAINTS, COMPLAINT_LENGTH, COMPLAINT_PERIOD = 5, 300, 60.0
-"""Lines that one reason for refusals may log, their characters, and in how many seconds. A guess:
-enough to find the keys of a broken writer, and too few for a stranger to fill the log."""
+"""The rate limit for logging rejected input: lines per rejection reason, characters per line, and
+the period in seconds. The values are estimates. They should be enough to identify the keys of a
+faulty writer, without letting an unauthenticated peer fill the log."""
 
 
 class CloseCode:
@@ -63,17 +67,17 @@ class CloseCode:
 
 
 def next_due(due: float, period: float, now: float) -> float:
-    """Return when a timer that was due at `due` is due again: a whole number of periods later.
+    """Return the next due time of a periodic timer that was last due at `due`.
 
-    That is at least half a period from now. So timers that were set together keep firing together,
-    even if one of them was late.
+    The result is a whole number of periods after `due`, and at least half a period from now. Timers
+    that were started together therefore keep firing together, even if one of them was late.
     """
     missed = max(0, round((now - due) / period))
     return due + (missed + 1) * period
 
 
 class Context:
-    """The shared state of one node. `now` is the instant of the event being handled."""
+    """The state that all components of a node share. `now` is the time of the current event."""
 
     def __init__(self, config: Config, rng: Random) -> None:
         self.config = config
@@ -96,57 +100,58 @@ class Context:
             cluster_keys=config.admission.key_names,
             heartbeat=round(config.heartbeat_interval * 1000),
         )
-        """Our own record; `OwnRecord` completes and signs it."""
+        """This node's description of itself. `OwnRecord` fills in the other fields and signs it."""
         self.updates = 0
-        """Number of updates applied: local, remote and stored ones."""
+        """The number of updates applied, whether from clients, from peers or from the database."""
         self.sync_status = SyncStatus()
-        """The sync status that the store has, or is about to write."""
+        """The latest sync status, which is either in the database or queued to be written there."""
         self.phase = Phase.COMPLETE
-        """Whether this node has the state of its cluster. Only `CatchUp` changes it."""
+        """How far this node is in downloading the cluster's data. Only `CatchUp` changes this."""
         self.stopping = False
         self.lossy_until = 0.0
         """Monotonic seconds until which we assume that the network loses many packets."""
         self.stalled_at = -inf
-        """Monotonic seconds when a timer last fired late."""
+        """The monotonic time at which a timer last fired late, which shows that the node
+        stalled."""
         self._complaints: defaultdict[tuple[NoticeKind, str], set[Notice]] = defaultdict(set)
-        """What this period has logged, by kind and reason."""
+        """The notices that were logged in the current rate limit period, by kind and reason."""
         self._complaints_since = -inf
         self._effects: list[Effect] = []
         self._timers: dict[str, tuple[int, Callable[[], None]]] = {}
-        """By name: the latest generation, and what it does when it fires."""
+        """The latest generation number and the callback of each timer, by timer name."""
         self._tasks: deque[Iterator[None]] = deque()
-        """Long work that waits for its next slice."""
+        """Long-running tasks that are waiting for their next time slice."""
 
     @property
     def lossy(self) -> bool:
-        """Whether a late ack has lately shown that the network loses many packets."""
+        """Whether a recent late ack suggests packet loss. Always False while we are overloaded."""
         return self.now.monotonic < self.lossy_until and not self.late
 
     @property
     def late(self) -> bool:
-        """Whether this node has lately lacked processor time."""
+        """Whether this node has recently been short of CPU time, so that a timer fired late."""
         return self.now.monotonic - self.stalled_at < LATE_FOR
 
     def waited(self, since: float) -> float:
-        """Return how many of the seconds after `since` count as a peer's delay.
+        """Return how long we have waited for a peer since `since`, allowing for our own stalls.
 
-        The count restarts whenever this node runs late. A tenth of the whole time (`MOST_PATIENCE`)
-        always counts, so that a node which is always late still closes a dead link.
+        The count restarts whenever this node stalls, because that delay isn't the peer's fault. The
+        result is always at least a tenth of the real time (see `MOST_PATIENCE`), so that a node
+        that stalls constantly still closes dead links eventually.
         """
         now = self.now.monotonic
         return max(now - max(since, self.stalled_at), (now - since) / MOST_PATIENCE)
 
     def emit(self, effect: Effect) -> None:
-        """Append an effect."""
         self._effects.append(effect)
 
     def drain(self) -> list[Effect]:
-        """Return the effects so far, and start a new list."""
+        """Return the queued effects, and clear the queue."""
         effects, self._effects = self._effects, []
         return effects
 
     def send(self, links: Iterable[Link], frame: bytes) -> None:
-        """Send one frame on those of these links that are not closing."""
+        """Send a frame on each of these links, skipping links that are closing."""
         clear = []
         for link in links:
             if link.closing:
@@ -187,7 +192,7 @@ class Context:
             self._effects.append(ScheduleResume())
 
     def resume(self) -> None:
-        """Do the next slice of the task that has waited for longest."""
+        """Resume the task that has waited longest, and run it up to its next `yield`."""
         if self._tasks:
             self.work(self._tasks.popleft())
         if self._tasks:
@@ -196,7 +201,7 @@ class Context:
 
     @property
     def busy(self) -> bool:
-        """Whether long work is under way."""
+        """Whether a long-running task is unfinished."""
         return bool(self._tasks)
 
     def remember(self, **changes: Any) -> None:
@@ -211,17 +216,20 @@ class Context:
         self._effects.append(Notice(kind, subject, detail, name))
 
     def refuse(self, reason: str, count: int = 1) -> None:
-        """Count input that was refused."""
+        """Count rejected input in the statistics, without logging it."""
         self.stats.refused[reason] += count
 
     def reject(self, link: Link, reason: str, why: str, key: str | None = None) -> None:
-        """Count and log a frame, or the entry of this key, that somebody has to correct."""
+        """Count and log a rejected frame, or a rejected entry if `key` is given.
+
+        Use this instead of `refuse` if the operator needs to know, so that the sender can be fixed.
+        """
         self.refuse(reason)
         why = why if key is None else f"key {key[:100]!r}: {why}"
         self._complain(NoticeKind.INPUT_REFUSED, link, reason, why)
 
     def close_for_fault(self, link: Link, reason: str) -> None:
-        """Close a link because of what its peer sent, and log that."""
+        """Close a link because the peer sent invalid input, and log the reason."""
         self._complain(NoticeKind.LINK_FAULTED, link, reason, reason)
         self.close(link, CloseCode.FAULTS, reason)
 
@@ -230,7 +238,7 @@ class Context:
             self._complaints_since = self.now.monotonic
             self._complaints.clear()
         notice = Notice(kind, link.peer or link.dialed or "not joined", why[:COMPLAINT_LENGTH])
-        # Each reason has its own allowance, so that a flood of one hides no other.
+        # Limit each reason separately, so that a flood of one error doesn't hide other errors.
         logged = self._complaints[kind, reason]
         if len(logged) < COMPLAINTS and notice not in logged:
             logged.add(notice)

@@ -1,10 +1,11 @@
-"""A priority queue of keys, so that a tick need not scan for what is due."""
+"""A priority queue of keys by due time, so that periodic checks don't have to scan all keys."""
 
 import heapq
 from collections.abc import Iterator
 
 _SPARE = 1_000
-"""Outdated items that the heap may always hold, so that a small one is not rebuilt often."""
+"""The number of outdated items that the heap may always contain, so that a small heap isn't rebuilt
+too often."""
 
 
 class DueQueue:
@@ -13,7 +14,8 @@ class DueQueue:
     def __init__(self) -> None:
         self._due_times: dict[str, float] = {}
         self._heap: list[tuple[float, str]] = []
-        """Pairs of due time and key. A pair whose key has got another time since is skipped."""
+        """Pairs of due time and key. `pop_due` skips a pair if the key was rescheduled or
+        removed."""
 
     def drop(self, key: str) -> bool:
         """Remove a key. Returns whether it was queued."""

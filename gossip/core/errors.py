@@ -1,15 +1,15 @@
-"""The errors of this package, and whose fault each is.
+"""The exceptions of this package.
 
     GossipError
-    ├── ConfigurationError   the operator's: nothing was started
-    ├── FrameFault           the peer's: the frame was dropped, no state changed
-    │   └── EnvelopeFault    the peer's, unless it is a legacy node that relayed the frame
-    ├── EntryFault           the peer's or the client's: only this entry was dropped
-    ├── WriteRefused         nobody's or the node's: the write did not happen
-    ├── WriteUnconfirmed     the peers': the write happened, but may have too few copies
-    └── WriteUnanswered      nobody's or the node's: the write may have happened
+    ├── ConfigurationError   a setting is invalid, so nothing was started
+    ├── FrameFault           a peer sent an invalid frame, which was dropped without effect
+    │   └── EnvelopeFault    the same, but a legacy peer may only have relayed the frame
+    ├── EntryFault           a peer or client sent an invalid entry, which was dropped
+    ├── WriteRefused         the write didn't happen
+    ├── WriteUnconfirmed     the write happened, but too few nodes may have stored it
+    └── WriteUnanswered      the write may or may not have happened
 
-The core counts the faults of peers by `reason` and logs them, but never raises them to its caller.
+The core counts and logs errors in the input from peers, but never raises them to its caller.
 """
 
 
@@ -18,13 +18,17 @@ class GossipError(Exception):
 
 
 class ConfigurationError(GossipError):
-    """A setting is missing or invalid. The text is one line with its name and allowed values."""
+    """A setting is missing or invalid.
+
+    The message is a single line that includes the setting's name and its allowed values.
+    """
 
 
 class FrameFault(GossipError):
-    """A frame that violates the protocol. `reason` is a stable word for counters.
+    """A peer sent a frame that violates the protocol.
 
-    The text is for people, and names the field or the limit.
+    `reason` is a short, stable name under which the error is counted. The message is
+    human-readable, and includes the invalid field or the exceeded limit.
     """
 
     def __init__(self, reason: str, detail: str = "") -> None:
@@ -33,18 +37,21 @@ class FrameFault(GossipError):
 
 
 class EnvelopeFault(FrameFault):
-    """JSON that is no gossip message. Legacy nodes relay such frames in good faith."""
+    """A frame is valid JSON, but not a valid gossip message.
+
+    Legacy nodes relay such frames from other nodes, so a legacy peer isn't disconnected for them.
+    """
 
 
 class _Refusal(GossipError):
     key: str | None = None
-    """The key that caused it, if that is known."""
+    """The key that caused the error, if known."""
 
     def __init__(self, reason: str, detail: str = "", key: str | None = None) -> None:
         super().__init__(detail or reason)
         self.reason = reason
         if key is not None:
-            # Attributes travel between the processes of a node.
+            # Instance attributes are included when the error is sent to another process.
             self.key = key
 
 

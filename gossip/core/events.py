@@ -17,11 +17,11 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.user_messages import Outgoing
 
 LinkId = NewType("LinkId", int)
-"""One connection, dialed or accepted. The caller assigns increasing numbers, each only once."""
+"""Identifies a connection. The caller assigns increasing numbers, and never reuses one."""
 
 RequestId = NewType("RequestId", int)
-"""One batch of local writes that a client waits for. The caller assigns each number only once,
-and no negative ones."""
+"""Identifies a batch of local writes that a client is waiting for. The caller must not reuse a
+number or assign a negative one."""
 
 Copies: TypeAlias = int | Literal["all"]
 """How many nodes must store a write before it is acknowledged, including the local node.
@@ -30,16 +30,16 @@ Copies: TypeAlias = int | Literal["all"]
 """
 
 KEEP_EXPIRY: Final = 0
-"""A lifetime that keeps the expiry of the entry that the write replaces."""
+"""A special value for `KeyWrite.lifetime` that keeps the key's current expiry time."""
 
 
 class Instant(NamedTuple):
-    """The time of an event, by both clocks of the host."""
+    """The time of an event, on both the monotonic clock and the wall clock."""
 
     monotonic: float
-    """Seconds; never goes back. Measures all intervals and time-outs."""
+    """Seconds on a clock that never goes backwards. Used for all intervals and timeouts."""
     wall: int
-    """Milliseconds since the epoch; may jump. Versions and time stamps come from it."""
+    """Unix time in milliseconds, which can jump. Used for versions and timestamps."""
 
 
 class Event(msgspec.Struct, frozen=True):
@@ -51,21 +51,22 @@ class Restored(Event, frozen=True):
 
     entries: tuple[Entry, ...]
     hashes: bytes = b""
-    """Records of dropped tombstones (`tombstone_hashes`), oldest first."""
+    """The packed hashes of discarded tombstones, oldest first. See `replica.tombstone_hashes`."""
     signed: tuple[Entry, ...] = ()
-    """Dropped tombstones that were kept whole, oldest first."""
+    """Discarded signed tombstones, oldest first. They are kept in full instead of as hashes."""
 
 
 class Started(Event, frozen=True):
     """The port is bound and the state is loaded: the node may begin to send."""
 
     incarnation: int
-    """Persisted before this event, and greater than at any earlier start of this node."""
+    """A number that increases with each start of this node. The caller must already have stored
+    it."""
     peers: tuple[PeerRecord, ...] = ()
-    """Members that an earlier run stored."""
+    """The members that were stored before the restart."""
     sync_status: SyncStatus = SyncStatus()
     damaged: tuple[str, ...] = ()
-    """Keys whose stored rows were damaged, and that have no valid entry yet."""
+    """Keys whose database rows were corrupt, and that have no valid entry yet."""
 
 
 class LinkOpened(Event, frozen=True):
@@ -76,17 +77,18 @@ class LinkOpened(Event, frozen=True):
     """The URL, exactly as in the `Dial` effect that led here; None for an accepted connection."""
     remote_is_loopback: bool = False
     tls: bool = False
-    """Whether TLS carries it, to this node or to its proxy. It is only shown, never relied on."""
+    """Whether the connection uses TLS, up to this node or its proxy. This is only displayed, and
+    never used for security decisions."""
 
 
 class DialFailed(Event, frozen=True):
-    """A `Dial` effect led to no connection."""
+    """The connection attempt that a `Dial` effect requested has failed."""
 
     url: str
     refused: bool
     """Whether the host refused the connection, which shows that nothing listens there."""
     detail: str = ""
-    """The cause, for people: connection refused, unknown name, bad certificate, HTTP status."""
+    """A human-readable cause, such as an unknown host name, a bad certificate or an HTTP status."""
 
 
 class Fetched(Event, frozen=True):
@@ -94,20 +96,21 @@ class Fetched(Event, frozen=True):
 
     url: str
     body: bytes | None
-    """None if no response came, its status was not 200, or it was too large."""
+    """The response body, or None if the request failed, the status wasn't 200, or the body was too
+    large."""
     detail: str = ""
-    """Why there is no body, for people."""
+    """A human-readable explanation if `body` is None."""
 
 
 class FrameReceived(Event, frozen=True):
-    """One complete WebSocket message, text or binary, as it came."""
+    """A complete WebSocket message arrived. `data` is its unmodified text or bytes."""
 
     link: LinkId
     data: str | bytes
 
 
 class LinkClosed(Event, frozen=True):
-    """The connection is gone. No further event names this link."""
+    """The connection has closed. This is the last event for this link."""
 
     link: LinkId
     code: int | None = None
@@ -115,19 +118,19 @@ class LinkClosed(Event, frozen=True):
 
 
 class LinkBlocked(Event, frozen=True):
-    """This link does not drain: send no data on it until `LinkWritable`."""
+    """The link's send buffer is full. The node holds back data until `LinkWritable`."""
 
     link: LinkId
 
 
 class LinkWritable(Event, frozen=True):
-    """A blocked link drains again."""
+    """The send buffer of a blocked link has room again."""
 
     link: LinkId
 
 
 class TimerFired(Event, frozen=True):
-    """The time of a `SetTimer` effect has come. The node ignores a timer that it has replaced."""
+    """A timer from a `SetTimer` effect is due. The node ignores timers that it has replaced."""
 
     timer: str
     generation: int
@@ -138,7 +141,7 @@ class Resumed(Event, frozen=True):
 
 
 class KeyWrite(msgspec.Struct, frozen=True, gc=False):
-    """A write of one key (`value` is JSON from `values.normalise`), or its delete (None).
+    """A write to one key. `value` is JSON from `canonical_json.normalise`, or None for a delete.
 
     Web processes send this structure to their worker, which may run another release during an
     upgrade. The receiver ignores fields that it doesn't know and uses the default for fields that
@@ -149,7 +152,7 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
     value: bytes | None
     only_if: Condition | None = None
     lifetime: int | None = None
-    """Milliseconds until the entry expires, or `KEEP_EXPIRY`; None: it does not."""
+    """Milliseconds until the entry expires, `KEEP_EXPIRY`, or None if it never expires."""
     skip_absent: bool = False
     """If true, deleting a key that has no value adds no entry to the reply. It doesn't write a
     tombstone either, unless `tombstone_absent` is set."""
@@ -169,12 +172,15 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
 
 
 def batch_size(writes: Iterable[KeyWrite | Entry]) -> int:
-    """Return the bytes of the keys and values, which `Limits.batch_bytes` bounds."""
+    """Return the total size of the keys and values, to compare with `Limits.batch_bytes`."""
     return sum(len(write.key.encode()) + len(write.value or b"") for write in writes)
 
 
 class WriteRequested(Event, frozen=True):
-    """A local client writes different keys, all or none. An `Entry` is merged as it is."""
+    """A local client writes one or more distinct keys atomically.
+
+    A `KeyWrite` is given a new version. An `Entry` is merged with the version that it already has.
+    """
 
     request: RequestId
     writes: tuple[KeyWrite | Entry, ...]
@@ -182,7 +188,10 @@ class WriteRequested(Event, frozen=True):
 
 
 class Committed(Event, frozen=True):
-    """These `Commit` effects are durable, in the order of the effects."""
+    """These `Commit` effects are on disk.
+
+    They are listed in the order in which they were issued.
+    """
 
     requests: tuple[RequestId, ...]
 
@@ -195,40 +204,40 @@ class CommitFailed(Event, frozen=True):
 
 
 class SendRequested(Event, frozen=True):
-    """Local clients send messages, in this order. Those for one destination share frames.
+    """Local clients send these messages, in order. Messages to the same recipient share frames.
 
-    Check `Node.unreachable` first, and wait while `Node.congested`: the node drops what it cannot
-    send.
+    The node drops messages that it can't send, so the caller should check `Node.unreachable` first,
+    and wait while `Node.congested` is true.
     """
 
     messages: tuple[Outgoing, ...]
 
 
 class TagRequested(Event, frozen=True):
-    """A local client sets a tag of this node, or removes it (None)."""
+    """A local client sets a tag on this node, or removes the tag if `value` is None."""
 
     name: str
     value: str | None
     lifetime: int | None = None
-    """Milliseconds until the tag ends; None: it lasts as long as the process."""
+    """Milliseconds until the tag expires, or None to keep it until the process exits."""
 
 
 class SyncStatusStored(Event, frozen=True):
-    """This sync status is durable, and so are all entries that were to be stored before it."""
+    """This sync status is on disk, and so are all entries that were queued before it."""
 
     sync_status: SyncStatus
-    """The very object from `StoreSyncStatus`. The node compares by identity, because several equal
-    ones may be pending."""
+    """The same object that was passed in `StoreSyncStatus`. The node compares by identity, because
+    several equal statuses may be pending."""
 
 
 class ForgetRequested(Event, frozen=True):
-    """An operator removes a member from the table. Ignored while it is responsive."""
+    """An operator removes a member from the member table. Ignored if the member still responds."""
 
     node_id: str
 
 
 class LinksWanted(Event, frozen=True):
-    """A user views the cluster topology: request the link lists of the peers."""
+    """A user is viewing the cluster topology, so ask each peer for its list of connections."""
 
 
 class RulesChanged(Event, frozen=True):
@@ -238,8 +247,11 @@ class RulesChanged(Event, frozen=True):
 
 
 class HandOverRequested(Event, frozen=True):
-    """The node is about to stop: let a peer fetch what only this node has. `HandedOver` follows."""
+    """The node is about to stop, so a peer should download any entries that only this node has.
+
+    The node responds with the `HandedOver` effect.
+    """
 
 
 class StopRequested(Event, frozen=True):
-    """Leave the cluster. Later events are ignored, except closed links and local writes."""
+    """Leave the cluster. Afterwards, the node handles only closed links and local writes."""

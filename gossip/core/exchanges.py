@@ -18,7 +18,10 @@ from gossip.core.wire.messages import Body, Envelope, Round
 
 
 class Exchanges:
-    """Routes exchanges. `sets` has the anti-entropy of the data and of the members, by name."""
+    """Passes each exchange, which is a message between two native peers, to its handler.
+
+    `sets` maps the names `"data"` and `"members"` to the anti-entropy component of that set.
+    """
 
     def __init__(
         self,
@@ -48,7 +51,7 @@ class Exchanges:
         self._missing = missing
 
     def receive(self, link: Link, message: Envelope, body: Body) -> None:  # noqa: C901  # one short case for each exchange
-        """Handle an exchange of a native node. A peer that has not joined gets no response."""
+        """Handle an exchange. Reject it unless the peer is a native node that has joined."""
         if not link.joined or not link.native:
             self._context.reject(link, "not-joined", "an exchange needs a signed `join` before it")
             return

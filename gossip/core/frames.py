@@ -1,4 +1,4 @@
-"""Turns frames into messages: decrypts, checks and decodes, drops duplicates, counts faults."""
+"""Decrypts, validates and decodes incoming frames, and drops duplicates."""
 
 from collections.abc import Callable
 
@@ -16,7 +16,10 @@ from gossip.core.wire.messages import Envelope, Heartbeat, Join, Leave
 
 
 class Frames:
-    """Calls `deliver` once for each valid message and its frame; it may raise `FrameFault`."""
+    """Decodes incoming frames, and calls `deliver` once for each valid message.
+
+    `deliver` receives the link, the message and the decrypted frame. It may raise `FrameFault`.
+    """
 
     def __init__(
         self,
@@ -34,7 +37,7 @@ class Frames:
         self._slow_links = slow_links
         self._deliver = deliver
         self._seen = BoundedDict[str, None](context.config.max_message_history)
-        """Ids of messages, so that each is handled once."""
+        """The IDs of recent messages, used to drop duplicates."""
 
     def receive(self, event: FrameReceived) -> None:
         """Handle one frame."""
@@ -56,22 +59,27 @@ class Frames:
             self._on_fault(link, fault)
 
     def _on_fault(self, link: Link, fault: FrameFault) -> None:
-        """Report a fault. Too many close the link."""
+        """Report an invalid frame, and close the link if the peer has sent too many."""
         if self._admission.awaits_proof(link):
             why = str(fault)[:COMPLAINT_LENGTH]
             self._admission.refuse(link, f"it sent a frame that is wrong: {why}")
             return
         self._context.reject(link, fault.reason, str(fault))
-        # A legacy node relays the malformed frames of others in good faith.
+        # Legacy nodes relay malformed messages from other nodes, so don't count those against them.
         if link.native or not isinstance(fault, EnvelopeFault):
             link.faults += 1
             if link.faults >= self._context.config.limits.faults:
                 self._context.close_for_fault(link, fault.reason)
 
     def _decode(self, link: Link, data: bytes, size: int) -> Envelope | None:
-        """Check and decode a frame that came as `size` bytes. None: dropped without a fault."""
+        """Validate and decode a frame whose size before decryption was `size` bytes.
+
+        Returns None if the frame should be dropped without counting as an error, such as a
+        duplicate.
+        """
         context, limits = self._context, self._context.config.limits
-        # A legacy node that we dialed sends its whole state before we know what it is.
+        # Allow the larger legacy frame size on a link that we opened, even before the peer has
+        # joined. A legacy node sends all its data before we can tell that it is a legacy node.
         legacy = not link.native and (link.joined or link.dialed is not None)
         unauthenticated = self._admission.awaits_proof(link)
         if unauthenticated:
@@ -97,7 +105,8 @@ class Frames:
         if message.id in self._seen:
             context.stats.duplicates += 1
             return None
-        # The ids of strangers must not push those of members out of the history.
+        # Don't remember IDs from unauthenticated peers, which could otherwise evict the IDs of
+        # members' messages from the history.
         if message.id and not (unauthenticated or _is_ignored_relay(link, message)):
             self._seen[message.id] = None
         context.stats.messages_received += 1
@@ -110,7 +119,11 @@ class Frames:
 
 
 def _is_ignored_relay(link: Link, message: Envelope) -> bool:
-    """Whether we ignore this relayed copy. The original may follow, and is no duplicate."""
+    """Return True for a relayed `leave` or heartbeat that this node ignores.
+
+    Its ID must not be remembered, or the original would be dropped as a duplicate if it arrives
+    later, directly from the sender.
+    """
     body = message.body
     ends_here = isinstance(body, Leave) or (isinstance(body, Heartbeat) and not message.ttl)
     return ends_here and message.sender != link.peer

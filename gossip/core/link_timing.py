@@ -1,8 +1,9 @@
 """Latency and throughput estimates of one link, and the transfers in flight on it.
 
-A frame arrives only when its last byte does, and later frames wait behind it (head-of-line
-blocking). So on a slow network a long frame looks like silence. `members.slow_links` keeps that
-from causing a suspicion, and `replica.anti_entropy` requests pages that fit the throughput.
+A frame is delivered only once its last byte has arrived, and later frames wait behind it
+(head-of-line blocking). On a slow network, a peer that sends a large frame therefore appears to be
+silent. `members.slow_links` prevents that from causing a suspicion, and `replica.anti_entropy`
+adapts the size of the pages that it requests to the throughput.
 """
 
 from collections import deque
@@ -13,44 +14,53 @@ import msgspec
 SLOWEST = 4_000
 """Bytes per second of the slowest link that we support: 32 kbit/s."""
 PAGE_TARGET_TIME = 2.0
-"""Seconds that a page should take, besides two round trips. New writes wait behind it."""
+"""The target transfer time of a page of entries in seconds, not counting two round trips. It is
+short because new writes have to wait behind the page."""
 MIN_PAGE_BYTES = 4_000
-"""Bytes of the smallest page that we request."""
+"""The smallest page size that we request during anti-entropy."""
 
 
 class ClockReading(msgspec.Struct):
-    """The time in a frame of the peer. Times are milliseconds."""
+    """One sample of a peer's clock, from the timestamp in a frame. Times are in milliseconds."""
 
     sent: int
-    """By the peer's wall clock."""
+    """When the frame was sent, according to the peer's wall clock."""
     offset: int
-    """`sent` less our monotonic clock at the arrival."""
+    """`sent` minus the time on our monotonic clock when the frame arrived."""
     followed_at: float = inf
-    """When the next reading arrived, by our monotonic clock."""
+    """When the next sample arrived, on our monotonic clock."""
 
 
 class Throughput(msgspec.Struct):
-    """The throughput of a link, from responses to our requests. Sizes are bytes, times seconds."""
+    """Estimates the throughput of a link by timing the responses to our requests.
+
+    Sizes are in bytes, and times are in seconds.
+    """
 
     size: int = 0
-    """Bytes of the request and response that the estimate is based on; 0 before the first."""
+    """The combined size of the request and response that the estimate is based on, or 0 if nothing
+    has been measured yet."""
     took: float = 0.0
     min_time: float = inf
-    """The time of the fastest response: about a round trip."""
+    """The shortest response time so far, which approximates the round-trip time."""
 
     def note(self, size: int, took: float, *, full: bool) -> None:
-        """Record a response. `full`: it is a page that reached its size limit."""
+        """Record a response.
+
+        `full` means that the response is a page that reached its size limit.
+        """
         self.min_time = min(self.min_time, took)
-        # A short, fast response says little: many networks let a short burst pass at once.
+        # Ignore a response that is smaller and faster than the current sample. Many networks let
+        # short bursts through at full speed, so it says little about the sustained throughput.
         if full or size >= self.size or took >= self.took:
             self.size, self.took = size, took
 
     def needs(self, size: int) -> float:
-        """The time that a response of this size will probably take; 0 before the first."""
+        """Estimate the time for a response of this size. Returns 0 before any measurement."""
         return self.took * max(1.0, size / self.size) if self.size else 0.0
 
     def room(self, most: int) -> int:
-        """The size of the next page."""
+        """Return the page size to request next, based on the throughput and capped at `most`."""
         if not self.took:
             return most
         fits = round(self.size / self.took * (PAGE_TARGET_TIME + 2 * self.min_time))
@@ -58,45 +68,47 @@ class Throughput(msgspec.Struct):
 
 
 class LinkTiming(msgspec.Struct, kw_only=True):
-    """The timing of one link. Instants are monotonic seconds."""
+    """Timing measurements for one link. Points in time are seconds on the monotonic clock."""
 
     throughput: Throughput = msgspec.field(default_factory=Throughput)
     round_trip: float = 0.0
-    """Seconds that the response to a probe takes on average; 0 before the first."""
+    """The average response time to a probe in seconds, or 0 before the first response."""
     fastest: float = 0.0
-    """Seconds that the fastest response took; 0 before the first."""
+    """The shortest response time to a probe in seconds, or 0 before the first response."""
     resent_at: float = -inf
-    """When a response last took so much longer that TCP has probably sent a packet again."""
+    """When a response was last so much slower than `fastest` that TCP had probably retransmitted a
+    packet."""
     relayed_at: float = -inf
-    """When we pinged the peer as a helper of another member's probe. Only the first such ping since
-    its last frame counts."""
+    """When we pinged the peer on behalf of another member (an indirect probe). Further pings don't
+    update this until the peer sends a frame or this node stalls."""
     announces: bool = False
-    """The peer announces its long frames. Those of earlier releases do not."""
+    """Whether the peer sends a warning before each large frame. Earlier releases don't."""
     announced: int = 0
-    """Bytes of the next frame, if the peer has announced it."""
+    """The size of the peer's next frame in bytes, if the peer has announced it."""
     response_deadline: dict[str, float] = {}
-    """For each replicated set: until when a response that we requested may still be under way."""
+    """For each replicated set, the time until which a response that we requested may still be in
+    transit."""
     waited_at: float = -inf
-    """When frames of the peer last kept us waiting."""
+    """When we last had to wait for a large frame or a backlog of frames from the peer."""
     busy_at: float = -inf
-    """When the peer last said that long frames saturate its network."""
+    """When the peer last reported that large frames are saturating its network."""
     told_busy_at: float = -inf
-    """When we last said so to the peer."""
+    """When we last told the peer that large frames are saturating our network."""
     arrived: int = 0
     """Bytes received since `counted_from`."""
     counted_from: float = -inf
     pinged_at: float = -inf
-    """When we last pinged the peer during a stream."""
+    """When we last pinged the peer to test whether its steady stream of frames saturates the
+    link."""
     ping_open: bool = False
-    """We pinged the peer during a stream of its frames, and its ack has not come yet."""
+    """Whether we are still waiting for the ack to the ping that was sent at `pinged_at`."""
     clear_at: float = -inf
-    """When such a ping last got its ack at once, which shows that the link has room."""
+    """When a ping that tests for saturation was last acked promptly, showing spare capacity."""
     kept_alive_at: float = -inf
-    """When we last pinged the peer because the link was about to close for its silence."""
+    """When we last sent a keep-alive ping because the link was approaching its idle timeout."""
     sent_at: float = -inf
-    """When we last sent entries, or an exchange about a set."""
+    """When we last sent entries, application messages or an anti-entropy exchange on this link."""
     acked_at: float = -inf
     """When we last sent an `ack` that the peer had not requested."""
     clocks: deque[ClockReading] = msgspec.field(default_factory=deque)
-    """Recent readings of the peer's clock, from which `members.clock_skew` takes the least
-    delayed."""
+    """Recent samples of the peer's clock. `members.clock_skew` uses the least delayed one."""

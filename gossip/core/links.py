@@ -12,10 +12,11 @@ from gossip.core.replica.digests import Root, Stage
 from gossip.core.wire.ciphers import Cipher
 
 SETTLED = 10.0
-"""Seconds after which a link counts as stable: it may be closed if there are too many."""
+"""The age in seconds at which a link counts as stable. For example, only stable links are closed to
+reduce the number of connections."""
 
 Encryption: TypeAlias = Literal["keys", "tls", "none"]
-"""What encrypts a link: the keys of its handshake, only TLS, or nothing."""
+"""How a link is encrypted: with keys from the gossip handshake, only with TLS, or not at all."""
 
 
 class PeerCredentials(msgspec.Struct, frozen=True):
@@ -24,85 +25,100 @@ class PeerCredentials(msgspec.Struct, frozen=True):
     node_id: str
     node_key: str
     cluster_key: str
-    """The name of the key; empty if the members file alone decides who takes part."""
+    """The name of the cluster key that the peer used, or empty if it was admitted only because the
+    members file lists it."""
 
 
 class SyncState(msgspec.Struct, kw_only=True):
-    """The anti-entropy state of one set with one peer."""
+    """The progress of anti-entropy with one peer, for either the data or the member table.
+
+    Points in time are seconds on the monotonic clock.
+    """
 
     root: Root | None = None
-    """The root that the peer sent last."""
+    """The latest root hash that the peer sent."""
     differs_since: float | None = None
-    """Monotonic seconds since when every comparison has found a difference."""
+    """When the root hashes began to differ, or None if they matched at the last comparison."""
     compared_at: float = 0.0
-    """Monotonic seconds of the last comparison."""
+    """When the root hashes were last compared."""
     compared: tuple[str, str] = "", ""
-    """The sums of both roots then."""
+    """The peer's root hash and ours at the last comparison."""
     still_since: float | None = None
-    """Monotonic seconds since when the sets differ, and neither has changed."""
+    """When either root hash was last seen to change, or None if the two hashes match."""
     failing_since: float | None = None
-    """Monotonic seconds since when no pull has fetched all that the peer has."""
+    """When our pulls from the peer began to fail, or None if they aren't failing. A pull fails if
+    we reject some of its entries, or if it ends early without adding any."""
     was_complete: bool = False
-    """Whether one of its roots said that it has the whole state."""
+    """Whether the peer has ever reported on this link that its data is complete."""
     gained_at: float = -inf
-    """When a page last had entries that we merged."""
+    """When we last merged new entries from a page that the peer sent."""
     pull_due: float = -inf
-    """When the next pull from it may begin."""
+    """The earliest time at which the next pull from the peer may begin."""
     pulled: bool = False
-    """Whether a pull from it has ever been complete."""
+    """Whether a pull from the peer has ever run to completion on this link."""
     unanswered: dict[type, tuple[float, int]] = {}
-    """When we sent our last request of each kind, and its bytes. It may outlast its pull."""
+    """The send time and size of our last unanswered request of each type. It is kept after the pull
+    has ended, because the response may still arrive."""
 
 
 class Link(msgspec.Struct, kw_only=True):
-    """One open connection."""
+    """One open WebSocket connection to another node."""
 
     id: LinkId
     dialed: str | None
     """The URL that we dialed; None for an accepted connection."""
     loopback: bool
-    """The other end has a loopback address: it may name loopback endpoints."""
+    """Whether the peer is on a loopback address. Only such a peer may refer us to loopback URLs."""
     opened: float
     received: float
-    """Monotonic seconds of the last frame."""
+    """The monotonic time at which the last frame arrived."""
     peer: str | None = None
     """Node id of the other end, once it is known."""
     native: bool = False
-    """The peer signs its record."""
+    """Whether the peer is a native node, as opposed to a legacy node."""
     proven: PeerCredentials | None = None
+    """The peer's authenticated identity, or None if it hasn't authenticated."""
     send_cipher: Cipher | None = None
-    """Encrypts all that follows our proof."""
+    """Encrypts every frame that we send after our authentication proof."""
     receive_cipher: Cipher | None = None
-    """Decrypts all that follows the proof of the other end."""
+    """Decrypts every frame that the peer sends after its authentication proof."""
     tls: bool = False
     join_id: str = ""
-    """Message id of the dialer's `join`, which both ends know; empty if no proof covered it."""
+    """The message ID of the initiator's `join`, which both ends use to choose between duplicate
+    links. It is empty if that `join` was sent only before authentication, and so can't be
+    trusted."""
     introduced: bool = False
-    """We sent our own `join`; no data may go out before it."""
+    """Whether we have sent our `join`. No data may be sent before it."""
     anew: bool = False
-    """One end dialed this link to replace the older ones."""
+    """Whether this link was opened to replace the older links between the two nodes."""
     joined: bool = False
     """The peer's `join` was accepted on this link."""
     chosen: bool = False
-    """We want new entries forwarded on it, in both directions (`members.eager_links`)."""
+    """Whether we chose this link for forwarding entries in both directions (see
+    `members.eager_links`)."""
     chosen_by_peer: bool = False
     leaves: bool = False
-    """The peer is about to stop, and has asked us to fetch what only it has."""
+    """Whether the peer is shutting down, and has asked us to download the entries that we're
+    missing."""
     closing: bool = False
     closed_with: int | None = None
     """The close code that this end sent; None if the other end closed, or nobody has yet."""
     blocked_since: float | None = None
-    """Monotonic seconds since when it does not drain, and the peer has shown no sign of reading."""
+    """The monotonic time at which the send buffer filled up, or None if the link isn't blocked. The
+    time is reset whenever the peer shows that it is still reading."""
     behind: int = 0
-    """Bytes of user messages queued on it since it became blocked."""
+    """The bytes of application messages that were queued since the link became blocked."""
     congested_at: float = inf
-    """Monotonic seconds when `behind` last came to exceed `user_messages.router.SLACK`."""
+    """The monotonic time at which `behind` last rose above `user_messages.router.SLACK`."""
     slow_until: float = -inf
-    """Monotonic seconds until which messages for other members do not wait for it."""
+    """The monotonic time until which the link counts as slow. Application messages that also have
+    other recipients don't wait for a slow link."""
     sole_way_at: float = -inf
-    """Monotonic seconds when it last was the only route of user messages."""
+    """The monotonic time at which this link was last the only route for an application message. The
+    node avoids closing such links."""
     has_trailer: bool = False
-    """We sent a trailer on this link, which says how many frames of messages we have sent."""
+    """Whether we have sent the latest sequence numbers of our application messages on this link,
+    which lets the peer detect lost messages."""
     heartbeat_slot: int | None = None
     """The part of the heartbeat interval in which we send our heartbeat on this link."""
     heartbeat_pending: bool = False
@@ -112,33 +128,37 @@ class Link(msgspec.Struct, kw_only=True):
     timing: LinkTiming = msgspec.field(default_factory=LinkTiming)
     faults: int = 0
     duplicate_of: LinkId | None = None
-    """The link that replaces this one as soon as it carries a frame."""
+    """The preferred link to the same peer. This link is closed once a frame arrives on that one."""
     syncs: dict[str, SyncState] = msgspec.field(default_factory=dict)
 
     def sync(self, name: str) -> SyncState:
-        """The sync state of one set with this peer."""
+        """Return the anti-entropy state with this peer for the set `"data"` or `"members"`."""
         return self.syncs.setdefault(name, SyncState())
 
     @property
     def data_root(self) -> Root:
-        """The last root of the peer's data; before the first, that of a node without any."""
+        """The peer's latest root hash for the data, or an empty one if it hasn't sent any yet."""
         return self.sync("data").root or Root(0, "0", stage=Stage.SEARCHING)
 
     @property
     def encryption(self) -> Encryption:
-        """What encrypts its frames. Without a proof, we may share our keys with anybody."""
+        """How this link is encrypted.
+
+        The handshake's keys count only if the peer has authenticated. Otherwise, we may have agreed
+        on them with an attacker.
+        """
         if self.receive_cipher is not None and self.proven is not None:
             return "keys"
         return "tls" if self.tls else "none"
 
     @property
     def eager(self) -> bool:
-        """Whether it carries forwarded entries."""
+        """Whether entries are forwarded on this link, because either end has chosen it."""
         return self.chosen or self.chosen_by_peer
 
     @property
     def silent(self) -> bool:
-        """Whether a probe has gone unanswered since its last frame."""
+        """Whether a probe has timed out since the last frame arrived on this link."""
         return self.probe_failed_at >= self.received
 
     @property
@@ -148,7 +168,7 @@ class Link(msgspec.Struct, kw_only=True):
 
 
 class Links:
-    """All open links, by number and by peer."""
+    """All open links, indexed by link ID and by peer."""
 
     def __init__(self) -> None:
         self._links: dict[LinkId, Link] = {}
@@ -165,12 +185,12 @@ class Links:
         return iter([link for link in self._links.values() if not link.closing])
 
     def get(self, link: LinkId) -> Link | None:
-        """The link of this number, unless it is closed or closing."""
+        """Return the link with this ID, or None if it is closed or closing."""
         found = self._links.get(link)
         return None if found is None or found.closing else found
 
     def open(self, link: LinkId, dialed: str | None, loopback: bool, now: Instant) -> Link:
-        """Add the link of a new connection."""
+        """Create and register a link for a new connection."""
         opened = Link(
             id=link,
             dialed=dialed,
@@ -182,11 +202,11 @@ class Links:
         return opened
 
     def changed(self) -> None:
-        """Forget the cached results: a link joined, began to close or was replaced."""
+        """Clear the cached lookups. Call this when a link joins, starts closing or is replaced."""
         self._best = self._legacy = self._linked = None
 
     def close(self, link: LinkId) -> Link | None:
-        """Remove the link of a connection that is gone."""
+        """Remove and return the link of a closed connection."""
         self.changed()
         closed = self._links.pop(link, None)
         if closed is not None:
@@ -196,14 +216,14 @@ class Links:
             self._by_peer[closed.peer] = rest
             for other in rest:
                 if other.duplicate_of == link:
-                    # The link that was to replace it is gone.
+                    # The preferred link has closed, so use this duplicate again.
                     other.duplicate_of = None
             if not rest:
                 del self._by_peer[closed.peer]
         return closed
 
     def identify(self, link: Link, peer: str) -> None:
-        """Set who the other end is. Called once for each link."""
+        """Record the node ID of the link's peer. Called once for each link."""
         self.changed()
         link.peer = peer
         self._by_peer.setdefault(peer, []).append(link)
@@ -219,7 +239,7 @@ class Links:
         return peer in self._linked
 
     def last_received_at(self, peer: str) -> float:
-        """Monotonic seconds of the last frame on a link to this peer; `-inf` without a link."""
+        """Return the monotonic time of this peer's last frame, or `-inf` if it has no link."""
         return max((link.received for link in self.to(peer)), default=-inf)
 
     def known(self, peer: str) -> bool:
@@ -246,10 +266,10 @@ class Links:
         return self._legacy
 
     def best(self) -> list[Link]:
-        """For each peer that joined, the link to send on, ordered by number.
+        """Return the link to send on for each peer that has joined, ordered by link ID.
 
-        For a native peer that is the survivor of duplicates. A legacy peer expects frames on the
-        newest.
+        If a native peer has several links, this is the one that `settle_duplicates` chose. For a
+        legacy peer it is the newest link, because that is where legacy nodes expect frames.
         """
         if self._best is None:
             newest = (
@@ -261,14 +281,21 @@ class Links:
         return self._best
 
     def settle_duplicates(self, peer: str, me: str) -> Link | None:
-        """Decide which of several links to a native peer survives. Returns None without duplicates.
+        """Choose which link to keep when there are several to the same native peer.
 
-        Both ends must choose the same link, so they compare only what both know. A link with a
-        proof wins, then one that was dialed to replace the others, then one that the smaller node
-        id dialed, then the one with the greater `join_id`.
+        Both nodes make this choice independently and must reach the same result, so it depends only
+        on information that both have. In order of priority, prefer a link that:
 
-        Of a link without a `join_id` we know only whether it has a proof. If that does not decide,
-        we keep both links, and the peer closes one.
+        1. is authenticated;
+        2. was opened to replace the older links;
+        3. was opened by the node with the smaller ID;
+        4. has the greater `join_id`.
+
+        This sets `duplicate_of` on the other links. Rules 2 to 4 apply only if both links have a
+        `join_id`. Otherwise, both stay open until the peer closes one.
+
+        Returns:
+            The link to keep, or None if there are fewer than two.
         """
         candidates = [
             link for link in self.to(peer) if link.joined and link.introduced and link.native

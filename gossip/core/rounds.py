@@ -16,7 +16,7 @@ from gossip.core.wire.messages import Round
 
 
 class Rounds:
-    """Starts a gossip round at each interval. `legacy_round` runs it with one legacy peer."""
+    """Starts a gossip round at each interval, calling `legacy_round` for chosen legacy peers."""
 
     def __init__(
         self,

@@ -17,19 +17,21 @@ _SYNONYMS: Final = {
     "kind": {"type", "types"},
     "delete": {"deleted"},
 }
-"""What other stores, and our other requests, call the same thing; as `_folded` writes it."""
+"""For each of our names, the synonyms that other key-value stores or our other endpoints use. The
+synonyms are normalized as by `_folded`."""
 _UNITS: Final = {"ttl": ", in seconds from now", "expiresAt": ", in milliseconds since 1970"}
 _SHORT: Final = 3
-"""A name of up to this many letters gets no match by typo: `tag` is too close to `tab`."""
+"""Names of up to this length are matched more strictly, because a single changed letter often gives
+an unrelated word, such as `tab` for `tag`."""
 
 _subscript = re.compile(r"[\[.:]").split
 
 
 def closest_match(name: str, known: Collection[str]) -> str | None:
-    """Return the known name that this one resembles, if any.
+    """Return the known name that `name` resembles, or None.
 
-    It may differ in case, `_` and `-`, by a subscript (`tag[]`), a plural or one typo, or be a
-    synonym.
+    The names may differ in case, in `_` and `-`, or by a subscript (`tag[]`), a plural or one typo.
+    Synonyms also match.
     """
     given = _folded(name)
     same = (each for each in known if given == each.lower() or given in _SYNONYMS.get(each, ()))
@@ -38,7 +40,7 @@ def closest_match(name: str, known: Collection[str]) -> str | None:
 
 
 def suggestion(name: str, known: Collection[str]) -> str:
-    """Return the end of a message about an unknown name; empty if it resembles no known one."""
+    """Return a "did you mean" suffix for an error message, or "" if no known name is similar."""
     right = closest_match(name, known)
     return f": did you mean `{right}`{_UNITS.get(right, '')}?" if right else ""
 
@@ -48,7 +50,10 @@ def _folded(name: str) -> str:
 
 
 def _is_typo(given: str, right: str) -> bool:
-    """Whether one letter is added, missing, wrong or swapped; not the first, as in `etag`."""
+    """Whether the names differ by one added, missing, wrong or swapped letter.
+
+    The first letter must match, so that `etag` isn't mistaken for a typo of `tag`.
+    """
     if given[:1] != right[0] or abs(len(given) - len(right)) > 1:
         return False
     if len(right) <= _SHORT and set(given) != set(right):

@@ -12,14 +12,14 @@ from gossip.core.members.record import PeerRecord
 
 
 class Label(NamedTuple):
-    """What the status page, the metrics and the OpenAPI document call a counter."""
+    """The group and description of a counter on the status page, in metrics and in OpenAPI."""
 
     group: str
     text: str
 
 
 class Stats(msgspec.Struct, kw_only=True):
-    """Counters since the start of the process. Only the node adds to them; anybody may read.
+    """Counters since the start of the process. Code outside the node must only read them.
 
     A field with a `Label` appears in `/gossip/stats`, in `/metrics` and on the status page.
     """
@@ -28,7 +28,7 @@ class Stats(msgspec.Struct, kw_only=True):
     messages_received: Annotated[int, Label("Gossip", "Valid frames received")] = 0
     gossip_rounds: Annotated[int, Label("Anti-entropy", "Gossip rounds")] = 0
     last_gossip_time: int | None = None
-    """Milliseconds of wall time of the last round; None before the first."""
+    """The Unix time of the last gossip round in milliseconds, or None before the first round."""
     entries_applied: Annotated[int, Label("Data", "New updates from peers")] = 0
     entries_stale: Annotated[int, Label("Data", "Known or outdated updates from peers")] = 0
     duplicates: Annotated[int, Label("Gossip", "Duplicate messages")] = 0
@@ -39,22 +39,23 @@ class Stats(msgspec.Struct, kw_only=True):
     pages_served: Annotated[int, Label("Anti-entropy", "Pages of entries sent to peers")] = 0
     tombstones_dropped: Annotated[int, Label("Anti-entropy", "Old tombstones dropped")] = 0
     refutations: Annotated[int, Label("Failure detection", "Suspicions of this node refuted")] = 0
-    """Any other row about this node that it had to replace counts too."""
+    """This also counts other incorrect membership entries about this node that it had to
+    replace."""
     probes_failed: Annotated[int, Label("Failure detection", "Failed probes")] = 0
-    """They got neither a direct nor an indirect ack."""
+    """A probe fails if neither a direct nor an indirect ping is acknowledged."""
     posts_sent: Annotated[int, Label("User messages", "Messages that local clients sent")] = 0
-    """Queries and replies count too."""
+    """This includes queries and replies."""
     posts_delivered: Annotated[int, Label("User messages", "Messages delivered here")] = 0
-    """Those of this node count too."""
+    """This includes messages that this node sent itself."""
     posts_forwarded: Annotated[int, Label("User messages", "Frames of messages forwarded")] = 0
-    """Each counts once for each link."""
+    """A frame is counted once for each link on which it is forwarded."""
     gaps: Annotated[int, Label("User messages", "Possible losses of messages")] = 0
     links_opened: Annotated[int, Label("Connections", "Connections opened")] = 0
     links_closed: Annotated[int, Label("Connections", "Connections closed")] = 0
     dials: Annotated[int, Label("Connections", "Attempts to connect")] = 0
     dials_failed: Annotated[int, Label("Connections", "Failed attempts to connect")] = 0
     refused: Counter[str] = msgspec.field(default_factory=Counter)
-    """Input refused, by reason: frames, entries, records, names and dials alike."""
+    """The number of rejected frames, entries, member records, addresses and so on, by reason."""
 
 
 COUNTERS = {
@@ -63,7 +64,7 @@ COUNTERS = {
     for label in get_args(hint)
     if isinstance(label, Label)
 }
-"""The labels, by the names of their fields."""
+"""The label of each counter in `Stats`, by field name."""
 
 
 class MemberView(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,16 +106,16 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemberFilter(msgspec.Struct, frozen=True, kw_only=True):
-    """The members that a reader wants. All conditions must hold."""
+    """Conditions for selecting members. A member must meet all of them."""
 
     node_id: str | None = None
     statuses: tuple[str, ...] | None = None
     tags: tuple[tuple[str, str | None], ...] = ()
-    """Names with their values; None stands for any value."""
+    """The required tags, as pairs of name and value. A value of None matches any value."""
     linked: bool = False
-    """Only those that we have a link to."""
+    """If true, select only members that this node is connected to."""
     limit: int | None = None
-    """Only so many: the first by id."""
+    """The maximum number of results. The members with the smallest IDs are returned."""
 
     def has_tags(self, tags: dict[str, str]) -> bool:
         """Whether these tags include the wanted ones."""
@@ -130,7 +131,7 @@ class MemberFilter(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def select(self, views: Iterable[MemberView]) -> list[MemberView]:
-        """Return the wanted ones of these members, which are ordered by id."""
+        """Apply the filter and the limit to `views`, which must be ordered by ID."""
         found = [
             view for view in views if self.covers(view.record, view.status, linked=view.linked)
         ]
@@ -138,58 +139,59 @@ class MemberFilter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
-    """This node at one instant."""
+    """A snapshot of this node's status."""
 
     me: PeerRecord
     started: int = 0
-    """Milliseconds: when this process began to run the node."""
+    """When this process started the node, as Unix time in milliseconds."""
     version: int
-    """Updates applied, local and remote."""
+    """The number of updates that this node has applied, from both clients and peers."""
     last_updated: int
-    """Milliseconds of wall time of the last update applied; 0 before the first."""
+    """When the last update was applied, as Unix time in milliseconds, or 0 before the first."""
     live: int
-    """Keys with a value."""
+    """The number of keys that have a value."""
     total: int
-    """Keys, tombstones included."""
+    """The number of keys, including tombstones."""
     links: int
     active: int = 0
-    """Other members that seem to be alive."""
+    """The number of other members that appear to be alive."""
     suspected: int = 0
     listed: int = 0
-    """Other members that are not lost."""
+    """The number of other members that aren't lost."""
     lost: int = 0
     absent: int = 0
-    """Members that left gracefully and are no longer listed: they may return."""
+    """The number of members that shut down cleanly and are no longer listed, but may return."""
     members_root: str = ""
-    """Changes with the row of any member, and so with its tags."""
+    """The root hash of the member table. It changes with any member's entry, including its tags."""
     aside: int = 0
-    """Deprecated, and always 0: no entry is set aside."""
+    """Deprecated, and always 0."""
     heartbeats_sent: int
     stats: Stats
     self_doubt: int = 0
-    """Local health: 0 is good, 8 is worst. Probes wait `self_doubt + 1` times as long for acks."""
+    """The local health score, from 0 (best) to 8. Probe timeouts are multiplied by this plus 1."""
     answer_timeout: float = 0.0
-    """Seconds that a probed member has to respond now, with self-doubt included."""
+    """The current probe timeout in seconds, including the extension for `self_doubt`."""
     state_bytes: int = 0
     """Estimated memory of the entries, tombstones included."""
     max_state_bytes: int = 0
-    """The quota in force. Tombstones have room of their own beside it."""
+    """The effective storage quota. Tombstones have an additional allowance on top of it."""
     quota_used: float = 0.0
-    """The share of the quota in use. From 1 on, writes that grow the state are refused."""
+    """The fraction of the quota that is in use. At 1 or above, writes that add data are
+    rejected."""
     complete: bool = True
-    """Whether this node has caught up with its cluster, and has had room for all entries."""
+    """Whether the initial sync has finished, and no entries are missing because of the quota."""
     damaged: int = 0
-    """Keys whose stored rows were damaged, and that have no valid entry yet."""
+    """The number of keys whose database rows were corrupt, and that have no valid entry yet."""
     withheld: int = 0
-    """Deprecated, and always 0: no key is withheld."""
+    """Deprecated, and always 0."""
     stale: str | None = None
-    """Why this node's view may be partial: see `Node.stale`."""
+    """Why this node's data may be incomplete, or None. See `Node.stale`."""
     reasons: tuple[str, ...]
-    """Problems of this node as texts, each beginning with its kind; empty without any."""
+    """The node's health problems. Each string starts with the value of a `Problem`."""
 
     @property
     def problems(self) -> dict[str, str]:
-        """A reason of each kind, by its `gossip.core.health.Problem`."""
+        """The health problems, keyed by `gossip.core.health.Problem`, with one string per kind."""
         return by_kind(self.reasons)
 
     @property
@@ -205,5 +207,5 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def tags(self) -> dict[str, str]:
-        """The tags in our record."""
+        """This node's tags."""
         return self.me.tags

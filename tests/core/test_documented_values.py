@@ -1,4 +1,4 @@
-"""The examples and values of docs/internals/protocol.md, for authors of other implementations."""
+"""Checks that the examples and numbers in docs/internals/protocol.md match the implementation."""
 
 import json
 import re
@@ -26,22 +26,22 @@ from tests.support.manual import text_of
 
 DOCUMENT = (Path(__file__).parents[2] / "docs" / "internals" / "protocol.md").read_text()
 _TEXT = "\n".join(re.findall(r"^```json\n(.+?)\n```$", DOCUMENT, re.MULTILINE | re.DOTALL))
-# The document shortens a sketch.
+# The document abbreviates the set digest in one example, so restore its full length.
 EXAMPLES = _TEXT.replace("AAAAAAAAAAA…", packed([0] * PARTS)).encode().splitlines()
 VALUE = {"b": 1.5, "a": [1, None, "€"]}
 
 
 @pytest.mark.parametrize("frame", EXAMPLES)
-def test_each_example_is_a_valid_frame(frame: bytes) -> None:
+def test_documented_example_frames_are_valid(frame: bytes) -> None:
     assert not isinstance(decode(frame, Limits()).body, Unknown)
 
 
-def test_there_is_an_example_of_each_message() -> None:
+def test_every_message_type_has_documented_example() -> None:
     shown = {type(decode(frame, Limits()).body) for frame in EXAMPLES}
     assert {*Body.__subclasses__(), *Exchange.__subclasses__()} - shown == {Exchange, Unknown}
 
 
-def test_the_example_of_a_join_has_a_signed_row() -> None:
+def test_documented_join_example_has_valid_signed_membership_entry() -> None:
     joins = [decode(frame, Limits()).body for frame in EXAMPLES]
     [row] = [join.row for join in joins if isinstance(join, Join) and join.row]
     entry, record = read_row(row)
@@ -61,7 +61,7 @@ def vector(name: str) -> bytes:
     return bytes.fromhex(re.search(rf"\| {name} \| `(\w+)` \|", DOCUMENT)[1])
 
 
-def test_a_node_makes_the_test_vector_of_the_handshake() -> None:
+def test_handshake_implementation_matches_documented_test_vector() -> None:
     hello, challenge, first, second = (decode(frame, Limits()).body for frame in HANDSHAKE)
     key, ours = ClusterKey(SECRETS[0]), KeyPair(SECRETS[3])
     handshake = Handshake(
@@ -75,7 +75,7 @@ def test_a_node_makes_the_test_vector_of_the_handshake() -> None:
     assert receives.decrypt(vector("First frame of the acceptor")) == PING
 
 
-def test_the_text_alone_leads_to_the_test_vector_of_the_handshake() -> None:
+def test_documented_handshake_steps_reproduce_test_vector() -> None:
     said, share = json.loads(HANDSHAKE[0])["data"], decode(HANDSHAKE[2], Limits()).body.share
     texts = [said[name].encode() for name in ("nodeId", "nodeKey", "cluster", "nonce")]
     parts = [b"gossipnode admission 1", b"dialer", *texts, HANDSHAKE[1], share, b""]
@@ -89,7 +89,7 @@ def test_the_text_alone_leads_to_the_test_vector_of_the_handshake() -> None:
         assert sealed == vector(f"First frame of the {name}")
 
 
-def test_entries_are_hashed_as_documented() -> None:
+def test_entry_hashes_match_documented_examples() -> None:
     value = json.dumps(VALUE, ensure_ascii=False).encode()
     entry, tombstone = Entry("a", 1, value), Entry("a", 2, None)
     assert f"entry hash `{entry.hash:016x}` and the element `{element_of(entry):016x}`" in DOCUMENT
@@ -100,7 +100,7 @@ def test_entries_are_hashed_as_documented() -> None:
     )
 
 
-def test_links_are_closed_with_the_documented_codes() -> None:
+def test_close_codes_match_documented_table() -> None:
     table = DOCUMENT.split("### Close codes\n")[1].split("\n## ")[0]
     rows = re.findall(r"^\| ([\d, ]+) \|", table, re.MULTILINE)
     ours = {code for name, code in vars(CloseCode).items() if name.isupper()}
@@ -108,7 +108,7 @@ def test_links_are_closed_with_the_documented_codes() -> None:
     assert {int(code) for row in rows for code in row.split(", ")} == ours | of_the_server
 
 
-def test_the_documented_limits_are_the_defaults() -> None:
+def test_documented_limits_match_defaults() -> None:
     limits = Limits()
     mib = 1_048_576
     for text in (

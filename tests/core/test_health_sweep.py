@@ -1,4 +1,4 @@
-"""When the health sweep closes a silent link."""
+"""Tests of how the health sweep pings and closes silent links."""
 
 import pytest
 

@@ -11,7 +11,7 @@ from tests.support.core import Subject, kinds
 from tests.support.frames import exchange, message
 
 PATIENT = {"suspicion_timeout": 1e6}
-"""The peers in these tests are silent, and their links must stay open."""
+"""Settings that disable the idle timeout, because the peers in these tests never send anything."""
 
 
 def heartbeat_times(subject: Subject, seconds: float) -> dict[int, list[float]]:
@@ -73,7 +73,9 @@ def test_blocked_link_receives_no_heartbeats() -> None:
     [(0, 1), (20_000, 1), (10_000, 0), (5_000, 0)],
     ids=["earlier release", "longer interval", "same interval", "shorter interval"],
 )
-def test_only_peers_with_fewer_heartbeats_are_pinged(announced: int, pings: int) -> None:
+def test_only_peers_with_longer_or_unknown_heartbeat_interval_are_pinged(
+    announced: int, pings: int
+) -> None:
     subject = Subject(**PATIENT)
     subject.joined(1, "a", heartbeat=announced)
     assert kinds(subject.wait(10), 1).count("ping") == pings

@@ -1,4 +1,4 @@
-"""A `GOSSIP_MAX_TTL` that is set bounds what a node sends and what it forwards."""
+"""An explicit `GOSSIP_MAX_TTL` limits the hop count of both sent and forwarded frames."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from tests.support.frames import entry, row, rows, sync
 
 @pytest.mark.parametrize(("most", "left"), [(1, []), (2, [0]), (4, [2])])
 @pytest.mark.parametrize("said", [{"hops": 9}, {}], ids=["pushed", "as by repair"])
-def test_an_entry_of_a_peer_has_made_one_hop(
+def test_forwarded_entry_hops_are_capped_at_max_ttl_minus_two(
     most: int, left: list[int], said: dict[str, int]
 ) -> None:
     subject = mesh(max_ttl=most, max_ttl_is_set=True)
@@ -19,13 +19,15 @@ def test_an_entry_of_a_peer_has_made_one_hop(
 
 
 @pytest.mark.parametrize(("most", "left"), [(1, []), (3, [1])])
-def test_a_row_of_a_peer_has_made_one_hop(most: int, left: list[int]) -> None:
+def test_forwarded_membership_entry_hops_are_capped_at_max_ttl_minus_two(
+    most: int, left: list[int]
+) -> None:
     subject = mesh(max_ttl=most, max_ttl_is_set=True)
     effects = subject.receive(1, rows(row("far"), hops=9)) + subject.wait(0.2)
     assert [frame["hops"] for frame in sent(effects, 2) if "hops" in frame] == left
 
 
-def test_our_entries_rows_and_leave_start_with_one_hop_less() -> None:
+def test_own_writes_and_leave_are_sent_with_max_ttl_minus_one() -> None:
     subject = mesh(max_ttl=2, max_ttl_is_set=True)
     subject.legacy(3, "legacy")
     subject.receive(1, rows(row("far")))

@@ -1,4 +1,4 @@
-"""Open links, and which of several links to one peer survives."""
+"""Tests of the table of open links, and of the choice between duplicate links to one peer."""
 
 from gossip.core.events import Instant, LinkId
 from gossip.core.links import Link, Links
@@ -32,7 +32,7 @@ def best(links: Links) -> list[int]:
     return [link.id for link in links.best()]
 
 
-def test_a_link_is_found_until_it_closes() -> None:
+def test_link_lookup_returns_none_once_link_is_closing() -> None:
     links = Links()
     link = links.open(LinkId(1), None, False, NOW)
     assert links.get(LinkId(1)) is link
@@ -43,7 +43,7 @@ def test_a_link_is_found_until_it_closes() -> None:
     assert len(links) == 0
 
 
-def test_a_peer_is_linked_while_one_of_its_links_is_open() -> None:
+def test_peer_is_not_linked_when_all_links_are_closing_or_closed() -> None:
     links = Links()
     joined(links, 1)
     second = joined(links, 2)
@@ -55,7 +55,7 @@ def test_a_peer_is_linked_while_one_of_its_links_is_open() -> None:
     assert links.to("b") == []
 
 
-def test_a_single_native_link_has_no_duplicate_to_settle() -> None:
+def test_settle_duplicates_returns_none_with_fewer_than_two_native_links() -> None:
     links = Links()
     joined(links, 1)
     assert survivor(links) is None
@@ -64,14 +64,14 @@ def test_a_single_native_link_has_no_duplicate_to_settle() -> None:
     assert survivor(Links()) is None
 
 
-def test_no_survivor_is_chosen_before_our_join_went_out_on_each_link() -> None:
+def test_settle_duplicates_ignores_link_before_own_join_is_sent() -> None:
     links = Links()
     joined(links, 1)
     joined(links, 2, anew=True).introduced = False
     assert survivor(links) is None
 
 
-def test_of_links_dialed_by_one_end_both_ends_keep_the_greater_join_id() -> None:
+def test_both_ends_keep_duplicate_link_with_greater_join_id() -> None:
     dialer, accepter = Links(), Links()
     for number, join_id in enumerate(("x", "y")):
         joined(dialer, number, "b", dialed=True, join_id=join_id)
@@ -83,7 +83,7 @@ def test_of_links_dialed_by_one_end_both_ends_keep_the_greater_join_id() -> None
     assert ours.join_id == theirs.join_id == "y"
 
 
-def test_the_survivor_replaces_the_other_link() -> None:
+def test_losing_duplicate_link_is_no_longer_used_for_sending() -> None:
     links = Links()
     winner, loser = joined(links, 1, dialed=True), joined(links, 2)
     links.settle_duplicates("b", "a")
@@ -92,7 +92,7 @@ def test_the_survivor_replaces_the_other_link() -> None:
     assert (winner.duplicate_of, loser.duplicate_of) == (None, winner.id)
 
 
-def test_a_later_link_with_a_greater_join_id_replaces_the_survivor() -> None:
+def test_new_duplicate_link_with_greater_join_id_replaces_previous_winner() -> None:
     links = Links()
     first = joined(links, 1, join_id="1")
     second = joined(links, 2, join_id="2")
@@ -102,14 +102,14 @@ def test_a_later_link_with_a_greater_join_id_replaces_the_survivor() -> None:
     assert first.duplicate_of == second.duplicate_of == third.id
 
 
-def test_a_peer_that_has_not_joined_is_sent_nothing() -> None:
+def test_link_is_not_used_for_sending_before_peer_joins() -> None:
     links = Links()
     link = links.open(LinkId(1), None, False, NOW)
     links.identify(link, "b")
     assert best(links) == []
 
 
-def test_nothing_is_sent_before_our_own_join() -> None:
+def test_link_is_not_used_for_sending_before_own_join_is_sent() -> None:
     links = Links()
     link = joined(links, 1)
     link.introduced = False
@@ -119,7 +119,7 @@ def test_nothing_is_sent_before_our_own_join() -> None:
     assert best(links) == [1]
 
 
-def test_a_legacy_node_gets_frames_on_its_newest_link() -> None:
+def test_newest_link_is_used_for_sending_to_legacy_peer() -> None:
     links = Links()
     joined(links, 2, native=False)
     joined(links, 3, "c")

@@ -1,4 +1,4 @@
-"""The node as a whole: start and stop, work in slices, and its overview."""
+"""Tests of `Node`: startup, shutdown, time slicing of long tasks, and status queries."""
 
 from pathlib import Path
 
@@ -35,21 +35,21 @@ from tests.support.members import GONE, death, deliver_rows, later, listening, s
 # Start and stop
 
 
-def test_a_starting_node_dials_its_bootstrap_peers() -> None:
+def test_starting_node_connects_to_bootstrap_peers() -> None:
     subject = Subject(started=False, bootstrap=("ws://a.example/ws", "ws://b.example/ws"))
     effects = subject.handle(Started(incarnation=WALL))
     assert sorted(dials(effects)) == ["ws://a.example/ws", "ws://b.example/ws"]
     assert {"round", "heartbeat", "tick"} <= subject.timers.keys()
 
 
-def test_a_timer_that_was_replaced_is_ignored() -> None:
+def test_replaced_timer_is_ignored() -> None:
     subject = mesh()
     replaced = subject.timers["round"]
     subject.wait(6.0)
     assert subject.handle(TimerFired("round", replaced.generation)) == []
 
 
-def test_a_stopping_node_sends_its_last_writes_before_it_leaves() -> None:
+def test_stopping_node_pushes_last_writes_before_announcing_departure() -> None:
     subject = mesh()
     subject.write("before", b"1")
     subject.write("k", b"1")
@@ -82,14 +82,14 @@ def test_leave_from_native_peer_is_ignored_without_valid_signed_row() -> None:
     assert subject.statuses() == {"a": "inactive", "b": "active"}
 
 
-def test_a_stopping_node_sends_a_leave_to_legacy_nodes() -> None:
+def test_stopping_node_sends_leave_to_legacy_peers() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     leave = sent(subject.handle(StopRequested()), 1)[-1]
     assert (leave["type"], leave["ttl"], leave["data"]) == ("leave", 5, {"reason": "shutdown"})
 
 
-def test_a_stopping_node_refuses_new_writes_and_answers_pending_ones() -> None:
+def test_stopping_node_rejects_new_writes_and_completes_pending_writes() -> None:
     subject = mesh()
     waiting, _ = subject.begin("k", b"1")
     subject.handle(StopRequested())
@@ -103,7 +103,7 @@ def test_a_stopping_node_refuses_new_writes_and_answers_pending_ones() -> None:
     assert subject.value("k") == b"1"
 
 
-def test_no_other_module_of_the_core_imports_the_legacy_package() -> None:
+def test_only_node_module_imports_legacy_package() -> None:
     core = Path(gossip.core.__file__).parent
     importing = {
         str(path.relative_to(core))
@@ -113,10 +113,10 @@ def test_no_other_module_of_the_core_imports_the_legacy_package() -> None:
     assert {name for name in importing if not name.startswith("legacy")} == {"node.py"}
 
 
-# Slices
+# Time slicing of long tasks
 
 
-def test_a_long_frame_is_applied_in_slices_and_delays_no_other_peer() -> None:
+def test_large_frame_is_applied_in_chunks_without_blocking_other_peers() -> None:
     subject = mesh(limits=Limits(slice_entries=2))
     long = sync("a", *(Entry(f"long {number}", 1, b"1") for number in range(5)))
     subject.step(FrameReceived(LinkId(1), msgspec.json.encode(long)))
@@ -128,10 +128,10 @@ def test_a_long_frame_is_applied_in_slices_and_delays_no_other_peer() -> None:
     assert len(list(subject.node.entries())) == 6
 
 
-# Reading
+# Status queries
 
 
-def test_the_overview_counts_entries_links_and_writes() -> None:
+def test_overview_counts_entries_links_and_writes() -> None:
     subject = mesh()
     subject.write("k", b"1")
     subject.write("gone", None)
@@ -161,7 +161,7 @@ def test_the_overview_counts_entries_links_and_writes() -> None:
         (MemberFilter(tags=(("role", "web"),), statuses=("active",)), ["a"]),
     ],
 )
-def test_a_search_finds_what_a_filter_of_all_members_does(
+def test_find_members_matches_filtering_full_member_list(
     wanted: MemberFilter, ids: list[str]
 ) -> None:
     subject = listening()
@@ -174,7 +174,7 @@ def test_a_search_finds_what_a_filter_of_all_members_does(
     assert found == wanted.select(subject.node.members())
 
 
-def test_a_member_that_left_counts_as_absent_until_it_returns_or_is_forgotten() -> None:
+def test_departed_member_counts_as_absent_until_rejoined_or_forgotten() -> None:
     def counts() -> tuple[int, int]:
         now = subject.node.overview(subject.now)
         assert now.absent == len(subject.node.absent())

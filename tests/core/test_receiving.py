@@ -1,4 +1,4 @@
-"""The checks of a received frame, faults, and links that have not joined."""
+"""Tests of how a node validates incoming frames, and treats peers that haven't joined."""
 
 from typing import Any
 
@@ -23,10 +23,10 @@ from tests.support.frames import (
     sync,
 )
 
-# Order of checks
+# Validation of incoming frames
 
 
-def test_a_frame_over_the_size_limit_is_refused_unparsed() -> None:
+def test_oversized_frame_is_rejected() -> None:
     subject = Subject(limits=Limits(frame_accepted=4_000, frame_accepted_plain=8_000))
     subject.accept(1)
     fits = join("a") | {"filler": "x" * 2_500}
@@ -46,7 +46,7 @@ def test_frame_size_is_counted_in_bytes(characters: int, refused: int, ascii_onl
     assert subject.refused["size"] == refused
 
 
-def test_a_legacy_node_may_send_its_whole_state_in_one_frame() -> None:
+def test_legacy_peers_have_larger_frame_size_limit() -> None:
     subject = Subject(limits=Limits(frame_accepted=2_000, frame_accepted_plain=4_000))
     subject.legacy(1, "p")
     subject.reach(2, "ws://q.example/ws")
@@ -66,7 +66,7 @@ def test_json_in_a_binary_frame_is_accepted() -> None:
     assert subject.statuses() == {"a": "active", "b": "active"}
 
 
-def test_our_own_frame_counts_as_a_duplicate_when_it_returns() -> None:
+def test_own_frame_echoed_by_peer_counts_as_duplicate() -> None:
     subject = mesh()
     [frame] = pushes(subject.write("k", b"1"))
     assert subject.receive(1, frame) == []
@@ -85,29 +85,29 @@ def test_our_own_frame_counts_as_a_duplicate_when_it_returns() -> None:
     ],
     ids=["join", "legacy join", "stranger", "heartbeat", "leave", "relayed leave"],
 )
-def test_a_native_peer_cannot_join_or_leave_for_another_node(frame: Frame) -> None:
-    """It reports other members in rows, which those members signed."""
+def test_native_peer_cannot_join_or_leave_on_behalf_of_another_node(frame: Frame) -> None:
+    """A native peer can report on other members only through entries that those members signed."""
     subject = mesh()
     subject.receive(1, frame)
     assert subject.statuses() == {"a": "active", "b": "active"}
     assert subject.record("b").gossip_endpoint == endpoint("b")
 
 
-def test_a_peer_may_pass_on_entries_of_other_senders() -> None:
+def test_entries_relayed_from_other_senders_are_accepted() -> None:
     subject = mesh()
     subject.receive(1, sync("x", Entry("k", 1, b"1")))
     subject.receive(1, message("gossip", "x", {"key": "l", "version": 1, "value": 1}, 5))
     assert [entry.key for entry in subject.node.entries()] == ["k", "l"]
 
 
-def test_an_unknown_exchange_is_counted_but_is_no_fault() -> None:
-    """A later version may send it."""
+def test_unknown_exchange_type_is_counted_without_closing_link() -> None:
+    """A newer release may send kinds of exchange that this release doesn't know."""
     subject = mesh(limits=Limits(faults=1))
     assert subject.receive(1, exchange("a", "tomorrow")) == []
     assert subject.refused["exchange"] == 1
 
 
-# Faults
+# Invalid frames
 
 
 def test_too_many_invalid_frames_close_a_link() -> None:
@@ -121,7 +121,7 @@ def test_too_many_invalid_frames_close_a_link() -> None:
     assert subject.refused["json"] == 3
 
 
-def test_a_bad_envelope_is_a_fault_only_from_a_native_peer() -> None:
+def test_invalid_envelopes_close_only_links_to_native_peers() -> None:
     subject = mesh(limits=Limits(faults=3))
     subject.legacy(3, "p")
     subject.accept(4)
@@ -143,7 +143,7 @@ def test_a_bad_envelope_is_a_fault_only_from_a_native_peer() -> None:
 @pytest.mark.parametrize(
     "relayed", [join("x"), join("0xme"), legacy_join("0xme"), heartbeat("x"), names("x", ["y"])]
 )
-def test_a_legacy_peer_that_relays_messages_is_not_disconnected(relayed: Frame) -> None:
+def test_legacy_peer_is_not_disconnected_for_relaying_messages(relayed: Frame) -> None:
     subject = Subject(limits=Limits(faults=3))
     subject.legacy(1, "p")
     for number in range(10):
@@ -151,7 +151,7 @@ def test_a_legacy_peer_that_relays_messages_is_not_disconnected(relayed: Frame) 
     assert subject.statuses() == {"p": "active"}
 
 
-def test_only_the_bad_entries_of_a_frame_are_dropped() -> None:
+def test_invalid_entries_are_dropped_and_rest_of_frame_is_applied() -> None:
     subject = mesh(limits=Limits(faults=2))
     frame = sync("a", Entry("before", 1, b"1"), Entry("after", 1, b"1"))
     too_deep: list[Any] = []
@@ -176,7 +176,7 @@ def test_only_the_bad_entries_of_a_frame_are_dropped() -> None:
 # Links that have not joined
 
 
-def test_a_link_that_has_not_joined_may_bring_entries_but_gets_nothing() -> None:
+def test_peer_that_has_not_joined_can_push_entries_but_receives_nothing() -> None:
     subject = mesh()
     subject.accept(3)
     effects = subject.receive(3, sync("x", Entry("k", 1, b"1")))
@@ -189,7 +189,7 @@ def test_a_link_that_has_not_joined_may_bring_entries_but_gets_nothing() -> None
 
 
 @pytest.mark.parametrize("x", ["root", "sketch-req"])
-def test_only_native_members_get_answers_to_exchanges(x: str) -> None:
+def test_sync_requests_from_legacy_or_unjoined_peers_are_rejected(x: str) -> None:
     subject = Subject()
     subject.hold(Entry("k", 1, b"1"))
     subject.accept(1)
@@ -199,7 +199,7 @@ def test_only_native_members_get_answers_to_exchanges(x: str) -> None:
     assert subject.refused["not-joined"] == 2
 
 
-def test_beyond_the_link_limit_the_oldest_link_that_has_not_joined_closes() -> None:
+def test_exceeding_link_limit_closes_oldest_unjoined_link() -> None:
     subject = Subject(limits=Limits(links=2))
     subject.joined(1, "a")
     assert closed(subject.accept(2)) == {}
@@ -222,8 +222,8 @@ def test_invalid_frames_do_not_keep_a_link_alive() -> None:
 
 
 @pytest.mark.parametrize("longest", [1.2, 11.0])
-def test_a_silent_member_is_asked_before_its_link_is_closed(longest: float) -> None:
-    """However short the longest silence is compared with the heartbeat interval."""
+def test_silent_peer_is_pinged_before_link_is_closed(longest: float) -> None:
+    """This holds even if the idle timeout is shorter than the heartbeat interval."""
     subject = Subject(heartbeat_interval=10.0, suspicion_timeout=longest)
     subject.joined(1, "a")
     for _ in range(60):
@@ -234,7 +234,7 @@ def test_a_silent_member_is_asked_before_its_link_is_closed(longest: float) -> N
     assert closed(subject.wait(12.0)) == {1: 4408}
 
 
-def test_a_stolen_message_id_does_not_make_a_member_seem_silent() -> None:
+def test_heartbeat_keeps_member_active_even_if_attacker_used_same_message_id() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.joined(2, "evil")

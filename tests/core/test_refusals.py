@@ -1,4 +1,4 @@
-"""What the log says about frames and entries that a node refuses."""
+"""Tests of the log messages about rejected frames and entries."""
 
 import json
 from typing import Any
@@ -48,7 +48,7 @@ def pushing(sender: str, **fields: Any) -> str:
     ],
     ids=lambda value: str(value)[:20],
 )
-def test_a_refused_frame_is_logged_with_its_field(frame: Frame | str, named: str) -> None:
+def test_rejected_frame_log_includes_invalid_field(frame: Frame | str, named: str) -> None:
     subject = Subject()
     subject.accept(1)
     [(peer, why)] = logged(subject.receive(1, frame))
@@ -56,13 +56,13 @@ def test_a_refused_frame_is_logged_with_its_field(frame: Frame | str, named: str
     assert subject.statuses() == {}
 
 
-def test_a_peer_that_we_dialed_is_named_by_its_url_until_it_joins() -> None:
+def test_log_identifies_outgoing_connection_by_url_until_peer_joins() -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     assert [peer for peer, _ in logged(subject.receive(1, "{"))] == [BOOTSTRAP]
 
 
-def test_a_key_full_of_escapes_does_not_make_a_long_line() -> None:
+def test_log_line_is_truncated_for_key_with_many_escapes() -> None:
     subject = Subject()
     subject.joined(1, "p")
     [(_, why)] = logged(subject.receive(1, pushing("p", key="\x01" * 600)))
@@ -84,7 +84,7 @@ def test_a_key_full_of_escapes_does_not_make_a_long_line() -> None:
     ids=lambda value: str(value)[:20],
 )
 @pytest.mark.parametrize("way", ["native", "legacy", "fetched"])
-def test_a_refused_entry_is_logged_with_its_peer_its_key_and_the_limit(
+def test_rejected_entry_log_includes_peer_key_and_limit(
     way: str, fields: dict[str, Any], named: str
 ) -> None:
     subject = Subject()
@@ -101,19 +101,19 @@ def test_a_refused_entry_is_logged_with_its_peer_its_key_and_the_limit(
     assert (peer, "the-key" in why, named in why) == ("p", True, True), why
 
 
-def test_no_part_of_a_value_is_taken_for_a_missing_key() -> None:
+def test_log_for_entry_without_key_does_not_leak_key_field_of_value() -> None:
     frame = message("gossip", "a", {"version": 1, "value": {"of": "shop", "key": "secret"}})
     [(_, why)] = logged(mesh().receive(1, frame))
     assert ("`key`" in why, "secret" in why) == (True, False)
 
 
-def test_an_entry_beyond_the_quota_is_logged() -> None:
+def test_entry_exceeding_quota_is_logged() -> None:
     subject = mesh(max_state_bytes=10_000)
     [(_, why)] = logged(subject.receive(1, pushing("a", value="x" * 100_000)))
     assert ("the-key" in why, "GOSSIP_MAX_STATE_BYTES" in why) == (True, True)
 
 
-def test_a_refusal_that_repeats_is_logged_once_a_minute() -> None:
+def test_repeated_rejection_is_logged_once_per_minute() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     effects: list[Effect] = []
@@ -122,7 +122,7 @@ def test_a_refusal_that_repeats_is_logged_once_a_minute() -> None:
     assert (len(logged(effects)), subject.refused["depth"]) == (2, 14)
 
 
-def test_a_flood_gets_a_few_short_lines_and_hides_no_other_reason() -> None:
+def test_rejection_log_is_rate_limited_per_reason_and_truncated() -> None:
     subject = mesh(limits=Limits(faults=1))
     effects: list[Effect] = []
     for link in range(10, 110):

@@ -1,4 +1,4 @@
-"""Messages at one node: order, gaps, forwarding, and what peers cannot make it do."""
+"""Tests of application messages on one node: ordering, gaps, forwarding and invalid input."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -26,7 +26,7 @@ LONG = b'"%b"' % (b"x" * 100_000)
 
 
 def linked(**changes: Any) -> Subject:
-    """A node with the peers a and b, which take messages, and old, which does not."""
+    """Return a node whose peers `a` and `b` support messages, and whose peer `old` doesn't."""
     subject = Subject(suspicion_timeout=1e6, **changes)
     subject.joined(1, "a", **ABLE)
     subject.joined(2, "b", **ABLE)
@@ -36,13 +36,13 @@ def linked(**changes: Any) -> Subject:
 
 
 def post(n: int, value: bytes | None = None, **fields: Any) -> Post:
-    """A frame with one message, whose value is its number by default."""
+    """Return a frame with one message, whose value defaults to the sequence number."""
     item = Raw(b'{"topic":"t","value":%b}' % (value or b"%d" % n))
     return Post(**{"run": WALL, "n": n, "items": (item,)} | fields)
 
 
 def signed(subject: Subject, plain: Post, key: NodeKey | None = None, **fields: Any) -> bytes:
-    """The same frame as b signs it."""
+    """Sign and encode a frame. By default, the sender is `b` and the key is its own."""
     fields = {"origin": "b", "at": subject.wall, "hops": 3} | fields
     plain = msgspec.structs.replace(plain, **fields)
     signature = (key or key_of("b")).sign(signed_text(plain))
@@ -50,7 +50,7 @@ def signed(subject: Subject, plain: Post, key: NodeKey | None = None, **fields: 
 
 
 def heard(effects: Iterable[Effect]) -> list[object]:
-    """The values that listeners got, and "gap" for each gap."""
+    """Return the values that were delivered to listeners, with "gap" for each reported gap."""
     items = (item for each in effects if isinstance(each, Deliver) for item in each.items)
     return [
         "gap" if isinstance(item, DeliveryGap) else msgspec.json.decode(item.value)
@@ -67,7 +67,7 @@ def send(subject: Subject, value: bytes = b"1", to: str = "", times: int = 1) ->
     return subject.handle(SendRequested((Outgoing("t", value, to),) * times))
 
 
-def test_messages_share_frames_and_go_only_to_peers_that_take_them() -> None:
+def test_messages_are_batched_and_sent_only_to_peers_with_message_support() -> None:
     subject = linked()
     subject.legacy(4, "legacy")
     effects = send(subject, times=MOST_POSTED + 1)
@@ -85,13 +85,13 @@ def query(n: int, sent_at: int) -> Post:
 
 
 def time_left(subject: Subject, effects: Iterable[Effect]) -> int | None:
-    """Milliseconds until the deadline of the only message that listeners got."""
+    """Return the milliseconds until the deadline of the single delivered message."""
     [item] = (item for each in effects if isinstance(each, Deliver) for item in each.items)
     assert not isinstance(item, DeliveryGap)
     return item.deadline and item.deadline - subject.wall
 
 
-def test_our_query_says_when_it_was_sent_even_after_our_clock_was_set_back() -> None:
+def test_query_send_time_is_unaffected_by_clock_being_set_back() -> None:
     subject = linked()
     asked = SendRequested((Outgoing("t", b"1", "", "r", 9_000),))
     effects = subject.handle(asked)
@@ -104,13 +104,13 @@ def test_our_query_says_when_it_was_sent_even_after_our_clock_was_set_back() -> 
 
 @pytest.mark.parametrize("skew", [0, 3_600_000, -3_600_000])
 @pytest.mark.parametrize(("delay", "left"), [(0, 9_000), (4_000, 5_000), (20_000, 0)])
-def test_the_time_under_way_counts_whatever_the_clocks_say(
+def test_query_deadline_subtracts_transit_time_regardless_of_clock_skew(
     skew: int, delay: int, left: int
 ) -> None:
     subject = linked()
     subject.receive(1, framed(Round(subject.wall + skew)))
     subject.wait(65)
-    # A thin line, or a pause of this node, delays the readings of the clock as well.
+    # A slow network or a pause of this node delays the peer's clock samples as well as the query.
     subject.receive(1, framed(Round(subject.wall + skew - delay)))
     effects = subject.receive(1, framed(query(1, subject.wall + skew - delay)))
     assert time_left(subject, effects) == pytest.approx(left, abs=2)
@@ -120,7 +120,7 @@ def test_the_time_under_way_counts_whatever_the_clocks_say(
     ("skew", "delay", "left"),
     [(0, 0, 9_000), (-3_600_000, 0, 9_000), (3_600_000, 0, 9_000), (0, 4_000, 7_000)],
 )
-def test_a_query_of_a_member_without_a_link_never_expires_early(
+def test_forwarded_query_never_expires_early_despite_clock_skew(
     skew: int, delay: int, left: int
 ) -> None:
     subject = linked()
@@ -130,32 +130,32 @@ def test_a_query_of_a_member_without_a_link_never_expires_early(
     assert time_left(subject, subject.receive(1, frame)) == left
 
 
-def test_a_query_of_an_earlier_release_has_no_deadline() -> None:
+def test_query_from_earlier_release_has_no_deadline() -> None:
     subject = linked()
     old = post(1, items=(Raw(b'{"topic":"t","value":1,"reply":"r"}'),))
     assert time_left(subject, subject.receive(1, framed(old))) is None
 
 
-def test_a_first_frame_that_was_overtaken_is_delivered_first() -> None:
+def test_out_of_order_first_frames_are_delivered_in_order() -> None:
     subject = linked()
     assert heard(subject.receive(1, framed(post(2)))) == []
     assert heard(subject.receive(1, framed(post(1))) + subject.wait(5)) == [1, 2]
 
 
-def test_a_frame_that_stays_away_is_a_gap_and_is_not_delivered_later() -> None:
+def test_missing_frame_is_reported_as_gap_and_dropped_if_arriving_later() -> None:
     subject = linked()
     effects = [each for n in (1, 3, 5) for each in subject.receive(1, framed(post(n)))]
     effects += subject.wait(2) + subject.receive(1, framed(post(2)))
     assert heard(effects) == [1, "gap", 3, "gap", 5]
 
 
-def test_frames_of_an_earlier_run_are_dropped() -> None:
+def test_frames_sent_before_sender_restart_are_dropped() -> None:
     subject = linked()
     frames = post(1), post(1, b"7", run=WALL + 9), post(2)
     assert heard(e for each in frames for e in subject.receive(1, framed(each))) == [1, "gap", 7]
 
 
-def test_early_frames_take_bounded_memory() -> None:
+def test_full_reorder_buffer_is_flushed() -> None:
     subject = linked(limits=Limits(posts_held=250_000))
     for n in 2, 3:
         assert heard(subject.receive(1, framed(post(n, LONG)))) == []
@@ -179,21 +179,21 @@ def test_early_frames_take_bounded_memory() -> None:
     ],
     ids=range(11),
 )
-def test_an_invalid_message_is_neither_delivered_nor_forwarded(item: bytes) -> None:
+def test_invalid_message_is_neither_delivered_nor_forwarded(item: bytes) -> None:
     subject = linked()
     [only] = subject.receive(2, signed(subject, post(1, items=(Raw(item),))))
     assert notices([only]) == [("input_refused", "b")]
     assert subject.refused.total() == 1
 
 
-def test_a_plain_frame_that_is_too_long_or_for_another_node_is_invalid() -> None:
+def test_unsigned_frame_is_rejected_if_oversized_or_addressed_to_another_node() -> None:
     subject = linked()
     for each in post(1, items=post(1, LONG).items * 3), post(1, to="b"):
         assert all(isinstance(effect, Notice) for effect in subject.receive(1, framed(each)))
     assert subject.refused == {"post": 2}
 
 
-def test_a_signed_frame_is_forwarded_once_and_while_it_has_hops() -> None:
+def test_signed_frame_is_forwarded_once_and_only_with_hops_left() -> None:
     subject = linked()
     frame = signed(subject, post(1, to="a"))
     effects = subject.receive(2, frame) + subject.receive(2, frame)
@@ -202,7 +202,7 @@ def test_a_signed_frame_is_forwarded_once_and_while_it_has_hops() -> None:
     assert heard(effects) == []
 
 
-def test_a_replay_delivers_nothing_after_its_sender_was_forgotten() -> None:
+def test_replayed_frame_is_not_delivered_after_sender_was_forgotten() -> None:
     subject = linked()
     frame = signed(subject, post(1), flood=True)
     assert heard(subject.receive(1, signed(subject, post(1)))) == [1]
@@ -215,7 +215,7 @@ def test_a_replay_delivers_nothing_after_its_sender_was_forgotten() -> None:
     assert heard(subject.receive(1, frame) + subject.wait(3)) == ["gap"]
 
 
-def test_under_require_another_key_cannot_take_over_an_id_that_comes_from_a_key() -> None:
+def test_admission_require_prevents_takeover_of_key_derived_node_id() -> None:
     met = meeting.Meeting(meeting.rules(), meeting.rules())
     subject, victim = met.acceptor, bound_id(bytes.fromhex(key_of("b").public))
     real = record(victim, node_key=key_of("b").public, gossip_endpoint=None, **ABLE)
@@ -231,7 +231,7 @@ def test_under_require_another_key_cannot_take_over_an_id_that_comes_from_a_key(
     assert (heard(subject.receive(1, lie)), subject.refused["post-origin"]) == ([], 1)
 
 
-def test_under_require_a_node_that_never_saw_the_true_key_refuses_another() -> None:
+def test_admission_require_rejects_forged_sender_id_without_knowing_real_key() -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules()).acceptor
     victim, liar = bound_id(bytes.fromhex(key_of("b").public)), key_of("liar")
     false = record(victim, node_key=liar.public, gossip_endpoint=None, **ABLE)
@@ -242,7 +242,7 @@ def test_under_require_a_node_that_never_saw_the_true_key_refuses_another() -> N
 
 
 @pytest.mark.parametrize("listed", [False, True])
-def test_under_require_only_a_members_file_protects_a_chosen_id(listed: bool) -> None:
+def test_admission_require_protects_custom_node_id_only_with_members_file(listed: bool) -> None:
     members = {(name, meeting.key_of(name).public) for name in (meeting.DIALER, meeting.ACCEPTOR)}
     rules = meeting.rules(members=frozenset({*members, ("b", key_of("b").public)}))
     subject = meeting.Meeting(*[rules if listed else meeting.rules()] * 2).acceptor
@@ -254,14 +254,14 @@ def test_under_require_only_a_members_file_protects_a_chosen_id(listed: bool) ->
     assert heard(subject.receive(1, lie)) == ([] if listed else [1])
 
 
-def test_a_node_that_nobody_would_hear_says_so() -> None:
+def test_sending_is_refused_as_unproven_if_own_id_is_derived_from_another_key() -> None:
     bound = bound_id(bytes.fromhex(key_of("b").public))
     assert meeting.node(bound, meeting.rules()).node.unreachable("") == "unproven"
     assert meeting.node(bound, meeting.rules(Admission.ACCEPT)).node.unreachable("") is None
     assert meeting.node("plain", meeting.rules()).node.unreachable("") is None
 
 
-def test_a_blocked_link_makes_senders_wait_until_it_drains() -> None:
+def test_blocked_link_causes_congestion_until_writable() -> None:
     subject = linked()
     subject.handle(LinkBlocked(LinkId(1)))
     send(subject)
@@ -286,14 +286,14 @@ def congest(subject: Subject, link: int, peer: str) -> None:
 
 
 def pass_time(subject: Subject, seconds: int) -> None:
-    """Let time pass in which a and b answer."""
+    """Advance the clock while the peers `a` and `b` keep sending acks."""
     for _ in range(seconds * 4):
         subject.wait(0.25)
         for link in 1, 2:
             subject.receive(link, framed(Ack()))
 
 
-def test_a_slow_peer_holds_up_only_what_is_for_it_and_health_names_it() -> None:
+def test_slow_peer_delays_only_direct_messages_and_is_reported_by_health_check() -> None:
     subject = linked()
     congest(subject, 1, "a")
     pass_time(subject, 1)
@@ -310,7 +310,7 @@ def test_a_slow_peer_holds_up_only_what_is_for_it_and_health_names_it() -> None:
     assert (held_up(subject), slow_reasons(subject)) == (["", "a"], [])
 
 
-def test_if_all_peers_are_slow_senders_wait_and_nothing_is_lost() -> None:
+def test_senders_keep_waiting_when_all_peers_are_slow() -> None:
     subject = linked()
     congest(subject, 1, "a")
     congest(subject, 2, "b")
@@ -318,7 +318,7 @@ def test_if_all_peers_are_slow_senders_wait_and_nothing_is_lost() -> None:
     assert held_up(subject) == ["", "a", "b"]
 
 
-def test_messages_for_another_member_go_round_a_slow_forwarder() -> None:
+def test_messages_are_routed_around_slow_forwarding_peer() -> None:
     subject = linked()
     subject.receive(1, rows(row(record("far", **ABLE))))
     subject.receive(1, signed(subject, post(1), key_of("far"), origin="far"))
@@ -330,7 +330,7 @@ def test_messages_for_another_member_go_round_a_slow_forwarder() -> None:
     assert [each["flood"] for each in posts(send(subject, to="far"), 2)] == [True]
 
 
-def test_a_frozen_peer_holds_no_sender_up() -> None:
+def test_unresponsive_peer_does_not_block_senders() -> None:
     subject = Subject(probe_interval=1.0)
     subject.joined(1, "a", **ABLE)
     subject.handle(LinkBlocked(LinkId(1)))
@@ -340,7 +340,7 @@ def test_a_frozen_peer_holds_no_sender_up() -> None:
     assert not subject.node.congested
 
 
-def test_a_forwarder_drops_what_a_blocked_link_has_no_room_for_but_passes_trailers() -> None:
+def test_full_link_drops_forwarded_messages_but_still_carries_empty_frames() -> None:
     subject = linked(limits=Limits(posts_behind=250_000))
     subject.handle(LinkBlocked(LinkId(1)))
     frames = [*(post(n, LONG) for n in range(1, 6)), post(5, items=())]
@@ -349,7 +349,7 @@ def test_a_forwarder_drops_what_a_blocked_link_has_no_room_for_but_passes_traile
     assert (subject.refused["post-blocked"], closed(effects)) == (3, {})
 
 
-def test_a_new_link_gets_the_trailers_long_after_the_last_frame() -> None:
+def test_new_link_receives_last_sequence_number_long_after_last_message() -> None:
     subject = linked()
     send(subject, to="a")
     subject.wait(60)
@@ -357,14 +357,14 @@ def test_a_new_link_gets_the_trailers_long_after_the_last_frame() -> None:
     assert [(each["n"], each["to"]) for each in posts(subject.wait(1), 4)] == [(1, "a")]
 
 
-def test_numbers_are_not_used_again_after_a_destination_was_forgotten() -> None:
+def test_sequence_numbers_are_not_reused_after_stream_is_evicted() -> None:
     subject = linked(limits=Limits(members=2))
     effects = [each for to in ("a", "b", "", "a") for each in send(subject, to=to)]
     assert [each["n"] for each in posts(effects, 1) if "to" in each] == [1, 2]
 
 
 @pytest.mark.parametrize(("most", "own", "forwarded"), [(1, [0], []), (3, [2], [1])])
-def test_a_hop_limit_bounds_our_messages_and_those_that_we_forward(
+def test_max_ttl_limits_hops_of_sent_and_forwarded_messages(
     most: int, own: list[int], forwarded: list[int]
 ) -> None:
     subject = linked(max_ttl=most, max_ttl_is_set=True)
@@ -376,7 +376,7 @@ def test_a_hop_limit_bounds_our_messages_and_those_that_we_forward(
     assert [each.get("hops", 0) for each in posts(theirs, 1)] == forwarded
 
 
-def test_a_node_that_sends_no_messages_keeps_no_ids_of_members_that_came_and_went() -> None:
+def test_changed_member_ids_do_not_accumulate_when_no_messages_are_sent() -> None:
     subject = Subject()
     for link in range(1, 20):
         subject.joined(link, f"container-{link}")

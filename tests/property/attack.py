@@ -1,4 +1,4 @@
-"""A node with small limits, peers that attack it with mutated frames, and what must hold."""
+"""A fuzzer that sends mutated frames to an in-memory node, and checks the node's memory use."""
 
 import gc
 import inspect
@@ -36,12 +36,13 @@ from tests.support.core import BOOTSTRAP, Subject
 from tests.support.frames import join, legacy_join
 
 BOUND = 128
-"""Items in any table of the node but its two sets: above each limit below and the hundred URLs
-that a node remembers, and far below the number of frames."""
+"""The maximum number of items in any of the node's collections, other than the data and the member
+table. This is above the item counts in `LIMITS` and the 100 URLs that a node remembers, but far
+below the number of frames sent, so that a leak exceeds it."""
 TEXT = 4_000_000
-"""Bytes of all texts that the node holds beside its state."""
+"""The maximum total size of the strings and bytes that the node holds, excluding its entries."""
 CHECK_EVERY = 500
-"""Frames between two checks of all tables."""
+"""The number of frames between two calls to `check_bounds`."""
 LIMITS = Limits(
     faults=8,
     members=8,
@@ -56,7 +57,7 @@ _COPIES: tuple[Copies, ...] = 1, 1, 2, 3, "all"
 
 
 class Attack:
-    """Frames against one node. Raises what the node raises, or `AssertionError`."""
+    """Fuzzes one node. Propagates the node's exceptions, and raises `AssertionError` on a leak."""
 
     def __init__(self, seed: int) -> None:
         self._rng = Random(f"attack {seed}")
@@ -69,7 +70,8 @@ class Attack:
             dial_queue=20,
         )
         self._links: dict[int, str] = {}
-        """The peer behind each open link; it may claim another id."""
+        """The peer ID that the fuzzer uses for each open link. Mutated frames may claim another
+        ID."""
         self._last_link = 0
         self.frames = 0
 
@@ -79,7 +81,7 @@ class Attack:
         return self._subject.node
 
     def run(self, frames: int) -> None:
-        """Send this many frames."""
+        """Run this many random steps, most of which send a frame."""
         for _ in range(frames):
             self._step()
             if self.frames % CHECK_EVERY == 0:
@@ -130,7 +132,7 @@ class Attack:
                 introduction = join(peer)
         self._done(self._subject.receive(link, introduction))
 
-    # Effects of the node
+    # Carrying out the node's effects
 
     def _done(self, effects: list[Effect]) -> None:
         waiting = deque(effects)
@@ -173,31 +175,33 @@ class Attack:
         data = self._mutator.next("p")
         return data if isinstance(data, bytes) else data.encode(errors="replace")
 
-    # What the node holds
+    # Checks of the node's memory use
 
     def check_bounds(self) -> None:
-        """Assert that no table of the node has outgrown its bound."""
+        """Assert that none of the node's collections has grown beyond its limit."""
         node = self.node
         state, table = node._replica.broadcaster.state, node._table.broadcaster.state
-        # This includes its own row, and the old rows of legacy nodes that were native.
+        # Allow for the node's own entry, and for old entries of native members that have since
+        # rejoined as legacy nodes.
         assert len(table) <= 2 * LIMITS.members + 1
         assert set(self._subject.statuses().values()) <= {"active", "suspected", "inactive", "lost"}
         for each in state, table:
             _check_summary(each)
-        # A pull that is in progress refers directly to the summary of its set.
+        # Exclude the two sets from the search. Exclude their summaries separately, because a pull
+        # in progress refers to a summary directly.
         sets = [state, table, state.summary, table.summary, *node.entries(), *table.entries()]
         text, bounds = 0, dict[int, int]()
         for item in _reachable(node, but=sets):
             if isinstance(item, DueQueue):
-                # Its heap keeps outdated items until it is worth rebuilding.
+                # A `DueQueue` keeps outdated items in its heap until enough have accumulated.
                 bounds[id(item._heap)] = 2 * BOUND + _SPARE
             elif isinstance(item, _Pull):
-                # A pull lists the ranges of the set that differ, and their number is fixed.
+                # A pull lists the hash ranges that differ, and there is a fixed number of ranges.
                 variables = inspect.getgeneratorlocals(item.requests)
                 for name in variables.keys() & {"differing", "large", "ranges", "requested"}:
                     bounds[id(variables[name])] = PARTS * CELLS
             elif isinstance(item, dict | list | set | deque | tuple):
-                # A ring of readings, one for each tick, has a bound of its own.
+                # A deque with a `maxlen`, such as the history of clock samples, limits itself.
                 bound = getattr(item, "maxlen", None) or bounds.get(id(item), BOUND)
                 assert len(item) <= bound, f"{len(item)} items: {str(item)[:300]}"
             elif isinstance(item, str | bytes):
@@ -221,7 +225,7 @@ _CODE = (type, ModuleType, FunctionType, BuiltinFunctionType, MethodType, Random
 
 
 def _reachable(start: object, but: list[Any]) -> Iterator[object]:
-    """Everything that this object holds, however deep; the machinery of Python is left out."""
+    """Yield every object reachable from `start`, except code and the objects in `but`."""
     seen = {id(each) for each in but} | {id(start)}
     waiting = [start]
     while waiting:

@@ -1,4 +1,4 @@
-"""Two nodes with a cluster key, and somebody in between who changes their first frames."""
+"""Fuzzes the handshake between two in-memory nodes by tampering with the frames in transit."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -24,14 +24,16 @@ from tests.support.meeting import (
 )
 
 FRAMES = 7
-"""The four frames of admission, and the first encrypted ones."""
+"""The number of frames that may be tampered with: four for authentication, and the first three
+encrypted ones."""
 
 
 def attack_handshakes(seed: int, count: int) -> Counter[str]:
-    """Disturb so many meetings, and count how they end. Raises what a node raises.
+    """Tamper with `count` handshakes, and count how many succeed and how many fail.
 
-    Raises `AssertionError` if a node that requires proofs says more than its handshake in the
-    clear, or lists the other on a link that is not encrypted.
+    Exceptions from the nodes propagate. Raises `AssertionError` if a node that requires
+    authentication sends anything but its handshake unencrypted, or accepts the other node as a
+    member over an unencrypted link.
     """
     rng = Random(f"handshakes {seed}")
     mutator = Mutator(rng)
@@ -63,7 +65,7 @@ def _check(meeting: Meeting, name: str) -> None:
 
 
 class _Between:
-    """Changes, drops, repeats or replaces one or two frames of a meeting."""
+    """A man in the middle that changes, drops, repeats or replaces one or two handshake frames."""
 
     def __init__(self, rng: Random, mutator: Mutator, earlier: list[bytes]) -> None:
         self._rng = rng
@@ -86,10 +88,10 @@ class _Between:
 
 
 def attack_first_joins(seed: int, count: int) -> Counter[str]:
-    """Change and add fields in so many first `join`s, and count how the meetings end.
+    """Tamper with the first `join` of `count` handshakes, and count how many authenticate.
 
-    Raises `AssertionError` if the acceptor has a proven link, and does anything else than it does
-    after the true frame.
+    Raises `AssertionError` if authentication succeeds and the acceptor then behaves differently
+    than it does after the unmodified frame.
     """
     rng = Random(f"first joins {seed}")
     mutator = Mutator(rng)
@@ -98,7 +100,8 @@ def attack_first_joins(seed: int, count: int) -> Counter[str]:
         accepting = rng.choice(_MODES)
         if rng.random() < 0.5:
             meet = partial(_meet, rng.choice(_MODES), accepting, number)
-            # Under `require` too, an attacker may have a signed row from the time before.
+            # Even with `require`, an attacker may have recorded a signed membership entry before
+            # that mode was turned on.
             signed = record(DIALER, node_key=key_of(DIALER).public, incarnation=WALL - _DAY)
             true_row = wire(row(signed, key=key_of(DIALER)))
         else:
@@ -135,13 +138,13 @@ def _meet_earlier(
 
 
 def _conduct(subject: Subject, effects: list[Effect]) -> tuple[object, ...]:
-    """All that a node has done, does next, and says of itself and its members."""
+    """Return the node's past effects, its effects after a write and a wait, and its status."""
     effects = [*effects, *subject.write("k", b"1"), *subject.wait(6.0)]
     return effects, subject.node.members(), subject.node.overview(subject.now)
 
 
 def _forged(rng: Random, mutator: Mutator, true_row: Frame, frame: bytes) -> bytes:
-    """The frame with some fields changed or added, mostly valid ones."""
+    """Return the frame with some fields changed or added, mostly with valid values."""
     time = WALL + rng.choice([-2 * _DAY, 2 * _DAY])
     stage = rng.choice(["complete", "fetching", "searching"])
     unsigned = [

@@ -1,8 +1,8 @@
-"""Frames that are almost valid, made by a seed from valid ones of all kinds.
+"""Generates nearly valid frames for fuzzing, by randomly mutating valid frames of all kinds.
 
-Half of the mutations change the JSON, so that the frames get past the parser; the other half change
-bytes. The frames that the attacked node sends join the corpus, so that a frame which the protocol
-gets later is mutated as well.
+Some mutations change the JSON structure, so that the frame still parses. Others change raw bytes.
+Frames that the node under test sends are added to the corpus, so that new kinds of frame are fuzzed
+without changes to this module.
 """
 
 import copy
@@ -34,7 +34,7 @@ from tests.support.frames import (
 )
 
 LEARNED = 200
-"""Frames of the attacked node that are kept; newer ones replace older ones at random."""
+"""How many of the node's own frames the corpus keeps. New frames replace old ones at random."""
 KEYS = tuple(f"k{number}" for number in range(20))
 PEERS = ("a", "b", "p", "x", "0xme", "soak")
 _TOKENS = [b'"', b"{", b"}", b"[", b"]", b",", b":", b"\\", b"\\u0000", b"\\ud800", b"null", b"NaN"]
@@ -49,7 +49,7 @@ _NASTY: list[Any] = [None, True, False, *_NUMBERS, *_TIMES, *_TEXTS, *_URLS, *_C
 
 
 class Mutator:
-    """Makes one frame after the other, the same ones for the same seed and learned frames."""
+    """Generates mutated frames. The output depends only on the seed and the learned frames."""
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
@@ -71,7 +71,7 @@ class Mutator:
             self._learned[self._rng.randrange(LEARNED)] = frame
 
     def next(self, sender: str) -> str | bytes:
-        """A frame as it might come on the link of this peer."""
+        """Return a random frame from this sender, which is usually mutated."""
         if self._learned and self._rng.random() < 0.3:
             frame = json.loads(self._rng.choice(self._learned))
             if "from" in frame:
@@ -80,12 +80,12 @@ class Mutator:
             frame = self._valid(sender)
         self._number += 1
         if "messageId" in frame:
-            # Now and then the id of an earlier frame.
+            # Occasionally reuse the ID of an earlier frame, to exercise duplicate detection.
             frame["messageId"] = f"n{self._number - self._rng.choice([0] * 9 + [5])}"
         return self._spoiled(frame)
 
     def like(self, frame: bytes) -> bytes:
-        """This frame, clear or encrypted, mostly with a mutation."""
+        """Return a copy of this plaintext or encrypted frame, usually with a mutation."""
         try:
             spoiled = self._spoiled(json.loads(frame))
         except ValueError:
@@ -104,7 +104,7 @@ class Mutator:
         return text if self._rng.random() < 0.5 else text.decode(errors="replace")
 
     def _valid(self, sender: str) -> Frame:
-        """A frame of any kind."""
+        """Return a valid frame of a random kind."""
         rng = self._rng
         kinds = [self._membership, self._membership, self._data, self._exchange]
         return rng.choice(kinds)(sender, rng.randint(0, 5))
@@ -154,7 +154,7 @@ class Mutator:
                 return rows(*(self._row() for _ in range(rng.randrange(4))), hops=rng.randrange(3))
 
     def _confirmation(self, sender: str, peer_root: Frame) -> Frame:
-        """An exchange about copies, or of a hand-over."""
+        """Return a random exchange for write confirmation or for the handover at shutdown."""
         rng = self._rng
         number, stored = rng.randrange(20), rng.random() < 0.7
         match rng.randrange(5):
@@ -169,7 +169,7 @@ class Mutator:
                 return exchange(sender, "pulled", stored=stored)
 
     def _pull(self, sender: str, peer_root: Frame) -> Frame:
-        """An exchange of two peers while one pulls from the other."""
+        """Return a random anti-entropy request or response."""
         rng = self._rng
         following = packed([rng.getrandbits(64)])
         match rng.randrange(4):
@@ -186,7 +186,7 @@ class Mutator:
                 return page(sender, *self._entries(), next=following)
 
     def _row(self) -> Entry:
-        """A signed row about a member, mostly one that makes sense."""
+        """Return a random signed membership entry, which is usually valid."""
         rng = self._rng
         said = record(rng.choice(PEERS), incarnation=WALL + rng.randrange(9))
         verdict = rng.randrange(4)
@@ -210,7 +210,7 @@ class Mutator:
         expires_at = rng.choice([None, WALL])
         return Entry(rng.choice(KEYS), version, value, expires_at, timestamp=version, origin="a")
 
-    # The structure
+    # Mutations of the JSON structure
 
     def _mutated(self, frame: Frame) -> Any:
         frame = copy.deepcopy(frame)
@@ -236,7 +236,7 @@ class Mutator:
                 for _ in range(rng.choice([1, 30, 35])):
                     container[field] = {"k": container[field]}
 
-    # The bytes
+    # Mutations of the raw bytes
 
     def _at(self, text: bytes) -> int:
         return self._rng.randrange(len(text) + 1)
@@ -263,7 +263,7 @@ class Mutator:
 
 
 def _places(part: Any) -> list[tuple[Any, Any]]:
-    """Every item below this value, as its container and its field or index."""
+    """Return a (container, key or index) pair for every item nested in this value."""
     if isinstance(part, dict):
         fields: list[Any] = list(part)
     elif isinstance(part, list):

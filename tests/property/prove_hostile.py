@@ -1,8 +1,8 @@
-"""Attack the core with many seeds.
+"""Runs the frame and handshake fuzzers against the core, with many seeds.
 
     python -m tests.property.prove_hostile [--seeds 40] [--jobs 2]
 
-If a seed failed, `prove(SEED, "")` fails again in the same way.
+To reproduce a failure, call `prove(SEED, "")` with the seed that failed.
 """
 
 import sys
@@ -19,7 +19,7 @@ PROVED = (
     *("tests/property/handshakes.py", "tests/support/meeting.py"),
 )
 STEPS = 50_000
-"""For each seed: some ten seconds. Nine of ten steps are frames."""
+"""The number of steps per seed, which takes about ten seconds. Nine in ten steps send a frame."""
 STEPS_A_HANDSHAKE = 100
 SURVIVED = "survived"
 
@@ -28,7 +28,7 @@ class Run(proof.Run, frozen=True, kw_only=True):
     """The result of a seed. The outcome is `survived`, or the end of the traceback."""
 
     frames: int
-    """Frames sent."""
+    """The number of frames that were sent."""
 
 
 def prove(seed: int, at: str, steps: int = STEPS) -> Run:
@@ -40,7 +40,7 @@ def prove(seed: int, at: str, steps: int = STEPS) -> Run:
         attack.run(steps)
         attack_handshakes(seed, steps // STEPS_A_HANDSHAKE)
         attack_first_joins(seed, steps // STEPS_A_HANDSHAKE)
-    except Exception:  # noqa: BLE001  # whatever it is: it is the outcome
+    except Exception:  # noqa: BLE001  # any exception is reported as the outcome
         outcome = traceback.format_exc()[-2_000:]
     return Run(
         revision=at,

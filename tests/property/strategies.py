@@ -1,4 +1,4 @@
-"""What peers may send: values, entries, frames and garbage."""
+"""Hypothesis strategies for input from peers: values, entries, frames and garbage."""
 
 import json
 from typing import Any
@@ -22,7 +22,7 @@ from tests.support.frames import (
     wire,
 )
 
-# No lone surrogates: UTF-8 has none.
+# Exclude unpaired surrogates, which UTF-8 can't encode.
 texts = st.text(st.characters(exclude_categories=["Cs"]), max_size=12)
 numbers = (
     st.integers()
@@ -54,7 +54,7 @@ entries = st.builds(
     timestamp=st.integers(1, 3),
     origin=st.none() | st.just("0xa"),
 )
-"""Few keys, versions and values, so that ties are common."""
+"""Entries drawn from only a few keys, versions and values, so that ties are common."""
 
 _sender = st.sampled_from(["a", "p", "0xme", "x"])
 _ttl = st.sampled_from([0, 1, 5, 255, 256, -1, 0.5, 1e9, "7", True, None])
@@ -72,7 +72,7 @@ _rows = st.builds(
     st.integers(0, 3),
     st.sampled_from([None, WALL - 1, WALL + 5_000, WALL + 10**9]),
 )
-"""Rows about members, each signed by its node; not all of them make sense."""
+"""Correctly signed membership entries. Some have an invalid combination of status and expiry."""
 
 
 _roots = st.fixed_dictionaries({"root": _root, "mroot": _root})
@@ -135,7 +135,7 @@ _frames: st.SearchStrategy[Frame] = st.one_of(
 
 @st.composite
 def mutated(draw: st.DrawFn) -> Frame:
-    """A frame in which one field, of the envelope or of its data, has another value."""
+    """Generate a frame in which one top-level field or one field of `data` has a random value."""
     frame = draw(_frames)
     inside = frame["data"] if isinstance(frame["data"], dict) and draw(st.booleans()) else frame
     field = draw(st.sampled_from(sorted(inside)) if inside else texts)
@@ -147,7 +147,7 @@ def mutated(draw: st.DrawFn) -> Frame:
 
 @st.composite
 def corrupted(draw: st.DrawFn) -> bytes:
-    """The bytes of a frame, a few of them replaced."""
+    """Generate an encoded frame in which one or two bytes are replaced."""
     text = bytearray(json.dumps(draw(_frames)).encode())
     place = st.integers(0, 10**6)
     byte = st.sampled_from(b'"\\[{}],:0x\x00\xff') | st.integers(0, 255)
@@ -168,4 +168,4 @@ received: st.SearchStrategy[str | bytes] = st.one_of(
     st.binary(max_size=60),
     st.text(max_size=30),
 )
-"""Whatever may come on a socket, as text or as bytes."""
+"""Any WebSocket message that a peer could send, valid or not, as text or bytes."""

@@ -1,4 +1,4 @@
-"""A short run of the attack of `make prove-hostile`."""
+"""Short runs of the fuzzers that `make prove-hostile` runs at length."""
 
 from gossip.core.replica.digests import PARTS, Root
 from gossip.core.wire.encoding import framed
@@ -10,18 +10,18 @@ from tests.support.core import kinds
 from tests.support.frames import exchange, root
 
 
-def test_a_node_survives_thousands_of_mutated_frames() -> None:
+def test_node_survives_thousands_of_mutated_frames() -> None:
     attack = Attack(101)
     attack.run(2_000)
     assert attack.frames > 1_500
-    # Many get past the parser, and not all are refused.
+    # Check that the fuzzer is effective: many frames must parse, and some must be applied.
     stats = attack.node.stats
     assert stats.messages_received > 300
     assert stats.entries_applied > 20
     assert len(stats.refused) > 15
 
 
-def test_size_check_accepts_pull_in_which_every_bucket_differs() -> None:
+def test_fuzzer_memory_check_allows_pull_in_which_every_bucket_differs() -> None:
     attack = Attack(101)
     subject = attack._subject
     subject.joined(1, "a")
@@ -31,12 +31,12 @@ def test_size_check_accepts_pull_in_which_every_bucket_differs() -> None:
     attack.check_bounds()
 
 
-def test_no_mutated_handshake_leads_to_a_link_in_the_clear() -> None:
+def test_tampered_handshake_never_results_in_unencrypted_link() -> None:
     outcomes = attack_handshakes(101, 150)
     assert outcomes["together"] > 10
     assert outcomes["apart"] > 50
 
 
-def test_no_field_of_the_first_join_changes_what_a_node_does_on_a_proven_link() -> None:
+def test_tampered_first_join_does_not_affect_authenticated_link() -> None:
     outcomes = attack_first_joins(101, 100)
     assert outcomes["proven"] > 50

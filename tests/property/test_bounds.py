@@ -1,4 +1,4 @@
-"""The tables that a node keeps for its peers stay bounded, whatever the peers do."""
+"""Property tests of the queue of entries that are waiting to be sent to each peer."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -14,7 +14,7 @@ links = st.integers(1, 3).map(LinkId)
 
 
 @given(st.lists(st.tuples(entries, links), max_size=30), st.sets(links))
-def test_each_link_gets_the_last_entry_of_each_key_once(
+def test_broadcast_queue_keeps_one_entry_per_key_and_link_and_detects_overflow(
     added: list[tuple[Entry, LinkId]], writable: set[LinkId]
 ) -> None:
     outbox = BroadcastQueue(Limits(outbox_entries=2, outbox_bytes=100))

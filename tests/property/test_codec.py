@@ -1,4 +1,4 @@
-"""Decoding returns what was encoded."""
+"""Property tests that messages survive a round trip through encoding and decoding."""
 
 from random import Random
 
@@ -75,7 +75,7 @@ def encoder() -> Encoder:
 
 
 def said(exchange: Exchange) -> Body:
-    """The body that a peer decodes, whichever set the exchange is about."""
+    """Encode and decode an exchange, checking that the result is the same for both sets."""
     about = [decode(framed(exchange, name), LIMITS) for name in ("data", "members")]
     assert [message.about for message in about] == ["data", "members"]
     assert about[0].body == about[1].body
@@ -86,7 +86,7 @@ elements = st.binary(min_size=WIDTH, max_size=WIDTH)
 
 
 @given(entries)
-def test_an_entry_decodes_to_what_was_encoded(entry: Entry) -> None:
+def test_entry_round_trips(entry: Entry) -> None:
     copy = decode_entry(encode_entry(entry), LIMITS)
     assert copy == entry
     assert (copy.timestamp, copy.origin) == (entry.timestamp, entry.origin)
@@ -94,7 +94,7 @@ def test_an_entry_decodes_to_what_was_encoded(entry: Entry) -> None:
 
 
 @given(st.lists(entries, max_size=5), st.none() | st.integers(0, 255))
-def test_an_array_decodes_to_what_was_encoded(each: list[Entry], hops: int | None) -> None:
+def test_sync_frame_round_trips(each: list[Entry], hops: int | None) -> None:
     texts = [encode_entry(entry) for entry in each]
     frames = list(encoder().sync(texts, hops))
     assert len(frames) == min(1, len(each))
@@ -103,7 +103,7 @@ def test_an_array_decodes_to_what_was_encoded(each: list[Entry], hops: int | Non
 
 
 @given(records, st.sampled_from(Verdict), versions)
-def test_a_row_decodes_to_the_same_entry(record: PeerRecord, verdict: Verdict, until: int) -> None:
+def test_membership_entry_round_trips(record: PeerRecord, verdict: Verdict, until: int) -> None:
     text = to_json(KEY.seal(record))
     version, ends = 4 * record.incarnation + verdict, until if verdict else None
     written = Entry(record.node_id, version, text, ends, 5)
@@ -111,7 +111,7 @@ def test_a_row_decodes_to_the_same_entry(record: PeerRecord, verdict: Verdict, u
 
 
 @given(records, both_roots, st.booleans())
-def test_a_join_decodes_to_what_was_encoded(record: PeerRecord, roots: Roots, anew: bool) -> None:
+def test_join_round_trips(record: PeerRecord, roots: Roots, anew: bool) -> None:
     row = Entry(record.node_id, 4 * record.incarnation, to_json(KEY.seal(record)), None, 5)
     frame = encoder().join(record, row, roots, Greeting(), anew=anew)
     said = msgspec.structs.replace(record, node_key="", incarnation=0)
@@ -119,23 +119,23 @@ def test_a_join_decodes_to_what_was_encoded(record: PeerRecord, roots: Roots, an
 
 
 @given(both_roots)
-def test_a_round_decodes_to_what_was_encoded(roots: Roots) -> None:
+def test_gossip_round_message_round_trips(roots: Roots) -> None:
     assert decode(framed(Round(5, *roots)), LIMITS).body == Round(5, *roots)
 
 
 @given(roots, st.booleans())
-def test_a_root_decodes_to_what_was_encoded(root: Root, answer: bool) -> None:
+def test_root_hash_exchange_round_trips(root: Root, answer: bool) -> None:
     assert said(RootExchange(root, answer)) == RootExchange(root, answer)
 
 
 @given(st.just("") | names, st.just("") | names)
-def test_each_probe_message_decodes_to_what_was_encoded(target: str, asker: str) -> None:
+def test_ping_and_ack_round_trip(target: str, asker: str) -> None:
     for probe in (Ping(target, asker), Ack(target, asker)):
         assert said(probe) == probe
 
 
 @given(st.lists(entries, max_size=3), st.just(b"") | elements)
-def test_a_page_decodes_to_what_was_encoded(each: list[Entry], following: bytes) -> None:
+def test_entry_page_round_trips(each: list[Entry], following: bytes) -> None:
     page = EntryPage(tuple(Raw(encode_entry(entry)) for entry in each), following)
     assert said(page) == page
 
@@ -143,18 +143,18 @@ def test_a_page_decodes_to_what_was_encoded(each: list[Entry], following: bytes)
 @given(
     st.builds(PageRequest, st.binary(min_size=2, max_size=PARTS), st.just(b"") | elements, elements)
 )
-def test_a_request_of_a_pull_decodes_to_what_was_encoded(request: PageRequest) -> None:
+def test_page_and_digest_requests_round_trip(request: PageRequest) -> None:
     assert said(request) == request
     assert said(SketchRequest()) == SketchRequest()
 
 
 @given(st.binary(min_size=PARTS * WIDTH, max_size=PARTS * WIDTH), roots)
-def test_a_sketch_decodes_to_what_was_encoded(cells: bytes, root: Root) -> None:
+def test_set_digest_round_trips(cells: bytes, root: Root) -> None:
     assert said(Cells(cells, root)) == Cells(cells, root)
 
 
 @given(received)
-def test_any_received_data_is_decoded_or_is_a_fault(data: str | bytes) -> None:
+def test_arbitrary_input_decodes_or_raises_frame_fault(data: str | bytes) -> None:
     frame = data if isinstance(data, bytes) else data.encode("utf-8", "surrogatepass")
     try:
         message = decode(frame, LIMITS)

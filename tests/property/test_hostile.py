@@ -13,7 +13,8 @@ from tests.support.core import Subject
 from tests.support.frames import join
 
 _LINKS = (1, 2, 3, 4, 5)
-"""Accepted and native, accepted and legacy, dialed, accepted and silent, another native."""
+"""The link IDs. Links 1 and 5 have native peers, and 2 has a legacy peer. The node opened link 3.
+Link 4 is an incoming connection that hasn't joined."""
 
 _step = st.one_of(
     st.tuples(st.sampled_from(_LINKS), received),
@@ -23,7 +24,8 @@ _step = st.one_of(
 
 
 def joined(subject: Subject, link: int, peer: str) -> None:
-    # The id of a join decides between two links, so equal subjects need equal ids.
+    # Use a fixed message ID. It decides between duplicate links, so two nodes behave identically
+    # only if they receive the same IDs.
     subject.accept(link)
     subject.receive(link, join(peer) | {"timestamp": subject.wall, "messageId": f"join-{peer}"})
 
@@ -56,7 +58,7 @@ def play(subject: Subject, link: int, what: str | bytes | float) -> None:
 
 
 @given(st.lists(_step, max_size=25))
-def test_a_node_survives_any_input_from_its_peers(
+def test_node_survives_arbitrary_input_from_peers(
     steps: list[tuple[int, str | bytes | float]],
 ) -> None:
     node = subject()
@@ -68,7 +70,7 @@ def test_a_node_survives_any_input_from_its_peers(
 
 
 @given(st.lists(st.tuples(st.sampled_from(_LINKS), received), max_size=25))
-def test_the_same_seed_and_events_give_the_same_effects(
+def test_same_seed_and_events_produce_same_effects(
     frames: list[tuple[int, str | bytes]],
 ) -> None:
     first, second = subject(), subject()

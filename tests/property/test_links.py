@@ -1,4 +1,4 @@
-"""Both ends of several links choose the same one to survive."""
+"""When two nodes have several links to each other, both choose the same link to keep."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -10,11 +10,11 @@ NOW = Instant(1.0, 1)
 
 
 Pair = tuple[str, str, bool]
-"""The end that dialed, the id of its `join`, and whether the link replaces dead ones."""
+"""Describes a link: the node that opened it, the ID of its `join`, and its `anew` flag."""
 
 
 def survivor(links: list[Pair], order: list[int], me: str, peer: str) -> int:
-    """The link that this end keeps."""
+    """Return the index of the link that node `me` keeps if the links open in this order."""
     table = Links()
     for number, index in enumerate(order):
         dialer, join_id, anew = links[index]
@@ -36,7 +36,7 @@ def survivor(links: list[Pair], order: list[int], me: str, peer: str) -> int:
         unique_by=lambda link: link[1],
     ),
 )
-def test_both_ends_keep_the_same_link(data: st.DataObject, links: list[Pair]) -> None:
+def test_both_ends_keep_same_duplicate_link(data: st.DataObject, links: list[Pair]) -> None:
     orders = st.permutations(range(len(links)))
     ours = survivor(links, data.draw(orders), "a", "b")
     theirs = survivor(links, data.draw(orders), "b", "a")

@@ -1,4 +1,4 @@
-"""Merging keeps the greater entry, in whatever order and however often entries come."""
+"""Merging keeps the winning entry, regardless of the order and repetition of the entries."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -21,7 +21,7 @@ def contents(state: StateMap) -> tuple[list[Entry], Root, int]:
 
 
 @given(entries, entries, entries)
-def test_the_entries_of_a_key_have_a_strict_total_order(a: Entry, b: Entry, c: Entry) -> None:
+def test_entries_for_same_key_have_strict_total_order(a: Entry, b: Entry, c: Entry) -> None:
     if a.key == b.key:
         assert [a.supersedes(b), a == b, b.supersedes(a)].count(True) == 1
         assert a.supersedes(b) == (a.rank > b.rank)
@@ -44,7 +44,7 @@ def test_merge_is_commutative_associative_and_idempotent(
 
 
 @given(st.lists(entries | st.none(), max_size=15))
-def test_the_maintained_root_equals_one_computed_anew(steps: list[Entry | None]) -> None:
+def test_incremental_root_hash_equals_recomputed_root_hash(steps: list[Entry | None]) -> None:
     state = StateMap()
     for step in steps:
         if step is None:

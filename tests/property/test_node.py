@@ -1,7 +1,7 @@
-"""One node against a model that is a dictionary.
+"""A stateful property test that compares a node with a simple dictionary-based model.
 
-The model knows the greatest committed entry of each key and the pending writes. The peers send
-valid and garbled frames.
+The model tracks the winning committed entry for each key, and the pending writes. The peers send
+both valid and garbled frames.
 """
 
 from collections import Counter, deque
@@ -32,7 +32,7 @@ KEYS = ("k", "l", "m")
 keys = st.sampled_from(KEYS)
 peers = st.sampled_from(sorted(PEERS))
 offsets = st.sampled_from([-1_000, -1, 0, 1, 1_000, 400_000, 400_001])
-"""Milliseconds from our clock; the last are beyond the allowed skew."""
+"""Offsets of entry versions from the start time, in milliseconds. The last two exceed `SKEW`."""
 garbled = st.sampled_from(
     [
         {},
@@ -55,7 +55,7 @@ garbage = received.filter(lambda data: not _says_who_lives(data))
 
 
 class Model:
-    """What a correct node holds."""
+    """A reference model of the entries that a correct node holds."""
 
     def __init__(self) -> None:
         self.held: dict[str, Entry] = {}
@@ -75,7 +75,11 @@ class Model:
         return True
 
     def receive(self, entry: Entry, horizon: int, *, legacy: bool) -> None:
-        """`legacy`: there is a legacy node, so that ties are repaired."""
+        """Merge an entry, unless its version is above `horizon`.
+
+        If `legacy` is true, the node has a legacy peer, so it resolves a tie between equal versions
+        by increasing the winner's version.
+        """
         if entry.version <= horizon:
             before = self.held.get(entry.key)
             self.merge(entry)
@@ -123,7 +127,8 @@ class NodeMachine(RuleBasedStateMachine):
         link = LinkId(self.last_link)
         self.links[link] = peer
         self.done(self.subject.accept(link))
-        # The id decides between duplicate links, so it must be the same in each replay.
+        # Use a fixed message ID. It decides between duplicate links, so it must be the same
+        # whenever Hypothesis replays this example.
         frame = PEERS[peer](peer) | {"messageId": f"join-{link}", "timestamp": self.subject.wall}
         self.done(self.subject.receive(link, frame))
         assert self.subject.statuses()[peer] == "active"
@@ -224,7 +229,8 @@ class NodeMachine(RuleBasedStateMachine):
         effects = self.subject.handle(Committed(requests))
         self.done(effects)
         assert [(reply.request, *reply.entries) for reply in replies(effects)] == settled
-        # Only the repair of a tie is stored: the commit has stored the entry itself.
+        # The commit has already stored the entries. The node may store another entry only if it
+        # increased a version to resolve a tie for a legacy peer.
         assert {(entry.key, entry.version - 1) for entry in stored(effects)} <= {
             (entry.key, entry.version) for _, entry in settled if self.has_legacy_peer
         }
@@ -243,7 +249,7 @@ class NodeMachine(RuleBasedStateMachine):
     def wait(self, seconds: float) -> None:
         self.done(self.subject.wait(seconds))
 
-    # What must hold
+    # Invariants
 
     @invariant()
     def reads_are_the_model(self) -> None:

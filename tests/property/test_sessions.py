@@ -1,7 +1,7 @@
-"""Repair with any event between two slices of work: nothing raises, and the nodes end equal.
+"""Anti-entropy makes two nodes converge, whatever events interrupt its long-running tasks.
 
-Slices are so small that each job takes many of them. Frames are lost and duplicated, links block,
-peers send answers without a request, and entries appear at any moment.
+The time slices are so small that each task needs many of them. Between slices, frames are lost or
+duplicated, links block, unsolicited responses arrive, and new entries appear.
 """
 
 from collections import deque
@@ -35,7 +35,7 @@ NAMES = "0xone", "0xtwo"
 
 
 class Side:
-    """A node, the frames on their way to it, and whether it waits for its next slice."""
+    """One of the two nodes, with its incoming frames. `owed` is true if it awaits `Resumed`."""
 
     def __init__(self, name: str, seed: int) -> None:
         limits = Limits(slice_entries=3)
@@ -46,7 +46,7 @@ class Side:
         self.other: Side
 
     def step(self, event: Any) -> None:
-        """Let the node handle an event, and put the frames that it sends on their way."""
+        """Pass an event to the node, and queue the frames that it sends for the other node."""
         if isinstance(event, Resumed):
             self.owed = False
         self.carry_out(self.subject.step(event))
@@ -67,7 +67,7 @@ class Side:
 
 
 class Chaos:
-    """Two nodes, and random events of all kinds."""
+    """Subjects two connected nodes to random events."""
 
     def __init__(self, seed: int) -> None:
         self.rng = Random(seed)
@@ -81,7 +81,7 @@ class Chaos:
         self.deliver()
 
     def appear(self, side: Side, most: int) -> None:
-        """Give a node entries that were lost on the way to the other one."""
+        """Add random entries to one node without pushing them, as if the pushes had been lost."""
         rng = self.rng
         entries = []
         for _ in range(rng.randint(1, most)):
@@ -91,7 +91,7 @@ class Chaos:
         side.step(Restored(tuple(entries)))
 
     def disturb(self) -> None:
-        """Let one random thing happen."""
+        """Apply one random event to one of the nodes."""
         rng = self.rng
         side = rng.choice(self.sides)
         match rng.randrange(12):
@@ -113,7 +113,7 @@ class Chaos:
                 side.step(FrameReceived(LINK, self.made_up(side.other.name)))
 
     def made_up(self, sender: str) -> bytes:
-        """An exchange that answers nothing, or fits only by accident."""
+        """Return a random exchange that is unrelated to anything that the node has requested."""
         rng = self.rng
         noise = [rng.choice([0, rng.getrandbits(64)]) for _ in range(rng.choice([1, PARTS, PARTS]))]
         some = parts(*rng.choices(range(PARTS), k=9))
@@ -137,7 +137,7 @@ class Chaos:
         return msgspec.json.encode(rng.choice(frames))
 
     def news(self) -> Frame:
-        """A row about a member that perhaps only one of the two knows."""
+        """Return a frame with a random membership entry, which the other node may not have."""
         rng = self.rng
         said = record(f"member {rng.randrange(20)}", incarnation=WALL + rng.randrange(4))
         said = msgspec.structs.replace(said, gossip_endpoint=None, api_endpoint=None)
@@ -145,7 +145,7 @@ class Chaos:
         return rows(row(said, verdict, WALL + 10**9 + rng.randrange(3) if verdict else None))
 
     def calm_down(self) -> None:
-        """Deliver everything, and let rounds pass."""
+        """Stop the disturbances, and run enough gossip rounds for the nodes to converge."""
         for side in self.sides:
             side.step(LinkWritable(LINK))
         for _ in range(400):
@@ -171,7 +171,7 @@ class Chaos:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_nodes_end_equal_whatever_happens_between_two_slices(
+def test_nodes_converge_despite_random_events_during_anti_entropy(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(state, "_UNHASHED", 600)

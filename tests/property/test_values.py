@@ -1,4 +1,4 @@
-"""Normalising a value does what a JavaScript peer does, and doing it twice changes nothing."""
+"""Value normalization is idempotent, and agrees with how a JavaScript peer treats JSON."""
 
 import json
 from typing import Any
@@ -21,7 +21,7 @@ def test_normalising_twice_changes_nothing(text: bytes) -> None:
 
 
 @given(value_texts)
-def test_parse_and_stringify_of_javascript_change_nothing(text: bytes) -> None:
+def test_normalised_value_survives_javascript_parse_and_stringify(text: bytes) -> None:
     ours = normalise(text, LIMITS)
     theirs = normalise(stringified(javascript(json.loads(text))), LIMITS)
     assert canonical(ours) == canonical(theirs)
@@ -29,7 +29,7 @@ def test_parse_and_stringify_of_javascript_change_nothing(text: bytes) -> None:
 
 
 def javascript(value: Any) -> Any:
-    """The value as JavaScript holds it: numbers are doubles, integer-like members come first."""
+    """Mimic `JSON.parse`: numbers become doubles, and integer-like keys are moved to the front."""
     if isinstance(value, dict):
         indices = [key for key in value if key.isascii() and key.isdigit() and str(int(key)) == key]
         order = sorted(indices, key=int) + [key for key in value if key not in indices]
@@ -42,7 +42,7 @@ def javascript(value: Any) -> Any:
 
 
 def stringified(value: Any) -> bytes:
-    """JavaScript's own form of the value: that of RFC 8785, but for the order of members."""
+    """Mimic `JSON.stringify`, which is like RFC 8785 except that it doesn't sort keys."""
     if isinstance(value, dict):
         members = (rfc8785.dumps(key) + b":" + stringified(item) for key, item in value.items())
         return b"{" + b",".join(members) + b"}"
@@ -52,7 +52,7 @@ def stringified(value: Any) -> bytes:
 
 
 @given(values)
-def test_normalised_numbers_are_written_as_javascript_writes_them(value: Any) -> None:
+def test_normalised_numbers_match_javascript_formatting(value: Any) -> None:
     for number in numbers_of(json.loads(normalise(json.dumps(value).encode(), LIMITS))):
         if isinstance(number, int):
             assert rfc8785.dumps(float(number) or 0) == b"%d" % number
@@ -69,7 +69,7 @@ def numbers_of(value: Any) -> list[int | float]:
 
 
 @given(value_texts)
-def test_the_scan_for_depth_agrees_with_the_parser(text: bytes) -> None:
+def test_depth_check_agrees_with_parsed_nesting_depth(text: bytes) -> None:
     depth = depth_of(json.loads(text))
     assert not depth_exceeds(text, depth)
     assert depth == 0 or depth_exceeds(text, depth - 1)
@@ -83,7 +83,7 @@ def depth_of(value: Any) -> int:
 
 
 @given(value_texts)
-def test_any_text_is_normalised_or_refused(text: bytes) -> None:
+def test_corrupted_json_is_normalised_or_raises_entry_fault(text: bytes) -> None:
     for broken in (text[:-1], text + b"]", b"[" + text, text.replace(b'"', b"\xff")):
         try:
             normalised = normalise(broken, LIMITS)

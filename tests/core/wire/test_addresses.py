@@ -1,4 +1,4 @@
-"""Which addresses may be dialed."""
+"""Tests of the validation of URLs and IP addresses that a node may connect to."""
 
 import pytest
 
@@ -23,7 +23,7 @@ LIMITS = Limits()
         *("ws://a/prefix/ws", "WS://A/ws"),
     ],
 )
-def test_a_valid_gossip_endpoint_is_kept_unchanged(url: str) -> None:
+def test_valid_gossip_url_is_returned_unchanged(url: str) -> None:
     assert gossip_url(url, LIMITS) == url
 
 
@@ -42,11 +42,11 @@ def test_a_valid_gossip_endpoint_is_kept_unchanged(url: str) -> None:
     ],
     ids=ascii,
 )
-def test_an_invalid_gossip_endpoint_is_refused(url: object) -> None:
+def test_invalid_gossip_url_is_rejected(url: object) -> None:
     assert gossip_url(url, LIMITS) is None
 
 
-def test_the_length_of_a_url_has_a_limit() -> None:
+def test_url_over_length_limit_is_rejected() -> None:
     longest = "ws://" + "a" * (LIMITS.text - 8) + "/ws"
     assert gossip_url(longest, LIMITS) == longest
     assert gossip_url("ws://a" + longest[5:], LIMITS) is None
@@ -64,7 +64,7 @@ def test_the_length_of_a_url_has_a_limit() -> None:
         (7, False),
     ],
 )
-def test_an_api_endpoint_must_be_an_http_url(url: object, accepted: bool) -> None:
+def test_api_url_must_be_http_or_https(url: object, accepted: bool) -> None:
     assert api_url(url, LIMITS) == (url if accepted else None)
 
 
@@ -95,14 +95,14 @@ def test_an_api_endpoint_must_be_an_http_url(url: object, accepted: bool) -> Non
     ],
 )
 @pytest.mark.parametrize("loopback_allowed", [True, False])
-def test_link_local_metadata_and_multicast_addresses_are_never_dialed(
+def test_link_local_metadata_and_multicast_addresses_are_always_forbidden(
     address: str, why: str | None, loopback_allowed: bool
 ) -> None:
     assert forbidden(address, loopback_allowed=loopback_allowed) == why
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "127.1.2.3", "::1", "::ffff:127.0.0.1"])
-def test_loopback_is_dialed_only_where_it_is_allowed(address: str) -> None:
+def test_loopback_address_is_forbidden_unless_allowed(address: str) -> None:
     assert forbidden(address, loopback_allowed=True) is None
     assert forbidden(address, loopback_allowed=False) == "loopback"
 
@@ -115,14 +115,14 @@ def test_loopback_is_dialed_only_where_it_is_allowed(address: str) -> None:
         *(("notlocalhost", False), ("localhost.example", False), ("10.0.0.1", False)),
     ],
 )
-def test_the_names_and_addresses_of_loopback_are_recognised(host: str, is_loopback: bool) -> None:
+def test_loopback_host_names_and_addresses_are_recognised(host: str, is_loopback: bool) -> None:
     assert names_loopback(f"ws://{host}:3001/ws") == is_loopback
 
 
 @pytest.mark.parametrize(
     "url", ["ws://Node.example:80/ws", "ws://node.example./ws", "ws://NODE.example.:80/ws"]
 )
-def test_different_spellings_of_a_url_name_the_same_place(url: str) -> None:
+def test_equivalent_urls_normalise_to_same_value(url: str) -> None:
     assert place(url) == place("ws://node.example/ws")
 
 
@@ -135,7 +135,7 @@ def test_different_spellings_of_a_url_name_the_same_place(url: str) -> None:
         ("ws://192.0.2.1/ws", "ws://192.0.2.1/ws"),
     ],
 )
-def test_only_the_final_dot_of_a_host_is_removed(url: str, without: str) -> None:
+def test_trailing_dot_is_removed_only_from_host(url: str, without: str) -> None:
     assert without_final_dot(url) == without
 
 
@@ -146,7 +146,7 @@ def test_only_the_final_dot_of_a_host_is_removed(url: str, without: str) -> None
         *("xn--bcher-kva.example", "xn--fa-hia.example", "a.xn--4dbrk0ce", "xn--fiqs8s"),
     ],
 )
-def test_node_js_takes_names_and_addresses(host: str) -> None:
+def test_node_js_url_check_accepts_valid_hosts(host: str) -> None:
     assert node_js_takes(f"ws://{host}:3001/ws")
 
 
@@ -154,6 +154,6 @@ def test_node_js_takes_names_and_addresses(host: str) -> None:
     "host",
     ["127.0.0.1.1", "10.0.0.256", "10.0.0.08", "node.1", "a.0x", "a%2f", "[::1%eth0]", "xn--a"],
 )
-def test_node_js_does_not_take_all_that_a_native_node_does(host: str) -> None:
+def test_node_js_url_check_rejects_some_valid_gossip_urls(host: str) -> None:
     url = f"ws://{host}:3001/ws"
     assert (gossip_url(url, LIMITS), node_js_takes(url)) == (url, False)

@@ -1,4 +1,4 @@
-"""A bad entry is dropped alone, whichever way a legacy node sends it."""
+"""An invalid entry from a legacy node is dropped without affecting the other entries."""
 
 from collections.abc import Callable
 
@@ -34,7 +34,7 @@ BAD = {
 
 
 def _entries(members: tuple[bytes, ...]) -> bytes:
-    """These members as the array of a `sync`."""
+    """Convert `"key":{…}` pairs to the array of entries in a `sync` frame."""
     keys = (member.split(b":", 1) for member in members)
     return b"[%b]" % b",".join(b'{"key":%b,%b' % (key, rest[1:]) for key, rest in keys)
 
@@ -56,7 +56,7 @@ def by_long_sync(subject: Subject, *members: bytes) -> None:
 def by_gossip(subject: Subject, *members: bytes) -> None:
     for number, member in enumerate(members):
         entry = _entries((member,))[1:-1]
-        # As text, as it comes from a WebSocket.
+        # Pass the frame as a string, like a WebSocket text message.
         assert closed(subject.receive(1, _frame(b"gossip", entry, number).decode())) == {}
 
 
@@ -68,7 +68,7 @@ def by_fetch(subject: Subject, *members: bytes) -> None:
 
 @pytest.mark.parametrize("send", [by_sync, by_long_sync, by_gossip, by_fetch])
 @pytest.mark.parametrize("bad", BAD.values(), ids=BAD.keys())
-def test_a_bad_entry_is_counted_and_the_others_are_applied(
+def test_invalid_entry_is_counted_and_other_entries_are_applied(
     bad: bytes, send: Callable[..., None]
 ) -> None:
     subject = Subject()
@@ -80,7 +80,7 @@ def test_a_bad_entry_is_counted_and_the_others_are_applied(
     assert subject.refused.total() == 1
 
 
-def test_the_last_entry_of_a_duplicate_key_counts() -> None:
+def test_duplicate_key_in_fetched_legacy_state_keeps_later_entry() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     by_fetch(subject, b'"k":{"value":1,"version":5}', b'"k":{"value":2,"version":6}')

@@ -1,4 +1,4 @@
-"""Decoding frames into typed messages, with every limit of the wire."""
+"""Tests of decoding frames into typed messages, including the protocol's limits."""
 
 import msgspec
 import pytest
@@ -53,7 +53,7 @@ def body(frame: Frame) -> Body:
 
 
 def fault(data: bytes) -> FrameFault:
-    """Why a frame is refused."""
+    """Decode a frame that must be invalid, and return the exception."""
     with pytest.raises(FrameFault) as raised:
         decode(data, LIMITS)
     return raised.value
@@ -72,17 +72,18 @@ def fault(data: bytes) -> FrameFault:
     ],
     ids=ascii,
 )
-def test_invalid_json_is_a_frame_fault(data: bytes) -> None:
+def test_invalid_json_raises_frame_fault(data: bytes) -> None:
     raised = fault(data)
     assert type(raised) is FrameFault
     assert raised.reason == "json"
 
 
-# Python 3.14 goes as deep as the stack allows: 260,000 levels in 8 MiB.
+# Use a million levels, because Python 3.14 recurses as deep as the stack allows, which is 260,000
+# levels with an 8 MiB stack.
 @pytest.mark.parametrize(
     "data", [b"[" * 1_000_000 + b"]" * 1_000_000, b'{"a":' * 1_000_000], ids=["arrays", "objects"]
 )
-def test_nesting_that_would_exhaust_the_stack_is_a_fault(data: bytes) -> None:
+def test_extremely_deep_nesting_raises_frame_fault(data: bytes) -> None:
     envelope = b'{"type":"%b","from":"a","data":{"root":%b},"messageId":"m"}'
     for kind in (b"heartbeat", b"sync", b"join"):
         assert fault(envelope % (kind, data)).reason in {"depth", "json", "data"}
@@ -98,23 +99,23 @@ def test_nesting_that_would_exhaust_the_stack_is_a_fault(data: bytes) -> None:
     ],
     ids=str,
 )
-def test_an_invalid_envelope_field_is_an_envelope_fault(changes: dict[str, object]) -> None:
+def test_invalid_envelope_field_raises_envelope_fault(changes: dict[str, object]) -> None:
     assert type(fault(msgspec.json.encode(heartbeat("a") | changes))) is EnvelopeFault
 
 
 @pytest.mark.parametrize("field", ["type", "from", "data", "messageId"])
-def test_a_missing_envelope_field_is_an_envelope_fault(field: str) -> None:
+def test_missing_envelope_field_raises_envelope_fault(field: str) -> None:
     frame = heartbeat("a")
     del frame[field]
     assert type(fault(msgspec.json.encode(frame))) is EnvelopeFault
 
 
-def test_a_frame_with_a_bad_timestamp_is_still_accepted() -> None:
+def test_frame_with_invalid_timestamp_is_accepted() -> None:
     for timestamp in (None, -5, "yesterday", [5], 1e308):
         assert body(heartbeat("a") | {"timestamp": timestamp}) == Heartbeat(None)
 
 
-def test_the_last_of_duplicate_fields_counts() -> None:
+def test_last_duplicate_json_field_wins() -> None:
     data = b'{"type":"join","from":"a","data":{},"messageId":"m","type":"heartbeat","from":"b"}'
     assert decode(data, LIMITS) == Envelope("b", "m", None, Heartbeat(None))
 
@@ -127,7 +128,9 @@ def test_the_last_of_duplicate_fields_counts() -> None:
         *((None, None), ([], None)),
     ],
 )
-def test_a_ttl_is_an_integer_from_0_to_255(ttl: object, hops_left: int | None) -> None:
+def test_ttl_and_hops_decode_to_none_unless_integer_from_0_to_255(
+    ttl: object, hops_left: int | None
+) -> None:
     assert read(message("heartbeat", "a", {}, ttl)).ttl == hops_left
     assert body(sync("a", hops=ttl)) == Entries((), hops_left)
 
@@ -146,7 +149,7 @@ RECORD = PeerRecord(
 )
 
 
-def test_the_join_of_a_native_node_has_its_row_and_both_roots() -> None:
+def test_native_join_includes_membership_entry_and_root_hashes() -> None:
     frame = join("a")
     frame["data"] |= {"root": root(3, 255), "mroot": root(2)}
     record = msgspec.structs.replace(RECORD, capabilities=("gx2",))
@@ -156,7 +159,7 @@ def test_the_join_of_a_native_node_has_its_row_and_both_roots() -> None:
     assert body(frame) == msgspec.structs.replace(said, anew=True)
 
 
-def test_the_join_of_a_legacy_node_has_no_row() -> None:
+def test_legacy_join_has_no_membership_entry() -> None:
     assert body(legacy_join("a")) == Join(RECORD, timestamp=WALL)
     assert not RECORD.native
 
@@ -170,11 +173,11 @@ def test_the_join_of_a_legacy_node_has_no_row() -> None:
     ],
     ids=str,
 )
-def test_a_malformed_record_is_refused(changes: dict[str, object]) -> None:
+def test_join_with_malformed_node_description_is_rejected(changes: dict[str, object]) -> None:
     assert fault(msgspec.json.encode(legacy_join("a", **changes))).reason == "record"
 
 
-def test_a_join_may_come_without_a_gossip_endpoint() -> None:
+def test_join_without_gossip_endpoint_is_accepted() -> None:
     read_body = body(legacy_join("a", gossipEndpoint=None))
     assert isinstance(read_body, Join)
     assert read_body.record.gossip_endpoint is None
@@ -193,7 +196,7 @@ def test_a_join_may_come_without_a_gossip_endpoint() -> None:
         ("capabilities", ["x"] * 32, "capabilities", ("x",) * 32),
     ],
 )
-def test_malformed_optional_fields_of_a_record_are_left_out(
+def test_malformed_optional_join_fields_are_ignored(
     field: str, value: object, attribute: str, read_as: object
 ) -> None:
     read_body = body(legacy_join("a", **{field: value}))
@@ -201,7 +204,7 @@ def test_malformed_optional_fields_of_a_record_are_left_out(
     assert getattr(read_body.record, attribute) == read_as
 
 
-def test_a_peer_list_decodes_to_the_records_of_its_peers() -> None:
+def test_peer_list_decodes_to_peer_records() -> None:
     read_body = body(names("a", ["b", "c"]))
     assert isinstance(read_body, PeerList)
     assert [record.node_id for record in read_body.records] == ["b", "c"]
@@ -214,7 +217,7 @@ def test_a_peer_list_decodes_to_the_records_of_its_peers() -> None:
     [5, None, {}, {"id": "b"}, {"id": "b", "gossipEndpoint": "http://b"}, {"id": 5}],
     ids=str,
 )
-def test_only_the_malformed_peers_of_a_list_are_left_out(bad: object) -> None:
+def test_peer_list_skips_only_malformed_peers(bad: object) -> None:
     good = {"id": "c", "gossipEndpoint": "ws://c/ws", "entries": [1], "peers": 5}
     read_body = body(message("join", "a", {"type": "peer_discovery", "peers": [bad, good]}))
     assert isinstance(read_body, PeerList)
@@ -222,18 +225,18 @@ def test_only_the_malformed_peers_of_a_list_are_left_out(bad: object) -> None:
     assert read_body.refused == 1
 
 
-def test_a_peer_list_is_cut_off_after_a_thousand_peers() -> None:
+def test_peer_list_is_truncated_to_1000_peers() -> None:
     read_body = body(names("a", map(str, range(10_000))))
     assert isinstance(read_body, PeerList)
     assert (len(read_body.records), read_body.refused) == (1_000, 1)
 
 
-def test_peers_that_are_no_array_are_a_fault() -> None:
+def test_peer_list_is_rejected_if_not_array() -> None:
     frame = message("join", "a", {"type": "peer_discovery", "peers": {}})
     assert fault(msgspec.json.encode(frame)).reason == "data"
 
 
-def test_a_round_has_a_timestamp_and_roots() -> None:
+def test_round_decodes_optional_timestamp_and_root_hash() -> None:
     round_frame = exchange("a", "round", root=root(1, 16), timestamp=WALL)
     assert body(round_frame) == Round(WALL, Root(1, "10"))
     assert body(exchange("a", "round")) == Round()
@@ -250,16 +253,16 @@ def test_a_round_has_a_timestamp_and_roots() -> None:
     ],
     ids=str,
 )
-def test_a_malformed_root_is_a_fault(bad: object) -> None:
+def test_malformed_root_hash_is_rejected(bad: object) -> None:
     assert fault(msgspec.json.encode(exchange("a", "round", root=bad))).reason == "data"
 
 
-def test_a_root_with_a_count_of_400_digits_is_a_fault() -> None:
+def test_root_hash_with_400_digit_entry_count_is_rejected() -> None:
     frame = b'{"type":"sync","data":{"x":"round","root":{"n":1%s,"sum":"0"}}}'
     assert fault(frame % (b"0" * 400)).reason == "data"
 
 
-def test_each_exchange_decodes_to_its_type() -> None:
+def test_exchanges_decode_to_matching_message_classes() -> None:
     assert body(exchange("a", "root", root=root(1), answer=True)) == RootExchange(
         Root(1, "1"), True
     )
@@ -275,17 +278,17 @@ def test_each_exchange_decodes_to_its_type() -> None:
     assert body(message("sync", "a", {})) == Unknown()
 
 
-def test_an_exchange_says_which_set_it_is_about() -> None:
+def test_exchange_refers_to_data_unless_set_field_is_members() -> None:
     for said, about in ({}, "data"), ({"set": "members"}, "members"), ({"set": "later"}, "data"):
         assert read(exchange("a", "root", root=root(1), **said)).about == about
 
 
-def test_an_exchange_has_no_sender_and_no_message_id() -> None:
+def test_exchange_has_no_sender_or_message_id() -> None:
     frame = read(exchange("a", "ping"))
     assert (frame.sender, frame.id) == ("", "")
 
 
-def test_entries_that_are_no_array_are_a_fault() -> None:
+def test_page_is_rejected_if_entries_are_not_array() -> None:
     assert fault(msgspec.json.encode(exchange("a", "page", entries={}))).reason == "data"
 
 
@@ -293,7 +296,7 @@ def test_entries_that_are_no_array_are_a_fault() -> None:
 
 
 def long_sync(*items: bytes) -> bytes:
-    """A `sync` array of more than 256 KiB."""
+    """Return a `sync` frame with these entries, padded to more than 256 KiB."""
     padding = [b'{"key":"padding","version":1,"value":"%b"}' % (b"x" * 100_000)] * 3
     return message_of(b"[" + b",".join([*items, *padding]) + b"]")
 
@@ -308,14 +311,14 @@ def items_of(frame: bytes) -> list[bytes]:
     return list(body.items)
 
 
-def test_a_long_array_decodes_like_a_short_one() -> None:
+def test_large_entry_array_is_split_correctly() -> None:
     entries = (b'{"key":"a","value":[1,{"b":"],}"}],"version":1}', b' {"key":"c\\"","version":2} ')
     found = items_of(long_sync(*entries))
     assert found[:2] == [entry.strip() for entry in entries]
     assert [decode_entry(item, LIMITS).key for item in found[2:]] == ["padding"] * 3
 
 
-def test_a_long_array_has_no_more_elements_than_entries_would_fit() -> None:
+def test_splitting_large_array_of_tiny_elements_stops_early() -> None:
     for element in (b"{}", b"[]"):
         frame = message_of(b"[" + (element + b",") * 100_000 + element + b"]")
         assert len(items_of(frame)) == 300_004 // len('"a":{"version":1}') + 1

@@ -1,4 +1,4 @@
-"""Entries and frames as they are written on the wire."""
+"""Tests of the wire format of entries and frames."""
 
 from random import Random
 from typing import Any
@@ -43,7 +43,7 @@ ROOTS = Roots(Root(3, "8" + "0" * 31), Root(2, "5"))
 
 
 def entry_fault(**fields: object) -> str:
-    """Why an entry is refused."""
+    """Decode an entry that must be invalid, and return the reason for its rejection."""
     with pytest.raises(EntryFault) as raised:
         decode_entry(msgspec.json.encode({"key": "k", "version": 1} | fields), LIMITS)
     return raised.value.reason
@@ -57,18 +57,18 @@ def entry(**fields: object) -> Entry:
 
 
 @pytest.mark.parametrize("version", [1, 1.0, 5e3, MAX_VERSION, float(MAX_VERSION)])
-def test_any_whole_number_up_to_the_limit_is_a_version(version: float) -> None:
+def test_version_accepts_whole_numbers_up_to_maximum(version: float) -> None:
     assert entry(version=version).version == int(version)
 
 
 @pytest.mark.parametrize(
     "version", [0, -1, MAX_VERSION + 1, 10**30, 1e300, 1.5, True, "5", None, [], {}]
 )
-def test_an_invalid_version_is_refused(version: object) -> None:
+def test_invalid_version_is_rejected(version: object) -> None:
     assert entry_fault(version=version) == "version"
 
 
-def test_an_entry_without_value_is_a_tombstone() -> None:
+def test_entry_without_value_decodes_as_tombstone() -> None:
     assert entry().deleted
     assert entry(deleted=True).deleted
     assert entry(deleted=False).deleted
@@ -79,23 +79,23 @@ def test_an_entry_without_value_is_a_tombstone() -> None:
 
 
 @pytest.mark.parametrize("key", ["", None, 5, "x" * 513, "ä" * 257, "\U0001f600" * 129])
-def test_an_invalid_key_is_refused(key: object) -> None:
+def test_invalid_key_is_rejected(key: object) -> None:
     assert entry_fault(key=key) in {"key", "entry"}
 
 
 @pytest.mark.parametrize("key", ["x", "x" * 512, "ä" * 256, "\U0001f600" * 128, "\x00", " "])
-def test_a_key_may_have_512_bytes(key: str) -> None:
+def test_key_of_up_to_512_bytes_is_accepted(key: str) -> None:
     assert entry(key=key).key == key
 
 
-def test_an_expiry_is_checked_like_a_version() -> None:
+def test_expires_at_must_be_positive_whole_number() -> None:
     assert entry(expiresAt=5.0).expires_at == 5
     assert entry(expiresAt=None).expires_at is None
     for bad in (0, "5", True, 2**53, 1.5):
         assert entry_fault(expiresAt=bad) == "expiry"
 
 
-def test_an_entry_without_a_valid_timestamp_takes_its_version() -> None:
+def test_missing_or_invalid_timestamp_defaults_to_version() -> None:
     assert entry(version=7).timestamp == 7
     assert entry(version=7, timestamp="x").timestamp == 7
     assert entry(version=7, timestamp=9).timestamp == 9
@@ -111,12 +111,12 @@ def test_received_values_are_normalised() -> None:
 @pytest.mark.parametrize(
     "text", [b"5", b"null", b"[]", b"{}", b'{"version":1}', b'{"key":"\xff","version":1}']
 )
-def test_a_malformed_entry_is_refused(text: bytes) -> None:
+def test_malformed_entry_is_rejected(text: bytes) -> None:
     with pytest.raises(EntryFault, check=lambda fault: fault.reason == "entry"):
         decode_entry(text, LIMITS)
 
 
-def test_an_entry_is_encoded_as_legacy_nodes_encode_it() -> None:
+def test_entry_encoding_matches_legacy_format() -> None:
     assert encode_entry(Entry("k", 2, b'{"a":1}', None, 3)) == (
         b'{"key":"k","value":{"a":1},"version":2,"timestamp":3}'
     )
@@ -132,20 +132,20 @@ def encoder(**changes: Any) -> Encoder:
     return Encoder(config(**changes), Random(1), lambda: (WALL, 4))
 
 
-def test_the_fields_of_a_frame_have_the_order_of_legacy_nodes() -> None:
+def test_frame_field_order_matches_legacy_nodes() -> None:
     frame = strict_json(encoder().heartbeat())
     assert list(frame) == ["type", "from", "data", "timestamp", "ttl", "messageId", "version"]
     assert (frame["timestamp"], frame["ttl"], frame["version"]) == (WALL, 1, 4)
 
 
-def test_an_exchange_omits_fields_that_its_link_implies() -> None:
+def test_exchange_frame_omits_sender_and_message_id() -> None:
     frame = strict_json(framed(Ping()))
     assert list(frame) == ["type", "data", "ttl"]
     assert (frame["type"], frame["ttl"]) == ("sync", 0)
     assert frame["data"] == {"x": "ping"}
 
 
-def test_an_exchange_about_members_names_that_set() -> None:
+def test_exchange_about_member_table_includes_set_field() -> None:
     frame = framed(PageRequest(b"\x03\x00"), "members")
     assert strict_json(frame)["data"] == {"set": "members", "x": "page-req", "ranges": "AwA="}
     assert decode(frame, LIMITS).about == "members"
@@ -160,7 +160,7 @@ def test_message_ids_are_unique_and_recognised_as_our_own() -> None:
     assert not Encoder(config(), Random(2), lambda: (WALL, 4)).is_own(ids[0])
 
 
-def test_a_join_decodes_to_our_record_row_and_roots() -> None:
+def test_encoded_join_contains_description_membership_entry_and_root_hashes() -> None:
     ours = row("0xme")
     frame = encoder().join(ME, ours, ROOTS, Greeting(), anew=False)
     assert decode(frame, LIMITS).body == Join(ME, encode_entry(ours), ROOTS, timestamp=WALL)
@@ -174,14 +174,14 @@ def test_a_join_decodes_to_our_record_row_and_roots() -> None:
     assert strict_json(replacing)["data"]["anew"] is True
 
 
-def test_a_heartbeat_for_legacy_nodes_has_one_hop() -> None:
+def test_legacy_heartbeat_has_ttl_of_one() -> None:
     frame = encoder().heartbeat()
     assert strict_json(frame)["ttl"] == 1
     assert strict_json(frame)["data"] == {"timestamp": WALL, "status": "active", "version": 4}
     assert decode(frame, LIMITS).body == Heartbeat(WALL)
 
 
-def test_a_long_peer_list_is_split_into_frames_under_the_limit() -> None:
+def test_long_peer_list_is_split_into_frames_under_size_limit() -> None:
     records = [
         PeerRecord(
             node_id=f"{number}",
@@ -198,7 +198,7 @@ def test_a_long_peer_list_is_split_into_frames_under_the_limit() -> None:
     assert named == [record.node_id for record in records]
 
 
-def test_many_rows_are_split_into_frames_under_the_limit() -> None:
+def test_many_membership_entries_are_split_into_frames_under_size_limit() -> None:
     texts = [encode_entry(row(f"{number}", until=5, verdict=1)) for number in range(600)]
     frames = list(rows(texts, 3, LIMITS))
     assert len(frames) > 1
@@ -208,12 +208,12 @@ def test_many_rows_are_split_into_frames_under_the_limit() -> None:
     assert [item for each in bodies for item in each.items] == texts
 
 
-def test_the_largest_round_has_less_than_three_hundred_bytes() -> None:
+def test_largest_gossip_round_frame_is_under_300_bytes() -> None:
     largest = Round(WALL, Root(10**7, "f" * 32), Root(10**5, "f" * 32))
     assert len(framed(largest)) < 300
 
 
-def test_many_entries_are_split_into_frames_under_the_limit() -> None:
+def test_many_entries_are_split_into_frames_under_size_limit() -> None:
     entries = [
         encode_entry(Entry(f"{number:04}", 1, b'"' + b"x" * 1_000 + b'"')) for number in range(600)
     ]
@@ -226,7 +226,7 @@ def test_many_entries_are_split_into_frames_under_the_limit() -> None:
     assert strict_json(next(encoder().sync(entries, None))).get("hops") is None
 
 
-def test_the_largest_entry_fits_a_frame_of_its_own() -> None:
+def test_largest_entry_fits_in_one_frame() -> None:
     largest = Entry(
         "\x01" * 512,
         MAX_VERSION,

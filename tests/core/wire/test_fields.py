@@ -1,4 +1,4 @@
-"""Lists of numbers packed into bytes."""
+"""Tests of packing lists of numbers into bytes."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -119,40 +119,46 @@ def test_a_founder_that_was_cut_off_for_an_hour_keeps_its_writes_and_catches_up(
     cluster.wait_for(lambda: cluster.visible("own", b"1"), within=20, every=1)
 
 
-def joined_by_a_fuller_stranger(after: float, seed: int = 1) -> Cluster:
-    cluster = Cluster(seed, 4, conditions=FAR)
+def small_cluster(age: float) -> Cluster:
+    """Return a cluster of three nodes that have shared one key for `age` seconds.
+
+    A fourth host, `n003`, has not started yet. Its store is complete and contains all of `KEYS`.
+    """
+    cluster = Cluster(1, 4, conditions=FAR)
     cluster.start("n000", "n001", "n002", apart=3.0)
     cluster.write("n000", "own", b"1")
-    cluster.run(after)
-    stranger = cluster.hosts["n003"]
-    stranger.disk.sync_status = SyncStatus()
+    cluster.run(age)
+    disk = cluster.hosts["n003"].disk
+    disk.sync_status = SyncStatus()
     for key in KEYS:
-        stranger.disk.upsert(Entry(key, EPOCH, b"1"))
-    stranger.start()
+        disk.upsert(Entry(key, EPOCH, b"1"))
     return cluster
 
 
 def test_no_joining_node_makes_an_established_one_unready() -> None:
-    cluster = joined_by_a_fuller_stranger(after=ESTABLISHED + 10)
+    cluster = small_cluster(age=ESTABLISHED + 10)
+    cluster.hosts["n003"].start()
     for _ in range(400):
         cluster.run(0.05)
         assert not any(host.node.catching_up for host in cluster.up)
     assert cluster.equal()
 
 
-def left_by_a_fuller_stranger(seed: int) -> Cluster:
-    cluster = joined_by_a_fuller_stranger(after=10, seed=seed)
-    cluster.wait_for(lambda: cluster.up[0].node.catching_up, within=5)
+def test_restarting_one_node_recovers_new_cluster_whose_only_sync_source_died() -> None:
+    cluster = small_cluster(age=10)
+    nodes, source = cluster.up, cluster.hosts["n003"]
+    # Keep the three nodes apart until all of them are downloading from the source. Otherwise, one
+    # could use another as a second source, and the cluster would recover without a restart.
+    cluster.partition(["n000"], ["n001", "n002"], reset=True)
+    cluster.partition(["n001"], ["n002"], reset=True)
+    source.config = replace(source.config, bootstrap=tuple(url_of(host.name) for host in nodes))
+    source.start()
+    cluster.wait_for(lambda: all(host.node.catching_up for host in nodes), within=5)
     cluster.run(1)
     cluster.kill("n003")
+    cluster.heal()
     cluster.run(CATCH_UP_TIMEOUT + 20)
-    return cluster
-
-
-def test_young_nodes_whose_fuller_stranger_died_go_on_when_one_of_them_restarts() -> None:
-    # They need no restart if one took another as its source before that had met the stranger.
-    clusters = map(left_by_a_fuller_stranger, range(20))
-    cluster = next(it for it in clusters if not all(host.node.ready for host in it.up))
+    assert len(cluster.links()) == 3
     assert [host.node.unready for host in cluster.up] == ["behind"] * 3
     cluster.kill("n001")
     cluster.restart("n001")

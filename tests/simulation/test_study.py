@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from io import StringIO
 from itertools import count
 from pathlib import Path
-from random import Random
 from xml.etree import ElementTree as ET
 
 import msgspec
@@ -16,7 +15,7 @@ from gossip.management.commands import simulategossip
 from gossip.sim.conditions import Conditions
 from gossip.sim.host import Host
 from gossip.sim.report import lines, picture
-from gossip.sim.study import ProgressCallback, Study, StudyPlan, _Run, study
+from gossip.sim.study import ProgressCallback, Study, StudyPlan, _Run, _Spreading, study
 
 SVG = "{http://www.w3.org/2000/svg}"
 STEADY = Conditions(latency=0.05, jitter=0.0)
@@ -116,22 +115,24 @@ def test_a_write_takes_several_hops_in_a_larger_cluster() -> None:
 CHURNED = StudyPlan(nodes=8, conditions=STEADY, quiet=60.0, churn=4.0, writes=1, kills=0)
 
 
-def hops_with_one_late_link(seed: int) -> dict[int, int]:
-    run = _Run(msgspec.structs.replace(SMALL, nodes=4, writes=1, seed=seed), quiet)
+def test_hop_count_uses_first_arrival_of_write_at_each_node() -> None:
+    run = _Run(msgspec.structs.replace(SMALL, nodes=3), quiet)
     run._form()
-    run._rng = Random(1)
-    writer, other, *_ = Random(1).sample(run._cluster.up, 4)
-    assert writer.process is not None
-    for end in writer.process.ends():
-        if end.peer.owner.name == other.name:
-            end.horizon = run._cluster.now + 10
-    run._write()
-    return run._study.hops
-
-
-def test_only_the_first_arrival_of_a_write_counts_for_its_hops() -> None:
-    # In about two runs of three, a round brings the write from another node before the writer does.
-    assert {0: 1, 1: 2, 2: 1} in map(hops_with_one_late_link, range(10))
+    cluster = run._cluster
+    ends = {(end.peer.owner.name, it.name): end for it in cluster.up for end in it.process.ends()}
+    write = _Spreading("study/0", cluster.now, cluster.up, [], {"n000": 0})
+    arrivals = [
+        ("n000", "n001"),
+        ("n001", "n002"),
+        # The remaining copies are duplicates. One took a shorter path, and two took longer paths.
+        ("n000", "n002"),
+        ("n002", "n001"),
+        ("n002", "n000"),
+    ]
+    with run._tracing({b"study/0": write}):
+        for sender, receiver in arrivals:
+            cluster.world.network.arrived(ends[sender, receiver], b'{"key":"study/0"}')
+    assert write.away == {"n000": 0, "n001": 1, "n002": 2}
 
 
 def test_lost_frames_do_not_count_as_copies() -> None:

@@ -6,10 +6,13 @@ import socket
 import ssl
 import threading
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 
+import httpx
 import pytest
 
 from gossipnode.client import AnswerLost, AsyncClient, BadRequest, Client, ClientError
+from gossipnode.client.connections import AsyncConnections, Connections
 from tests.client.servers import serving
 from tests.support.asked_node import url
 from tests.support.certificate import certified
@@ -21,6 +24,51 @@ PROMPTLY = 3.0
 @pytest.fixture(params=[Client, AsyncClient])
 def kind(request):
     return request.param
+
+
+@pytest.fixture
+def stream_is_idle(monkeypatch):
+    """Return a function that tells whether a client is waiting for more data on an event stream.
+
+    The test server sends only one event. A client that asks for a second chunk has therefore
+    handled that event, including any request that it makes in response.
+    """
+    idle = threading.Event()
+    iter_bytes, aiter_bytes = httpx.Response.iter_bytes, httpx.Response.aiter_bytes
+
+    def chunk_handled(response):
+        if response.headers.get("Content-Type") == "text/event-stream":
+            idle.set()
+
+    def observe(response):
+        for chunk in iter_bytes(response):
+            yield chunk
+            chunk_handled(response)
+
+    async def observe_async(response):
+        async with aclosing(aiter_bytes(response)) as chunks:
+            async for chunk in chunks:
+                yield chunk
+                chunk_handled(response)
+
+    monkeypatch.setattr(httpx.Response, "iter_bytes", observe)
+    monkeypatch.setattr(httpx.Response, "aiter_bytes", observe_async)
+    return idle.is_set
+
+
+@pytest.fixture
+def retry_is_pending(kind, monkeypatch):
+    """Return a function that tells whether a client has started to wait before a retry."""
+    pending = threading.Event()
+    connections = Connections if kind is Client else AsyncConnections
+    sleep = connections.sleep
+
+    def observe(self, seconds):
+        pending.set()
+        return sleep(self, seconds)
+
+    monkeypatch.setattr(connections, "sleep", observe)
+    return pending.is_set
 
 
 async def outcome_of_closing(client, begin, is_blocked):
@@ -55,8 +103,6 @@ async def outcome_of_closing(client, begin, is_blocked):
     else:
         task = asyncio.create_task(consume_async())
     await until(is_blocked, 10)
-    # Nothing shows when the consumer has read the response and is waiting again.
-    await asyncio.sleep(0.1)
     assert not outcome
     if isinstance(client, Client):
         client.close()
@@ -75,14 +121,17 @@ async def until(condition, seconds):
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
 @pytest.mark.parametrize(("method", "requests"), [("watch", 2), ("listen", 1)])
-async def test_close_ends_idle_stream(kind, scheme, method, requests, tmp_path, caplog):
+async def test_close_ends_idle_stream(
+    kind, scheme, method, requests, stream_is_idle, tmp_path, caplog
+):
     certificate = certified("localhost", tmp_path)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate)
     with serving(tls if scheme == "https" else None) as server:
         client = kind(server.url, tls=ssl.create_default_context(cafile=certificate))
         begin = getattr(client, method)
-        error = await outcome_of_closing(client, begin, lambda: len(server.requests) == requests)
+        error = await outcome_of_closing(client, begin, stream_is_idle)
+    assert len(server.requests) == requests
     assert (error, caplog.messages) == (None, [])
 
 
@@ -103,25 +152,29 @@ async def test_close_ends_watch_waiting_for_response_headers(kind, server, caplo
 async def test_close_ends_watch_during_tls_handshake(kind):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         client = kind(f"https://127.0.0.1:{silent.getsockname()[1]}")
-        accepted = asyncio.create_task(asyncio.to_thread(silent.accept))
+
+        def receive_client_hello():
+            connection, _ = silent.accept()
+            connection.recv(1)
+            return connection
+
+        received = asyncio.create_task(asyncio.to_thread(receive_client_hello))
         try:
-            assert await outcome_of_closing(client, client.watch, accepted.done) is None
+            assert await outcome_of_closing(client, client.watch, received.done) is None
         finally:
-            (await accepted)[0].close()
+            (await received).close()
 
 
-async def test_close_ends_watch_waiting_for_retry_after(kind, server):
+async def test_close_ends_watch_waiting_for_retry_after(kind, server, retry_is_pending):
     server.throttle(1, "50")
     client = kind(server.url)
-    assert await outcome_of_closing(client, client.watch, lambda: server.requests) is None
+    assert await outcome_of_closing(client, client.watch, retry_is_pending) is None
     assert len(server.requests) == 1
 
 
-async def test_close_makes_pending_wait_raise(kind, server):
+async def test_close_makes_pending_wait_raise(kind, server, stream_is_idle):
     client = kind(server.url)
-    error = await outcome_of_closing(
-        client, lambda: client.wait("k", newer_than=5), lambda: len(server.requests) == 2
-    )
+    error = await outcome_of_closing(client, lambda: client.wait("k", newer_than=5), stream_is_idle)
     assert repr(error) == "BadRequest('the client is closed')"
 
 

@@ -16,12 +16,12 @@ from gossip.runtime.instruments import Histogram, LayerCounts
 from tests.support.fake_port import FakePort
 from tests.support.process import ROOT
 
-OTHERWISE = {
+RENAMED_FIELDS = {
     **dict.fromkeys(("totalPeers", "activePeers", "suspectedPeers"), "gossip_members"),
     "lastGossipTime": "gossip_last_round_timestamp_seconds",
-    "answerTimeout": "gossip_answer_timeout_seconds",
 }
-"""Fields of the stats that have another name here."""
+"""Fields of `/gossip/stats` whose metric names can't be derived from the field names."""
+METRIC_SUFFIXES = ("", "_total", "_seconds", "_bytes", "_ratio")
 
 
 async def samples(client: httpx.AsyncClient) -> dict[tuple[str, str], float]:
@@ -46,14 +46,17 @@ async def test_every_counter_is_a_metric(client: httpx.AsyncClient, port: FakePo
         assert found[f"gossip_{name.removeprefix('gossip_')}_total", ""] == number
 
 
-async def test_every_field_of_the_stats_is_a_metric(
-    client: httpx.AsyncClient, port: FakePort
-) -> None:
+async def test_every_number_in_stats_has_metric(client: httpx.AsyncClient, port: FakePort) -> None:
     port.set_overview(stats=Stats(refused=Counter({"json": 1})))
     found = {name for name, _ in await samples(client)}
-    for field in (await client.get("/gossip/stats")).json()["stats"]:
+    for field, value in (await client.get("/gossip/stats")).json()["stats"].items():
+        if field not in RENAMED_FIELDS and isinstance(value, str | list | None):
+            continue
         name = "gossip_" + re.sub("([A-Z])", r"_\1", field).lower().removeprefix("gossip_")
-        assert {OTHERWISE.get(field, name), f"{name}_total"} & found, field
+        name = RENAMED_FIELDS.get(field, name)
+        assert any(name + suffix in found for suffix in METRIC_SUFFIXES), (
+            f"/gossip/stats has the field {field}. Add the metric {name} in gossip/api/metrics.py."
+        )
 
 
 async def test_the_metrics_count_members_keys_reasons_and_refusals(

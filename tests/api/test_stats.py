@@ -6,7 +6,8 @@ import httpx
 import msgspec
 from django.conf import settings
 
-from gossip.core.stats import Stats
+from gossip.core.stats import COUNTERS, Stats
+from gossip.utils.texts import camel_case
 from tests.support.fake_port import NOW, FakePort
 
 
@@ -36,14 +37,11 @@ async def test_the_stats_have_no_gossip_time_before_the_first_round(
 
 
 async def test_the_stats_include_every_counter(client: httpx.AsyncClient, port: FakePort) -> None:
-    names = [
-        name for name in Stats.__struct_fields__ if name not in {"last_gossip_time", "refused"}
-    ]
-    counted = msgspec.convert({name: 1000 + n for n, name in enumerate(names)}, Stats)
-    port.set_overview(stats=counted)
+    numbers = {name: number for number, name in enumerate(COUNTERS, 1000)}
+    port.set_overview(stats=msgspec.convert(numbers, Stats))
     reported = (await client.get("/gossip/stats")).json()["stats"]
-    numbers = {value for value in reported.values() if isinstance(value, int)}
-    assert numbers >= {*range(1000, 1000 + len(names))}
+    for name, number in numbers.items():
+        assert reported[camel_case(name)] == number
 
 
 async def test_the_stats_count_refusals_by_reason(

@@ -1,23 +1,28 @@
-"""Anti-entropy: compare a set with those of the peers, and pull what is missing.
+"""Anti-entropy: compare a replicated set with the peers' copies, and pull the missing entries.
 
-Theory of operation. Nodes send each other the root (a digest) of the set, in a `join` and in
-rounds. If the roots differ, the node with fewer entries pulls first, then prompts the other to
-pull. To pull, a node requests the peer's sketch, then the sketches of the large parts that differ,
-and then, page by page, the entries of the ranges that still differ. It names the elements that it
-has there, so that they are not sent. A node pulls from one peer at a time, so that a new node
-fetches the state once. The other peers are queued.
+Nodes send each other the set's root hash when they join and in every round. If the root hashes
+differ, the node with fewer entries pulls first, and then tells the other node to pull. A pull has
+three steps (`digests` defines the terms):
 
-Ranges come in the order of hashes. A store that takes a large set in that order rewrites its whole
-index again and again. So a node that lacks nearly all of a large set first *copies* it in the order
-of the keys. The pull that follows finds what the copy missed, and only that pull proves that
-nothing is missing.
+1. Request the peer's sketch, to find the parts of the set that differ.
+2. Request a finer sketch of each large part that differs.
+3. Request the entries in the ranges that still differ, page by page. Each request lists the
+   entries that this node already has, so that the peer leaves them out.
 
-The responding peer keeps no state between two frames. A lost frame costs a timeout, and the next
-round starts anew with what still differs. Entries that we refuse are sent again with each pull, so
-the more there were, the longer we wait before the next.
+A node pulls from one peer at a time and queues the others, so that a new node downloads the data
+only once.
 
-A request states the maximum size of its page (`room`). That size and the timeout adapt to the
-measured throughput. A page that arrives after its timeout is still merged.
+A pull receives entries in hash order, and inserting a large set in that order makes the database
+rewrite its index repeatedly. So a node that is missing nearly all of a large set first *copies* the
+set in key order. A normal pull follows, because only a pull can find what the copy missed and
+confirm that nothing is missing.
+
+The responding peer keeps no state between requests. If a frame is lost, the pull times out, and the
+next round starts a new pull for the remaining differences. The peer sends the entries that we
+reject again in every pull, so the more entries we reject, the longer we wait before the next pull.
+
+Each request includes the preferred size of the page (`room`). That size and the timeout adapt to
+the measured throughput. A page that arrives after its timeout is still merged.
 """
 
 from collections.abc import Callable, Generator, Iterator
@@ -46,48 +51,57 @@ from gossip.core.wire.messages import (
 )
 
 _LISTED_ELEMENTS = 6_000
-"""How many of our own elements one request lists. Further ranges wait for the next request. The
-limit is lower for a smaller page."""
+"""A page request stops adding ranges once it lists this many entries that we already have. The
+remaining ranges go into later requests. The limit shrinks with the requested page size.
+"""
 _LARGE = 100
-"""If a part has more elements than this, its sketch is shorter than a list of its elements."""
+"""For a part with more entries than this, request a finer sketch, because the sketch is smaller
+than a list of the part's entry hashes.
+"""
 MAX_FORWARDED_PAGE = 50
-"""The longest page whose entries are forwarded like new writes while no pushes arrive. A guess."""
+"""The entries of a pull that has only one page are forwarded like new writes if there are at most
+this many. See `_overtakes_pushes` for an exception. The number is a guess.
+"""
 _BACKOFF = 0.02
-"""Seconds that each refused entry delays the next pull from its peer."""
+"""Each entry that we reject delays the next pull from the same peer by this many seconds."""
 _MAX_BACKOFF = 60.0
 COPIED_FROM = 10_000
-"""A set of at least this size may be copied in key order. A smaller one gains nothing by that,
-because its index in the database has only a few pages."""
+"""The minimum number of entries for copying a set in key order. A smaller set doesn't benefit,
+because its database index has only a few pages.
+"""
 _NEARLY_ALL = 8
-"""A node copies a set that is this many times larger than its own, so few entries come twice."""
+"""A node copies a peer's set in key order only if that set is at least this many times larger than
+its own. A copy includes the entries that the node already has, so those must be few.
+"""
 _NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
-"""The ranges and the start in the request for a copy. They select nothing, so a peer of an earlier
-release, which knows no copies, responds with an empty page."""
+"""The `ranges` and `start` fields of a request for a copy in key order. They match no entries, so
+an older release that doesn't support such copies responds with an empty page.
+"""
 
 Request: TypeAlias = SketchRequest | PageRequest
 PullCallback: TypeAlias = Callable[[bool], None]
-"""Called when a pull ends, with whether the peer has sent all that we requested."""
+"""Called when a pull ends. The argument is True if the peer sent everything that we requested."""
 
 
 class _Pull(msgspec.Struct):
-    """A pull from one peer."""
+    """The state of one download of missing entries from a peer."""
 
     link: Link
     requests: Generator[Request, Any, bool]
     callbacks: list[PullCallback]
     began: float
     refused: int = 0
-    """Entries that the peer sent, and that we did not take although ours are older."""
+    """The number of received entries that we rejected, not counting those that were outdated."""
     request: Request | None = None
     """The outstanding request; None while a page is being merged."""
     requested_at: float = 0.0
-    """Monotonic seconds."""
+    """When the outstanding request was sent, in monotonic seconds."""
     size: int = 0
-    """Bytes of the request and of its response, estimated in advance."""
+    """The estimated total size of the outstanding request and its response, in bytes."""
 
 
 class AntiEntropy:
-    """Compares one set with those of the peers, and pulls what differs."""
+    """Compares one replicated set with the peers' copies, and pulls the entries that differ."""
 
     def __init__(self, context: Context, broadcaster: Broadcaster, slow_links: SlowLinks) -> None:
         self._context = context
@@ -95,29 +109,35 @@ class AntiEntropy:
         self.broadcaster = broadcaster
         self._state = broadcaster.state
         self.on_peer_root: Callable[[Link, Root], None] = lambda *_: None
-        """Called with every root that a peer sends."""
+        """Called with every root hash that a peer sends."""
         self._pull: _Pull | None = None
         self._waiting: dict[LinkId, list[PullCallback]] = {}
-        """Links to pull from, the next one first, each with the callers of `pull_from`."""
+        """The queue of connections to pull from, each with the callbacks passed to `pull_from`."""
         self._root_unsent = False
-        """A page was too long to be forwarded, so the peers must get our new root."""
+        """Whether we merged a page without forwarding it, and must send peers our new root hash."""
         self._copied: str | None = ""
-        """The last key of the copy, which any later pull continues; None once it has ended."""
+        """The last key received while copying the set in key order. A later pull resumes the copy
+        from this key. Empty before the copy begins, and None after it has ended.
+        """
 
-    # Roots
+    # Root hashes
 
     def _sync(self, link: Link) -> SyncState:
         return link.sync(self.broadcaster.name)
 
     def introduced(self, link: Link, theirs: Root) -> None:
-        """Handle the root in a `join`. Only the end that dialed compares it."""
+        """Record the root hash in a peer's `join`. If we opened the connection, also act on it."""
         if link.dialed is not None:
             self.on_root(link, theirs)
         else:
             self._record_root(link, theirs)
 
     def on_root(self, link: Link, theirs: Root, *, answer: bool = False) -> None:
-        """Compare a peer's root with ours. `answer`: pull even if the peer has fewer entries."""
+        """Compare a peer's root hash with ours, and arrange a pull if they differ.
+
+        If the peer has fewer entries, ask the peer to pull first. If `answer` is set, the peer has
+        said that it is our turn, so pull regardless of who has more.
+        """
         self._record_root(link, theirs)
         if not self._differs(link):
             return
@@ -128,7 +148,7 @@ class AntiEntropy:
             self._begin_next()
 
     def _record_root(self, link: Link, theirs: Root) -> None:
-        """Remember a peer's root, and how it compares with ours."""
+        """Record a peer's root hash, and track how long it has differed from ours."""
         sync, now, ours = self._sync(link), self._context.now.monotonic, self._state.root
         moved = sync.compared != (theirs.sum, ours.sum)
         sync.root, sync.compared, sync.compared_at = theirs, (theirs.sum, ours.sum), now
@@ -144,20 +164,23 @@ class AntiEntropy:
         return not (link.closing or theirs is None or theirs.equals(self._state.root))
 
     def send_root(self, link: Link) -> None:
-        """Send our root to this peer, so that it compares it with its own."""
+        """Send our root hash to a peer for comparison, unless we are pulling from that peer."""
         if self._pull is None or self._pull.link is not link:
             self.broadcaster.send_exchange(link, RootExchange(self._state.root))
 
     # Pulling
 
     def pull_from(self, link: Link, callback: PullCallback) -> None:
-        """Pull from this peer next, whatever its last root was."""
+        """Put this peer first in the pull queue, even if its last root hash was equal to ours."""
         callbacks = [*self._waiting.pop(link.id, []), callback]
         self._waiting = {link.id: callbacks} | self._waiting
         self._begin_next()
 
     def pull_once_from_all(self) -> bool:
-        """Pull from each peer that differs, unless we have before. Returns whether none is left."""
+        """Queue a pull from each peer whose set differs and that we have never fully pulled from.
+
+        Return True if there is no such peer.
+        """
         links = self._context.links.native()
         left = [link for link in links if not self._sync(link).pulled and self._differs(link)]
         if left and self._pull is None:
@@ -172,10 +195,11 @@ class AntiEntropy:
             callbacks, link = self._waiting.pop(link_id), self._context.links.get(link_id)
             if link is None:
                 _call(callbacks, complete=False)
-            # The pull before this one may have fetched all that this peer has.
+            # Compare again, because the previous pull may have fetched everything this peer has.
             elif callbacks or self._differs(link):
                 now = self._context.now.monotonic
-                # Nearly an interval: a peer's round may be early.
+                # Allow the next pull after slightly less than one interval, because the peer's next
+                # round may start early.
                 self._sync(link).pull_due = now + 0.9 * self._context.config.interval
                 self._context.stats.pulls += 1
                 self._pull = _Pull(link, self._requests(link), callbacks, now)
@@ -184,7 +208,8 @@ class AntiEntropy:
     def _requests(self, link: Link) -> Generator[Request, Any, bool]:
         """Yield the requests of a pull. Each `yield` returns the response.
 
-        Returns whether it has requested all ranges that differ.
+        The generator returns True if it requested all ranges that differ before running out of
+        time.
         """
         ends = self._context.now.monotonic + self._context.config.pull_longest
         sketch: Cells = yield SketchRequest()
@@ -211,7 +236,8 @@ class AntiEntropy:
                 ranges = [number for number in ranges if end_of(number) > int.from_bytes(start)]
                 continue
             if page.next:
-                # Pages that make no progress would keep us pulling for ever.
+                # The peer's `next` didn't advance. Skip these ranges, because following it would
+                # make the pull run forever.
                 self._context.refuse("pull-endless")
             start, ranges = b"", ranges[len(requested) :]
         return not ranges
@@ -219,7 +245,8 @@ class AntiEntropy:
     def _should_copy(self, theirs: Root) -> bool:
         """Whether to begin or continue copying the peer's whole set in key order.
 
-        A node copies only once, or it would fetch the entries that it refuses again and again.
+        A node copies the set only once. Otherwise, it would keep downloading the entries that it
+        rejects.
         """
         far_behind = theirs.n >= max(COPIED_FROM, _NEARLY_ALL * len(self._state))
         return self._copied is not None and (far_behind or bool(self._copied))
@@ -233,13 +260,13 @@ class AntiEntropy:
                 self._copied = None
 
     def _differing(self, parts: bytes, theirs: Cells) -> list[int]:
-        """The ranges in which the peer has entries, but not the same as we."""
+        """Return the ranges in which the peer has entries and its hash sum differs from ours."""
         ours = self._state.summary.sketch(parts)
         cells = zip(ranges_of(parts), ours, unpack(theirs.cells), strict=True)
         return [number for number, our_sum, their_sum in cells if their_sum not in {0, our_sum}]
 
     def _held(self, ranges: list[int], start: int, most: int) -> tuple[list[int], list[int]]:
-        """Choose the ranges for one request, and list the elements in them that we already have."""
+        """Choose the ranges for one request, and list the hashes of our own entries in them."""
         requested: list[int] = []
         held: list[int] = []
         for number in ranges:
@@ -276,7 +303,7 @@ class AntiEntropy:
             case _, EntryPage() if requested:
                 self._context.work(self._merge_page(link, response, [], only=False))
             case _:
-                # It belongs to an earlier request.
+                # Drop a response that we aren't waiting for, such as one to an earlier request.
                 self._context.refuse("answer-late")
 
     def _record_timing(self, link: Link, response: Cells | EntryPage) -> bool:
@@ -304,10 +331,14 @@ class AntiEntropy:
     def _merge_page(
         self, link: Link, page: EntryPage, taken: list[Entry], *, only: bool
     ) -> Iterator[None]:
-        """Merge a page, and append the accepted entries to `taken`. `only`: it is the only page."""
-        # Forward only a single page. When the halves of a split cluster meet again, each node
-        # finds the same entries, and would flood the others. They get the new root instead, and
-        # pull what they lack.
+        """Merge a page, and append the entries that weren't rejected to `taken`.
+
+        `only` is True if this is the only page of its pull.
+        """
+        # Don't forward the entries if the pull has more than one page. After a partition heals,
+        # every node downloads the same large set of entries, and forwarding them would flood the
+        # cluster with duplicates. Instead, send peers our new root hash so that they can request
+        # what they're missing.
         forward = only and (len(page.entries) <= MAX_FORWARDED_PAGE or self._overtakes_pushes())
         self._root_unsent = self._root_unsent or not forward
         entries, valid = Entries(map(bytes, page.entries), None if forward else 0), list[Entry]()
@@ -317,16 +348,18 @@ class AntiEntropy:
             self._sync(link).gained_at = self._context.now.monotonic
 
     def _overtakes_pushes(self) -> bool:
-        """Whether a page probably has writes whose pushes are still on their way to us.
+        """Return whether a pulled page probably contains writes whose pushes haven't arrived yet.
 
-        We will drop those pushes as duplicates. Unless we forward the page in their place, the
-        nodes behind us must pull too, and then the nodes behind them.
+        We will drop those pushes as duplicates, and won't forward them. So we must forward the page
+        instead. Otherwise, the nodes that receive pushes through us would have to pull too.
         """
         relayed = self.broadcaster.expects_relayed_pushes()
         return relayed and self.broadcaster.name == "data" and self._context.phase.caught_up
 
     def _end(self, pull: _Pull, *, complete: bool) -> None:
-        """End the pull: let the peer pull what it lacks, and begin with the next peer."""
+        """End the pull, tell the peer that it may now pull from us, and start the next queued
+        pull.
+        """
         self._pull = None
         sync, now = self._sync(pull.link), self._context.now.monotonic
         sync.pull_due = max(sync.pull_due, now + min(pull.refused * _BACKOFF, _MAX_BACKOFF))
@@ -341,7 +374,9 @@ class AntiEntropy:
         self._begin_next()
 
     def tick(self) -> None:
-        """Abort a pull that has timed out, and send all peers our root after a long page."""
+        """Abort a pull that has timed out, and announce our root hash if a page wasn't
+        forwarded.
+        """
         pull = self._pull
         if pull is not None and pull.request is not None and self._is_overdue(pull):
             self._context.refuse("pull-timeout")
@@ -352,7 +387,11 @@ class AntiEntropy:
                 self.send_root(link)
 
     def _is_overdue(self, pull: _Pull) -> bool:
-        """Whether the response takes twice as long as expected, or its sender has failed."""
+        """Return whether the outstanding request has timed out.
+
+        The timeout is `pull_timeout`. While the peer is responsive, it is extended to twice the
+        expected transfer time, up to `suspicion_timeout`.
+        """
         link, config = pull.link, self._context.config
         waited = self._context.now.monotonic - pull.requested_at
         needs = link.timing.throughput.needs(max(pull.size, link.timing.announced))
@@ -364,7 +403,7 @@ class AntiEntropy:
         return waited >= max(config.pull_timeout, timeout)
 
     def closed(self, link: Link) -> None:
-        """Forget a link that is gone."""
+        """Cancel the running and queued pulls for a connection that has closed."""
         self.broadcaster.closed(link)
         _call(self._waiting.pop(link.id, []), complete=False)
         if self._pull is not None and self._pull.link is link:
@@ -373,7 +412,7 @@ class AntiEntropy:
     # Responses to peers that pull
 
     def on_request(self, link: Link, request: Request) -> None:
-        """Respond to a peer that pulls from us, unless its link is blocked."""
+        """Respond to a peer's sketch or page request, unless sending to that peer is blocked."""
         if link.blocked_since is not None:
             self._context.refuse("answer-blocked")
             return
@@ -408,12 +447,12 @@ def _call(callbacks: list[PullCallback], *, complete: bool) -> None:
 
 
 def _width(parts: bytes) -> int:
-    """Bytes of the packed sketch of these parts."""
+    """Return the expected size in bytes of the sketch of these parts."""
     return WIDTH * len(ranges_of(parts))
 
 
 def _size_of(exchange: Request | Cells | EntryPage) -> int:
-    """Estimate the bytes of its frame. Base64 adds a third."""
+    """Estimate the size in bytes of an exchange's frame. Base64 makes a field a third larger."""
     match exchange:
         case EntryPage(entries):
             return sum(map(len, entries))
@@ -428,5 +467,5 @@ def _size_of(exchange: Request | Cells | EntryPage) -> int:
 def _size_of_response(request: Request, link: Link) -> int:
     if isinstance(request, SketchRequest):
         return _width(request.parts) * 4 // 3
-    # Earlier releases ignore the room.
+    # Older releases, which don't announce large frames, ignore `room` and send a full page.
     return request.room if link.timing.announces else PAGE

@@ -1,17 +1,20 @@
-"""Bootstrap: decides whether a node without the state may found a new cluster.
+"""Decides whether a node that doesn't have the cluster's data may bootstrap a new cluster.
 
-Theory of operation. A node that has met no peer with the state checks its bootstrap peers. The
-first row that matches decides:
+The code also calls this "founding" a cluster. A node that hasn't found a peer with the data checks
+its bootstrap peers. The first matching case applies:
 
-    one refuses us, or we refuse it    a cluster is there: do not found
-    its redirect leads nowhere         a cluster may be there: do not found (see `redirects`)
-    a peer is fetching                 it has found a cluster: wait for it
-    all are linked, and none waits     found, once we know that all members are new
-    some are silent                    be provisional, and found after `found_after`
+1. A bootstrap peer rejects this node, or this node rejects that peer. A cluster exists, so don't
+   bootstrap.
+2. A bootstrap peer redirects to a URL that doesn't work (see `redirects`). A cluster may exist, so
+   don't bootstrap.
+3. A peer is downloading the data. That peer has found a cluster, so wait.
+4. All bootstrap peers are connected, and no peer is waiting. Bootstrap as soon as we know that no
+   member has the data.
+5. Some bootstrap peers are silent. Become provisional, and bootstrap after `found_after`.
 
-A host name that resolves to several nodes counts as silent, since another node behind it may have
-the state. Each root says what its node waits for, so that no node founds a cluster while a peer
-must wait.
+A host name that resolves to several nodes counts as silent, because any of those nodes may have the
+data. Each node includes its reason for waiting in its root hash, so that no node bootstraps a
+cluster while one of its peers must wait.
 
 A bootstrap URL counts as connected only if it equals the `GOSSIP_PUBLIC_URL` of a peer or of this
 node. Any other URL counts as silent, so a new cluster that uses one never starts if
@@ -21,11 +24,13 @@ If a peer redirects this node to a URL that doesn't work, the node stays unready
 check reports the URL and the error. The peer counts as silent again 30 seconds after its last
 redirect.
 
-A root travels only one link, so it says nothing of a member that we cannot reach. A node that lacks
-only such links *offers* to found: it signs a hash of all active members into its record. It founds
-once each of them has made the same offer. Then none had the state or waited for anybody when it
-signed, and none had a peer outside this set, so no chain of links led to the state. A cluster of
-more than 64 nodes would need too many rows for that, so there a node checks only its peers.
+Root hashes aren't forwarded, so they reveal nothing about members that we can't connect to. If only
+such members prevent a decision, the node *offers* to bootstrap: it publishes a hash of the IDs of
+all active members in its signed descriptor. It bootstraps once all of those members have made the
+same offer. This is safe because, when each member signed its offer, it didn't have the data, wasn't
+waiting for another node, and had no peer outside this group. So no chain of connections led to the
+data. In a cluster of more than 64 nodes, offers would cause too many membership updates, so a node
+checks only its peers.
 """
 
 from collections.abc import Iterator
@@ -46,16 +51,19 @@ from gossip.core.replica.phases import Phase, Trigger
 from gossip.core.wire.fields import to_json
 
 SEARCH = 2.0
-"""Seconds before a node is provisional. Reads wait a little longer than this."""
+"""A new node becomes provisional after searching for this many seconds. A read of a missing key
+waits slightly longer than this.
+"""
 LONGEST_SEARCH = 10.0
-"""Seconds before a node is provisional while a node that it dialed has not said who it is. Legacy
-nodes never say so on that link."""
+"""Replaces `SEARCH` while a node that we connected to hasn't identified itself. A legacy node never
+identifies itself on a connection that we opened.
+"""
 STEP = 0.2
-"""Seconds between two steps of the search."""
+"""The interval in seconds at which `Bootstrap.step` is called."""
 
 
 class Bootstrap:
-    """The search of a node that has met no peer with the state."""
+    """Waits for a peer that has the cluster's data, and decides when to bootstrap instead."""
 
     def __init__(
         self,
@@ -71,27 +79,30 @@ class Bootstrap:
         self._reconnector = reconnector
         self._rows = rows
         self._silence = 0.0
-        """Seconds of silence, counted in steps, so that time spent suspended does not count."""
+        """How many seconds the search has gone without a result. This adds up steps instead of
+        reading the clock, so that time in which the process was suspended doesn't count.
+        """
 
     @property
     def _met_cluster(self) -> bool:
-        """Whether this store has a part of a cluster's state, and so knows that there is one."""
+        """Whether this node has been in contact with a cluster's data, so a cluster must exist."""
         return self._context.sync_status.contact is not None
 
     def waits_for(self) -> str:
-        """Why this node may not found a cluster yet: the value for `Root.waits`."""
+        """Return why this node may not bootstrap yet, as the value for `Root.waits`."""
         if self._dials.refusals():
             return REFUSED
         missed = self._met_cluster and self._table.any_silent()
         return SILENT if missed or self._dials.silent_bootstrap() else ""
 
     def step(self) -> Trigger:
-        """Take one step of the search. Call it every `STEP` seconds."""
+        """Check whether to keep waiting or to bootstrap. Call this every `STEP` seconds."""
         links = self._context.links
         roots = [root for link in links.native() if (root := link.sync("data").root) is not None]
         waits = {self.waits_for(), *(root.waits for root in roots)} - {""}
         fetching = any(root.stage is Stage.FETCHING for root in roots)
-        # Most clusters found within `SEARCH`, and so need no further rows.
+        # Make an offer only after `SEARCH` seconds. Most clusters have bootstrapped by then, and
+        # each offer costs a membership update.
         self.offer(willing=not (waits or fetching) and self._silence >= SEARCH)
         if REFUSED in waits or fetching:
             self._silence = 0.0
@@ -113,7 +124,7 @@ class Bootstrap:
         return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH else Trigger.SILENCE
 
     def offer(self, *, willing: bool) -> None:
-        """Make, update or withdraw our offer to found a cluster."""
+        """Publish, update or withdraw the offer to bootstrap (`founders`) in our descriptor."""
         context, founders = self._context, ""
         if willing and not (self._table.sparse or self._table.linked_to_all()):
             ids = [context.me.node_id, *(it.record.node_id for it in self._table.active())]
@@ -123,20 +134,22 @@ class Bootstrap:
             self._table.own.renew()
 
     def _all_are_new(self) -> bool:
-        """Whether no member has the state, given that no peer has it."""
+        """Return whether we know that no member has the data. Assumes that no peer has it."""
         table, ours = self._table, self._context.me.founders
         if table.sparse:
             return self._reconnector.knows_members()
         if any(it.heard_through for it in table.with_status(Status.SUSPECTED)):
-            # It may be alive behind a firewall, and about to refute that.
+            # A suspected member that we know only through other nodes may be alive behind a
+            # firewall, and about to refute the suspicion.
             return False
         if ours:
             return all(it.record.founders == ours for it in table.active())
-        # A peer with no more rows than we have may still know a member that we do not.
+        # Pull the membership set from every peer that differs. Even a peer that doesn't have more
+        # entries than we do may know a member that we don't.
         return self._reconnector.knows_members() and self._rows.pull_once_from_all()
 
     def reasons(self) -> Iterator[str]:
-        """The health reason of a node that searches."""
+        """Yield a health warning that explains why this node is still looking for the data."""
         if self._context.phase is Phase.REFUSED:
             refusals = [f"{url} ({cause})" for url, cause in self._dials.refusals()]
             where = abbreviate(refusals, str) or "a peer's bootstrap peer"

@@ -1,14 +1,18 @@
-"""Broadcast: pushes the new entries of a replicated set, the data or the members, to peers.
+"""Pushes the new entries of a replicated set to peers.
 
-Theory of operation. Both sets are maps of entries. So the same code receives entries, forwards new
-ones, and finds and repairs differences (`anti_entropy`). The owner of a set validates and merges
-each entry (`MergeEntry`). A new entry is forwarded at once, or waits a moment so that several
-travel together. A peer that sends the same entry in that time is left out. During a burst of writes
-a rate limit (`pacing`) makes that moment longer.
+There are two sets, the data and the membership set. Both are maps of entries, so they share the
+code that receives and forwards entries, and the code that repairs differences (`anti_entropy`).
+Each set supplies its own function to validate and merge an entry (`MergeEntry`).
 
-Members are a set of their own, not keys of the data, so that a suspicion does not start a repair of
-the data. New entries do not travel along spanning trees (Plumtree). Trees send fewer copies, but
-under packet loss they delay the slowest writes far more.
+A new entry is forwarded immediately, or after a short delay so that several entries share a frame.
+If a peer sends us the same entry during that delay, we don't forward the entry to that peer. During
+a burst of writes, a rate limit (`pacing`) makes the delay longer.
+
+Members are kept in a separate set, not as keys in the data, so that suspecting a member doesn't
+trigger anti-entropy on the data.
+
+We don't forward along spanning trees, as Plumtree does. Trees send fewer duplicates, but under
+packet loss they delay the slowest writes far more.
 """
 
 from collections import defaultdict
@@ -32,23 +36,29 @@ from gossip.core.wire.encoding import encode_entry, framed, rows
 from gossip.core.wire.messages import Entries, Exchange
 
 _Item = tuple[Entry, int, bytes]
-"""An entry, its hops and its text."""
+"""A queued entry, its remaining number of hops, and its encoded form."""
 
 _BYTES_PER_COST = 512
-"""Bytes of an entry that count as one more entry, so that a slice of long entries ends sooner. A
-guess."""
+"""For every this many bytes, an entry counts as one more entry towards the limit of a time slice,
+so that fewer large entries are merged without a pause. The number is a guess.
+"""
 PAGE = 116_000
-"""Bytes at which a page is full. Even if the last entry has the maximum size, with escapes that
-make its names six times as long, the page fits into a frame."""
+"""The size in bytes at which a page of entries is full. The page still fits into a frame if its
+last entry has the maximum size, and JSON escapes make that entry's key and origin six times longer.
+"""
 _SIGNATURE_COST = 10
-"""A signature is slow to check, so it counts as this many entries of a slice."""
+"""Signatures are slow to verify, so each counts as this many extra entries in a time slice."""
 _PUSHES_WITHIN = 3.0
-"""Seconds between two pushes of one stream of writes: more than `pacing` holds them back."""
+"""Pushes count as an ongoing stream if the last one arrived within this many seconds. This is
+longer than the longest delay in `pacing`.
+"""
 
 MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
-"""Reads one entry and merges it into the set, if it belongs there. Raises `EntryFault`.
+"""A function that decodes one entry, and merges it into the set if it is acceptable.
 
-Returns the entry, whether to forward it, and the text to forward (None: the usual encoding)."""
+It returns the entry, whether to forward the entry, and the bytes to forward (None for the normal
+encoding). It raises `EntryFault` if the entry is invalid.
+"""
 
 
 class PushBatch(msgspec.Struct):
@@ -57,7 +67,7 @@ class PushBatch(msgspec.Struct):
     links: tuple[LinkId, ...]
     hops: int
     entries: tuple[bytes, ...]
-    """Encoded."""
+    """The entries, encoded as JSON."""
 
 
 class _Waiting(msgspec.Struct):
@@ -69,10 +79,10 @@ class _Waiting(msgspec.Struct):
 
 
 class BroadcastQueue:
-    """The entries to push, by link and key: a newer version replaces the older one.
+    """The entries that are waiting to be pushed on each connection.
 
-    Links that wait for the same entries get the same frames, so that a write to all members is
-    encoded once.
+    A newer entry replaces a queued entry for the same key. Connections with identical queues share
+    the same frames, so that a write to all members is encoded only once.
     """
 
     def __init__(self, limits: Limits) -> None:
@@ -82,7 +92,7 @@ class BroadcastQueue:
     def add(
         self, entry: Entry, hops: int, links: Iterable[LinkId], text: bytes | None = None
     ) -> None:
-        """Queue an entry for these links. `text`: what to send instead of all its fields."""
+        """Queue an entry on these connections. If given, `text` replaces the normal encoding."""
         item = entry, hops, text or encode_entry(entry)
         for link in links:
             waiting = self._waiting[link]
@@ -92,7 +102,7 @@ class BroadcastQueue:
             waiting.bytes += len(item[2])
 
     def discard(self, link: LinkId, entry: Entry) -> None:
-        """Drop a queued entry, because the peer on this link has it already."""
+        """Drop the queued entry for this key, unless it is newer than the peer's `entry`."""
         waiting = self._waiting.get(link)
         if waiting is None or (item := waiting.entries.get(entry.key)) is None:
             return
@@ -109,7 +119,7 @@ class BroadcastQueue:
         )
 
     def overflows(self, link: LinkId) -> bool:
-        """Whether too much waits for this link."""
+        """Whether this connection's queue exceeds its limit on entries or on bytes."""
         return self.fullness(link) > 1
 
     def drop(self, link: LinkId) -> None:
@@ -117,11 +127,12 @@ class BroadcastQueue:
         self._waiting.pop(link, None)
 
     def take(self, writable: Iterable[LinkId]) -> Iterator[PushBatch]:
-        """Remove and return what waits for these links, in the order of their numbers."""
+        """Empty the queues of these connections, and yield their contents as batches."""
         groups: dict[tuple[int, ...], tuple[list[_Item], list[LinkId]]] = {}
         for link in sorted(link for link in writable if link in self._waiting):
             items = list(self._waiting.pop(link).entries.values())
-            # One `add` gives all its links the same item, so equal ids mean equal contents.
+            # `add` queues the same object on all of its connections, so comparing object identities
+            # is enough to find identical queues.
             groups.setdefault(tuple(map(id, items)), (items, []))[1].append(link)
         for items, links in groups.values():
             by_hops: dict[int, list[bytes]] = {}
@@ -144,10 +155,11 @@ class Broadcaster:
         forward_delay: float,
         members: MemberList,
     ) -> None:
-        """`name`: `data` or `members`, as in an exchange.
+        """Create an empty replicated set.
 
-        `slice_entries`: entries merged before other work may run. `forward_delay`: the longest wait
-        in seconds before a peer's entry is forwarded.
+        `name` is `data` or `members`, and identifies the set in the peer protocol. `slice_entries`
+        is the number of entries to merge before letting other work run. `forward_delay` is the
+        longest delay in seconds before a peer's entry is forwarded.
         """
         self.name = name
         self.state = StateMap()
@@ -167,7 +179,7 @@ class Broadcaster:
         """Bytes of the entries that were queued since the last flush. Older ones that wait for
         blocked links do not count."""
         self.on_new_entry: Callable[[Entry, Link], None] = lambda _entry, _link: None
-        """Called with each new entry of a peer, and its link."""
+        """Called with each new entry from a peer, and the connection on which it arrived."""
         self.grant: Callable[[Entry, Link], bool] = lambda _entry, _link: True
         """Called before an entry is pushed on a link. Returns whether the push is allowed."""
 
@@ -179,14 +191,14 @@ class Broadcaster:
         self._context.work(self.take(link, entries))
 
     def expects_relayed_pushes(self) -> bool:
-        """Whether a stream of pushes is arriving, and its writer may have no link to us."""
+        """Whether pushes arrived recently, and may come from a writer that isn't our peer."""
         lately = self._context.now.monotonic - self._pushed_at < _PUSHES_WITHIN
         return lately and not self._members.linked_to_all()
 
     def take(
         self, link: Link, entries: Entries, valid: list[Entry] | None = None
     ) -> Iterator[None]:
-        """Merge the entries of one frame in slices, and append the valid ones to `valid`."""
+        """Merge a frame's entries in time slices, and append the well-formed ones to `valid`."""
         budget = self._slice
         for text in entries.items:
             cost = 1 + len(text) // _BYTES_PER_COST
@@ -206,7 +218,8 @@ class Broadcaster:
             if self.name == "data" or fault.reason != "record":
                 self._context.reject(link, fault.reason, str(fault), fault.key)
             else:
-                # Nobody is to blame for a row that comes before its record (`row_delta`).
+                # A short-form membership entry can arrive before the descriptor that it refers to
+                # (see `row_delta`). That isn't the peer's fault, so only count it.
                 self._context.refuse(fault.reason)
             return None
         if new:
@@ -229,16 +242,18 @@ class Broadcaster:
             return
         self._context.stats.forwarded += len(others)
         if self._forward_delay:
-            # Meanwhile some of these peers may send the entry themselves.
+            # Wait before forwarding. Peers that send us the same entry during the delay don't need
+            # it from us.
             self._queue.add(entry, hops, [other.id for other in others], text)
             self._flush_in(self._forward_delay * self._context.rng.uniform(0.2, 1))
         else:
             self.push(entry, others, hops)
 
     def _onward_links(self, sender: Link) -> list[Link]:
-        """The links on which we forward a new entry: those that either end chose (`eager_links`).
+        """Return the connections on which to forward a new entry from `sender`.
 
-        An entry of a legacy node enters the gossip here, so all peers get it, like a write.
+        These are normally the eager links (see `eager_links`). An entry from a legacy node goes to
+        all native peers instead, like a local write, because they may have no other source.
         """
         return [
             link
@@ -257,7 +272,7 @@ class Broadcaster:
             self.latest = entry
 
     def unqueue(self, link: Link, entries: Iterable[Entry]) -> None:
-        """Do not push these entries on this link: they travel another way."""
+        """Remove these entries from a connection's push queue, because they are sent separately."""
         for entry in entries:
             self._queue.discard(link.id, entry)
 
@@ -270,7 +285,8 @@ class Broadcaster:
         if not self._unflushed:
             return
         wait = self.pacer.due - self._context.now.monotonic
-        # Once a frame is full, waiting saves no frames, and a later flush could overflow the links.
+        # Flush early if a whole frame is queued. Waiting wouldn't save any frames, and a larger
+        # flush later could overflow the connections.
         if wait <= 0 or self._unflushed >= self._context.config.limits.frame_sent:
             self.flush()
         else:
@@ -296,12 +312,16 @@ class Broadcaster:
             frames += len(batch.links)
             own = own or batch.hops == self._members.full_hops()
         if self._forward_delay:
-            # The delay already lets these entries share frames, so they cost nothing.
+            # Don't count these frames towards the rate limit, because the forwarding delay already
+            # batches the entries.
             frames, own = 0, False
         self.pacer.flushed(self._context.now.monotonic, frames, paced=self._members.paced, own=own)
 
     def _send_push(self, links: list[Link], batch: PushBatch) -> None:
-        """Send a single write as `gossip`, except to legacy peers: they may rely on `sync`."""
+        """Send a batch of entries, using a `gossip` frame for a single data entry.
+
+        Legacy peers always receive `sync` frames, because they may depend on that type.
+        """
         single = self.name == "data" and len(batch.entries) == 1
         if single and (native := [link for link in links if link.native]):
             frame = self._context.encoder.gossip(batch.entries[0], batch.hops)
@@ -311,7 +331,7 @@ class Broadcaster:
             self.send(links, batch.entries, batch.hops)
 
     def send(self, links: list[Link], entries: Iterable[bytes], hops: int | None = None) -> None:
-        """Send encoded entries now, in frames under the limit."""
+        """Send encoded entries immediately, split into frames that fit the size limit."""
         context = self._context
         if self.name == "data":
             frames = context.encoder.sync(entries, hops)
@@ -332,7 +352,7 @@ class Broadcaster:
         return member is not None and member.responsive
 
     def page(self, entries: Iterator[Entry], most: int, room: int = PAGE) -> list[bytes]:
-        """Take and encode the next entries: at most `most`, until they fill `room` bytes."""
+        """Encode up to `most` entries from the iterator, stopping once they fill `room` bytes."""
         page: list[bytes] = []
         for entry in islice(entries, most):
             text = encode_entry(entry)
@@ -343,6 +363,7 @@ class Broadcaster:
         return page
 
     def send_exchange(self, link: Link, exchange: Exchange) -> None:
-        """Send an exchange about this set."""
-        # Half a period covers a sketch, so a peer that pulls soon learns that we announce frames.
+        """Send a peer an exchange (a control message) that refers to this set."""
+        # The threshold of half a probe period is low enough that sketches are announced too. A peer
+        # that pulls from us therefore learns early that we announce large frames.
         send_announced(self._context, [link], framed(exchange, self.name), periods=0.5)

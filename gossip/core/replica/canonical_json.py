@@ -1,8 +1,8 @@
-"""Canonical JSON: values as a JavaScript peer would hold them.
+"""Canonical JSON: normalizes values to match how a JavaScript peer represents them.
 
-A value is sent and stored as compact JSON text. Each value enters through `normalise`. Its result
-survives JavaScript's parse and stringify unchanged, so that every node computes the same RFC 8785
-bytes and therefore the same hash.
+A value is sent and stored as compact JSON. Every incoming value passes through `normalise`, whose
+result keeps its meaning through `JSON.parse` and `JSON.stringify`. Every node therefore computes
+the same RFC 8785 encoding, and the same hash.
 
 JavaScript rounds an integer beyond 2^53, and keeps only the last of two members with one name. All
 nodes must hash the same value, so we do the same. `losses` finds these changes, so that the writer
@@ -27,9 +27,11 @@ _Held: TypeAlias = "int | float"
 _Written: TypeAlias = "int | float | msgspec.Raw"
 
 MAX_SAFE_INTEGER = 2**53 - 1
-"""JavaScript's Number.MAX_SAFE_INTEGER: beyond it an integer is a double."""
+"""JavaScript's `Number.MAX_SAFE_INTEGER`. Larger integers may be rounded to the nearest double."""
 _EXPONENT_FROM = 1e21
-"""Below it JavaScript writes all digits of an integer, from it on an exponent."""
+"""JavaScript writes numbers of this size and above with an exponent, and smaller integers in
+full.
+"""
 
 _STORED = Limits()
 
@@ -40,19 +42,21 @@ _encode_sorted = msgspec.json.Encoder(order="sorted").encode
 _BACKSLASH = ord("\\")
 _beyond_16_bits = re.compile(rb"[\xf0-\xf4]").search
 _DIGITS = bytes.maketrans(b"123456789", b"000000000")
-# Earlier versions wrote the shortest form, and stored `9007199254740992.0` and `1e18`.
+# Matches large numbers as older releases stored them, such as `9007199254740992.0` and `1e18`.
 _maybe_shortened = re.compile(rb"\d(?:\.0|e1[6-9]|e20)(?!\d)").search
-# An unterminated string matches up to the end of the text, so that each byte is read once.
+# Matches strings and brackets. An unterminated string matches up to the end of the input, so that
+# each byte is scanned only once.
 _brackets = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+(?:"|\\?\Z)|[\[\]{}]', re.DOTALL).finditer
 
 Reason: TypeAlias = Literal["rounded", "repeated_name"]
 
 _SHOWN: Final = 40
-"""Characters of a number or a name in a message."""
+"""The maximum number of characters of a number or an object key to quote in a warning."""
 _SAFE_DIGITS: Final = 15
-"""A double holds every integer of this length."""
+"""A double can represent every integer with this many digits exactly."""
 
-# Skips fractions, ids that are texts, and times in microseconds.
+# Matches integers that may exceed 2^53. It skips decimal fractions, IDs in strings, and timestamps
+# in microseconds.
 _has_large_integer = re.compile(rb'(?<![\d."])(?:9\d{15}|\d{17})').search
 
 
@@ -64,7 +68,7 @@ _decode_without_floats = msgspec.json.Decoder(float_hook=_refuse_float).decode
 
 
 def normalise(text: bytes, limits: Limits) -> bytes:
-    """Return the compact JSON text of the value that a JavaScript peer would hold.
+    """Return a value as compact JSON, with the changes that a JavaScript peer would make.
 
     Raises `EntryFault` with reason `depth`, `value-json` (malformed, NaN, lone surrogate, number
     out of range) or `value-size`.
@@ -76,7 +80,8 @@ def normalise(text: bytes, limits: Limits) -> bytes:
         raise EntryFault("depth", f"the value is nested deeper than {limits.depth}")
     compact = _with_safe_integers(text, _encode) or _encode(_with_numbers(parse(text), _written))
     if len(compact) > limits.value and _maybe_beyond_safe(compact):
-        # The zeros of numbers alone must not make a value too large: `[1e20,1e20,…]`.
+        # Writing large numbers in full must not push a value such as `[1e20,1e20,…]` over the size
+        # limit, so fall back to exponent notation.
         compact = _encode(_with_numbers(parse(text), _held))
     if len(compact) > limits.value:
         raise EntryFault("value-size", f"the value is larger than {limits.value} bytes")
@@ -84,19 +89,20 @@ def normalise(text: bytes, limits: Limits) -> bytes:
 
 
 def _trimmed(text: bytes) -> bytes:
-    """Return a copy without spare room. The result of msgspec may hold half as much again."""
+    """Return a copy without spare capacity. msgspec may allocate 50% more memory than it needs."""
     return bytes(memoryview(text))
 
 
 def _is_plain_string(text: bytes) -> bool:
-    """Whether this text, if it is valid JSON, is a string without escapes, and so is normal."""
+    """Whether this JSON, if valid, is a string without escapes, which needs no normalization."""
     return text[:1] == b'"' == text[-1:] and _BACKSLASH not in text
 
 
 def _with_safe_integers(text: bytes, encode: Callable[[JSON], bytes]) -> bytes | None:
-    """Encode a text anew if it is valid and all its numbers are safe integers; else return None.
+    """Re-encode JSON if it is valid and all its numbers are safe integers. Otherwise, return None.
 
-    msgspec writes those as JavaScript does, and needs no walk over the value.
+    This is a fast path. msgspec writes safe integers exactly as JavaScript does, so there is no
+    need to traverse the value in Python.
     """
     if _maybe_beyond_safe(text):
         return None
@@ -112,7 +118,7 @@ def _maybe_beyond_safe(text: bytes) -> bool:
 
 
 def respelled(stored: bytes) -> bytes:
-    """Return a stored value, perhaps of an earlier version, as `normalise` writes it today."""
+    """Rewrite large numbers that an older release stored, in the form that `normalise` uses now."""
     return normalise(stored, _STORED) if _maybe_shortened(stored) else stored
 
 
@@ -129,7 +135,8 @@ def canonical(text: bytes) -> bytes:
     """The RFC 8785 bytes of a normalised value."""
     if _is_plain_string(text):
         return text
-    # msgspec sorts names by code points and RFC 8785 by UTF-16, which differs beyond U+FFFF.
+    # msgspec sorts object keys by code point, and RFC 8785 sorts them by UTF-16 code unit. The two
+    # orders can differ if a key has a character above U+FFFF.
     same_order = b"\\u" not in text and (text.isascii() or not _beyond_16_bits(text))
     if same_order and (written := _with_safe_integers(text, _encode_sorted)):
         return written
@@ -140,7 +147,7 @@ def canonical(text: bytes) -> bytes:
 def depth_exceeds(text: bytes, limit: int) -> bool:
     """Whether arrays and objects in this text are nested deeper than `limit`.
 
-    Scans without recursion, and only a text with more than `limit` opening brackets.
+    The scan doesn't use recursion, and is skipped if there are at most `limit` opening brackets.
     """
     if text.count(b"[") + text.count(b"{") <= limit:
         return False
@@ -183,7 +190,7 @@ def _held(number: _Held) -> _Held:
 
 
 def _written(number: _Held) -> _Written:
-    """The same number, written as JavaScript does: `1000000000000000000`, not `1e18`."""
+    """Format a number as JavaScript does, for example `1000000000000000000` instead of `1e18`."""
     held = _held(number)
     if isinstance(held, float) and held.is_integer() and abs(held) < _EXPONENT_FROM:
         return msgspec.Raw(rfc8785.dumps(held))
@@ -191,16 +198,20 @@ def _written(number: _Held) -> _Written:
 
 
 class Loss(NamedTuple):
-    """One kind of change to a value. The message names its first case."""
+    """A way in which `normalise` loses information: rounding, or dropping a duplicate object key.
+
+    The message describes the first occurrence in the value.
+    """
 
     reason: Reason
     message: str
 
 
 def losses(given: bytes, normalised: bytes | None = None) -> list[Loss]:
-    """Return what a valid value loses, at most one item for each reason.
+    """Return the information that `normalise` loses from a valid value, one `Loss` per reason.
 
-    A caller that has the result of `normalise` spares us from parsing the text.
+    Pass the result of `normalise` as `normalised` if you have it, because that can avoid parsing
+    the value again.
     """
     if given == normalised or not (_may_round(given) or _may_repeat(given, normalised)):
         return []
@@ -229,7 +240,7 @@ def losses(given: bytes, normalised: bytes | None = None) -> list[Loss]:
 
 
 def is_rounded(digits: str) -> bool:
-    """Whether a reader gets another integer back. Some beyond 2^53 survive, such as 10^18."""
+    """Whether storing this integer changes it. Some integers above 2^53, such as 10^18, survive."""
     return len(digits) > _SAFE_DIGITS and _stored(digits) != Decimal(digits)
 
 
@@ -244,9 +255,10 @@ def _may_round(given: bytes) -> bool:
 
 
 def _may_repeat(given: bytes, normalised: bytes | None) -> bool:
-    """Whether an object may have a name twice.
+    """Return whether an object in this value may contain a duplicate key.
 
-    Parsing then drops a member, so the result has fewer colons. An escaped colon may hide that.
+    Parsing drops duplicates, so the re-encoded value has fewer colons. An escaped colon could hide
+    that difference, so it also counts as a possible duplicate.
     """
     colons = given.count(b":")
     if colons <= 1:

@@ -1,16 +1,17 @@
-"""Initial sync: a new node fetches the state before it reports any key as missing.
+"""Initial sync: a new node downloads the cluster's data before it reports any key as missing.
 
-Theory of operation. A store is *complete* once it has pulled from the complete peer with the most
-entries, and has written them to disk. The store keeps this mark across restarts. Every root says
-whether its store is complete; peers of earlier releases and legacy nodes count as complete.
-`phases` lists the states that a node goes through.
+A node is *complete* once it has pulled the data from the complete peer with the most entries, and
+has written that data to disk. It stays complete across restarts. Each root hash shows whether its
+sender is complete. Older releases and legacy nodes always count as complete. `phases` lists the
+states that a node goes through.
 
-A node that founds a cluster may be wrong: a cluster may exist and only be out of reach. So a
-*young* store, one that has spent less than `ESTABLISHED` among complete peers, catches up again
-when it meets one with more than twice as many entries. No wall clock decides which store is older.
-An established store stays ready whatever joins it.
+A node may bootstrap a cluster by mistake, because an existing cluster was unreachable. So a *young*
+node, which has spent less than `ESTABLISHED` seconds connected to complete peers, catches up again
+if it connects to a complete peer that has more than twice as many entries. This rule doesn't depend
+on the nodes' wall clocks. A node that is no longer young stays ready, no matter which peers join.
 
-A node whose fetch makes no progress for a minute serves what it has, says so, and keeps trying.
+If the download makes no progress for a minute, the node serves the data that it has, marks its
+responses as stale, and keeps trying.
 
 If the peer with the most entries fails during the download, the node continues with its other
 complete peers. It may then become ready with only their keys. If it has no other complete peer, it
@@ -43,35 +44,35 @@ from gossip.core.replica.sync_status import ESTABLISHED, SyncStatus
 from gossip.core.wire.messages import RootExchange
 
 CATCH_UP_TIMEOUT = 60.0
-"""Seconds without progress after which a node serves what it has."""
+"""After this many seconds without download progress, a node serves the data that it has."""
 COMPARE_TIMEOUT = 10.0
-"""Seconds after a restart for which `/readyz` waits for the first pull from a peer."""
+"""The maximum number of seconds that `/readyz` waits for the first pull after a restart."""
 _STORE_EVERY = 60
-"""Seconds between two stores of `SyncStatus.together`, the time spent among complete peers."""
+"""How often to save `SyncStatus.together`, the time connected to complete peers, in seconds."""
 _LEGACY_RETRY = 10.0
 """Seconds before we try again to read the state of a legacy node."""
 _PULLS = 2
-"""Pulls from one peer. The second fetches what was written while the first was under way."""
+"""The number of pulls from one peer. The second fetches the writes made during the first."""
 _FAILURES = 2
-"""Failed pulls after which we skip a source, provided that we have pulled from another."""
+"""Skip a peer after this many failed pulls, provided that we have finished with another peer."""
 
 
 class _Source(msgspec.Struct):
-    """A peer that was complete when we met it.
+    """A peer from which we can download the data, because it reported that it was complete.
 
-    It stays a source even if it begins to catch up itself. Otherwise two nodes that each lack some
-    of the other's entries would wait for each other.
+    The peer remains a source even if it starts to catch up again itself. Otherwise, two nodes that
+    are each missing some of the other's entries would wait for each other.
     """
 
     entries: int
     pulls: int = 0
     failures: int = 0
     failed_at: float = -inf
-    """Monotonic seconds."""
+    """When the last download from this peer failed, in monotonic seconds."""
 
 
 class CatchUp:
-    """Finds out whether this node has the state of its cluster, and fetches it if not."""
+    """Finds out whether this node has its cluster's data, and downloads the data if it doesn't."""
 
     def __init__(
         self,
@@ -84,7 +85,7 @@ class CatchUp:
         rows: AntiEntropy,
         read_legacy: Callable[[Link, PullCallback], None],
     ) -> None:
-        """`rows` pulls the members. `read_legacy` fetches the state of a legacy node."""
+        """`rows` syncs the membership set, and `read_legacy` downloads a legacy node's data."""
         self._context = context
         self._reconnector = reconnector
         self._dials = dials
@@ -96,18 +97,20 @@ class CatchUp:
         self._since = 0.0
         """Monotonic seconds when the fetch began, or when it last made progress."""
         self._alone_at = inf
-        """Monotonic seconds when a node that has forgotten its members is a cluster of its own."""
+        """When a node that has forgotten its members stops waiting for them and considers itself a
+        cluster of one, in monotonic seconds.
+        """
         self._together = 0
-        """See `SyncStatus`."""
+        """The seconds spent connected to complete peers. Saved as `SyncStatus.together`."""
         self._sources: dict[LinkId, _Source] = {}
-        """By link, since a peer may return without its disk."""
+        """Keyed by connection instead of node ID, because a peer may reconnect without its data."""
         self._pulling = False
-        """Whether a pull or a fetch of ours is under way."""
+        """Whether a download that this class started, from a native or legacy peer, is running."""
 
     def start(self) -> None:
-        """Search for the state, unless the store is complete.
+        """Start looking for a peer with the data or, if this node is complete, for missed writes.
 
-        A node without any peer to ask founds a cluster at once.
+        A new node that has no peers to ask bootstraps a cluster immediately.
         """
         context = self._context
         self._together = context.sync_status.together
@@ -121,14 +124,14 @@ class CatchUp:
             self._search()
 
     def store(self) -> None:
-        """Store the time among peers, so that a restart does not make the store young again."""
+        """Save the time spent with complete peers, so that it isn't reset by a restart."""
         context = self._context
         contact = context.sync_status.contact and context.now.wall
         context.remember(together=self._together, contact=contact)
 
     @property
     def stale(self) -> Mark | None:
-        """`provisional` or `behind`, unless this node has the state."""
+        """The reason why this node's responses may be stale, or None if it has all the data."""
         if self._replica.complete:
             return None
         return Mark.PROVISIONAL if self._context.sync_status.contact is None else Mark.BEHIND
@@ -144,7 +147,7 @@ class CatchUp:
     # The phase
 
     def _on(self, trigger: Trigger) -> None:
-        """Apply a trigger to the phase. If that changes, tell the store and the peers."""
+        """Apply a trigger to the phase, and update the stored status and the peers as needed."""
         context = self._context
         if (phase := TRANSITIONS[context.phase].get(trigger)) is None:
             return
@@ -156,13 +159,14 @@ class CatchUp:
         self._announce()
 
     def _announce(self) -> None:
-        """Send our root to the peers if the stage or the wait reason in it has changed."""
+        """Send our root hash to the peers if its `stage` or `waits` field has changed."""
         state, phase = self._state, self._context.phase
         stage, waits = phase.stage, ""
         if phase.searching:
             waits = self._bootstrap.waits_for()
         elif phase is Phase.STALLED:
-            # The cluster is there, so a peer that searches must not found one at once.
+            # We know that a cluster exists, so make searching peers wait instead of bootstrapping a
+            # new cluster immediately.
             waits = SILENT
         if self._replica.quota.has_shortfall:
             stage = Stage.FETCHING
@@ -172,7 +176,7 @@ class CatchUp:
                 self._anti_entropy.broadcaster.send_exchange(link, RootExchange(state.root))
 
     def _search(self) -> None:
-        """Take the next step of the search for the state. It has a timer of its own."""
+        """Check for a peer that has the data, and repeat every `STEP` seconds while searching."""
         if self._context.phase.searching:
             self._on(Trigger.SOURCE if self._context.links.legacy() else self._bootstrap.step())
             self._fetch()
@@ -180,7 +184,7 @@ class CatchUp:
             self._context.set_timer("search", STEP, self._search)
 
     def on_peer_root(self, link: Link, theirs: Root) -> None:
-        """Handle the root of a peer's data."""
+        """Handle a peer's root hash. If the peer is complete, we may start to download from it."""
         if theirs.stage is not Stage.COMPLETE:
             return
         sync = link.sync("data")
@@ -203,9 +207,11 @@ class CatchUp:
     def _poll_comparison(self, deadline: float) -> None:
         context = self._context
         responds = any(map(_is_complete, context.links.native()))
-        # Without room no pull can succeed, and an operator must be able to delete keys.
+        # Stop waiting if the quota has rejected entries. No pull can succeed then, and the node
+        # must become ready so that an operator can delete keys.
         hopeless = context.now.monotonic >= deadline or self._replica.quota.has_shortfall
-        # A node that has forgotten its members cannot dial them, so it waits for their dials.
+        # A node that has forgotten its members can't connect to them, so it waits for them to
+        # connect.
         expects_peer = self._reconnector.starting or context.sync_status.forgot_members
         if hopeless or not (responds or expects_peer):
             self._on(Trigger.COMPARED)
@@ -214,9 +220,10 @@ class CatchUp:
             self._compare()
 
     def _compare(self) -> None:
-        """Pull from a complete peer, even if the root in its `join` equals ours.
+        """After a restart, pull once from a complete peer, even if its root hash equals ours.
 
-        That root may be older than a write whose `copies=all` did not count us yet.
+        The root hash in the peer's `join` may predate a write with `copies=all` that didn't yet
+        wait for this node.
         """
         if self._context.phase is not Phase.COMPARING or self._pulling:
             return
@@ -237,8 +244,9 @@ class CatchUp:
         return self._context.phase in (Phase.FETCHING, Phase.STALLED)
 
     def _fetch(self) -> None:
-        """Fetch from the next source, or end if none has more for us."""
-        # If the status says complete, we have everything, though perhaps not on disk yet.
+        """Download from the next source, or finish if no source has more entries for us."""
+        # If the status is already complete, the download is over, although the entries may not be
+        # on disk yet.
         done = self._context.sync_status.complete
         if done or self._pulling or self._replica.quota.has_shortfall:
             return
@@ -252,7 +260,9 @@ class CatchUp:
         return list(filter(self._replica.broadcaster.is_responsive, self._context.links.best()))
 
     def _pull(self, links: list[Link]) -> None:
-        """Pull from the fullest source, and from those that still have more."""
+        """Pull from the source with the most entries, then from any that still have more than
+        us.
+        """
         sources = [(link, self._sources[link.id]) for link in links]
         wanted = [(link, source) for link, source in sources if source.pulls < _PULLS]
         if len(wanted) < len(sources):
@@ -263,13 +273,14 @@ class CatchUp:
         if not wanted:
             self._end()
             return
-        # Prefer a source that we have pulled from: during writes, the fullest one keeps changing.
+        # Prefer a source that we have already pulled from. While clients are writing, the source
+        # with the most entries keeps changing.
         link, source = max(wanted, key=lambda it: (-it[1].failures, it[1].pulls, it[1].entries))
         self._pulling = True
         self._anti_entropy.pull_from(link, partial(self._fetched, link, source))
 
     def _read(self, links: list[Link]) -> None:
-        """Read every legacy node that we know of, since each may have keys of its own."""
+        """Download from every known legacy node, because each may have keys that no other has."""
         sources = [(link, self._sources.setdefault(link.id, _Source(0))) for link in links]
         before = self._context.now.monotonic - _LEGACY_RETRY
         due = [(link, it) for link, it in sources if not it.pulls and it.failed_at <= before]
@@ -278,8 +289,8 @@ class CatchUp:
             self._read_legacy(due[0][0], partial(self._fetched, *due[0]))
             return
         read = [it.pulls > 0 for _, it in sources]
-        # After a stall, one readable node is enough. An unreadable one keeps its health reason,
-        # and is retried in turn with the other legacy nodes.
+        # Once the download has stalled, one readable legacy node is enough. The health check still
+        # reports the unreadable nodes, and regular polling retries them.
         stalled = self._context.phase is Phase.STALLED
         if any(read) and (stalled or (all(read) and not self._dials.untried())):
             self._end()
@@ -292,23 +303,30 @@ class CatchUp:
             self._on(Trigger.PROGRESS)
             self._fetch()
             return
-        # A pull on a slow link may run out of time although it makes progress.
+        # Count a failure only if no entries have arrived since the previous attempt failed. On a
+        # slow connection, a pull can run out of time although it is making progress.
         source.failures += link.sync("data").gained_at <= source.failed_at
         source.failed_at = self._context.now.monotonic
 
     def _end(self) -> None:
-        # Adopt the peers' floors only now, or the log would warn of every old key that we fetched.
+        # Adopt the peers' garbage collection watermarks only now. Otherwise, every old key in the
+        # download would be logged as a key that may have been deleted.
         for link in filter(_is_complete, self._context.links.native()):
             self._replica.tombstones.on_peer_root(link.data_root.floor)
         self._context.remember(complete=True)
 
     def stored(self, sync_status: SyncStatus) -> None:
-        """Note that a `SyncStatus` is durable, and with it all entries that came before."""
+        """Handle a `SyncStatus` reaching the disk, which means that all earlier entries have
+        too.
+        """
         if sync_status.complete and sync_status == self._context.sync_status:
             self._on(Trigger.STORED)
 
     def tick(self) -> None:
-        """Watch the fetch and the quota, and count the time among peers. Called once a second."""
+        """Continue the download, announce changes to our stage, and count the time with peers.
+
+        Called once a second.
+        """
         if self._is_fetching:
             self._check_progress()
             self._fetch()
@@ -333,7 +351,7 @@ class CatchUp:
         return any(not link.native or _is_complete(link) for link in self._responsive_links())
 
     def reasons(self) -> Iterator[str]:
-        """The health reason of a node that has not caught up."""
+        """Yield a health warning if this node hasn't caught up yet."""
         if self._context.phase.searching:
             yield from self._bootstrap.reasons()
         if not self._is_fetching:
@@ -350,5 +368,5 @@ class CatchUp:
 
 
 def _is_complete(link: Link) -> bool:
-    """Whether the last root of a native peer said that it has the state."""
+    """Whether a native peer's last root hash reported that its data is complete."""
     return link.data_root.stage is Stage.COMPLETE

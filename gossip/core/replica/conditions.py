@@ -1,8 +1,8 @@
 """Conditions of a local write: compare and set.
 
-Only this node checks them, against its own entry or a later write that waits for its commit. A
-concurrent write at another node may still win later. `holds` says whether the stored entry
-satisfies the condition at this wall time.
+Only this node checks a condition. It uses the key's current entry, or a later local write that is
+still waiting for its commit. A concurrent write on another node may still win afterwards. Each
+condition's `holds` method returns whether an entry meets the condition at the given Unix time.
 """
 
 from typing import TypeAlias

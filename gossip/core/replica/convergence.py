@@ -1,7 +1,8 @@
-"""Whether our data is the same as that of the peers, for health and the status page.
+"""Checks whether our data matches the peers' data, for the health check and the status page.
 
-While clients write, two roots are seldom equal, because some entries are always under way. So a
-difference counts only if nothing moves, or if our pulls keep failing to end it.
+While clients are writing, two root hashes are rarely equal, because some entries are always in
+transit. So a difference is reported only if neither node's data is changing, or if our pulls keep
+failing.
 """
 
 from collections.abc import Iterator
@@ -14,13 +15,15 @@ from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
 
 _IN_FLIGHT = 10.0
-"""Seconds for which data may differ because writes take time to arrive."""
+"""A difference that has lasted for fewer seconds than this is attributed to writes in transit."""
 LONG = 120.0
-"""Seconds after which health reports a difference. Anti-entropy has run twice by then."""
+"""The health check reports a difference after this many seconds. Anti-entropy has run at least
+twice by then.
+"""
 
 
 def same_data(context: Context, member: Member) -> bool | None:
-    """Whether a member has our entries, apart from those under way; None if that is unknown."""
+    """Return whether a member has our data, ignoring entries in transit, or None if unknown."""
     sync = _sync(context, member)
     if sync is None:
         return None
@@ -30,7 +33,7 @@ def same_data(context: Context, member: Member) -> bool | None:
 
 
 def reasons(context: Context, table: MemberList) -> Iterator[str]:
-    """The health reason about peers whose data has differed from ours for long."""
+    """Yield a health warning if any peer's data has differed from ours for `LONG` seconds."""
     members = filter(None, (table.get(link.peer or "") for link in context.links.native()))
     differing = [
         member.record.called
@@ -44,7 +47,9 @@ def reasons(context: Context, table: MemberList) -> Iterator[str]:
 
 
 def _sync(context: Context, member: Member) -> SyncState | None:
-    """What we know of the data of a responsive member."""
+    """Return the anti-entropy state for a member's data, if it responds and has sent a root
+    hash.
+    """
     links = [link for link in context.links.to(member.record.node_id) if link.native]
     sync = links[-1].sync("data") if links and member.responsive else None
     return None if sync is None or sync.root is None else sync

@@ -1,18 +1,20 @@
 """Write acknowledgements: a write can wait until other nodes have stored copies of it.
 
-Theory of operation. The write is committed here as always. Then each peer that can confirm gets the
-entries in `keep` frames, in place of the push. It merges them, commits what it now holds for these
-keys, and responds to each frame. So a peer that has a greater entry confirms too, and the readers
-of a peer that has confirmed see the write.
+The write is first committed on this node, as usual. Then, instead of the normal push, each peer
+that supports confirmation receives the entries in `keep` frames. The peer merges the entries,
+commits its current entries for those keys, and responds to each frame. A peer that already has a
+newer entry therefore confirms too. Once a peer has confirmed, its readers see the write or a newer
+one.
 
 A peer doesn't confirm a write if its disk is failing or its quota has no room for the write. Legacy
 nodes never confirm.
 
-The writer gets its reply when enough peers have confirmed, when no further response can come, or
-after five seconds. Nothing is rolled back: a write with too few copies spreads like any other.
+The client receives its reply when enough peers have confirmed, when no more responses can arrive,
+or after five seconds. Nothing is rolled back, so a write with too few copies still replicates
+normally.
 
-A write that changes nothing here, such as a repeated import, relies on the entry that we hold. That
-entry may be on no disk yet, so it is committed and copied in the place of a new one.
+A write that changes nothing on this node, such as a repeated import, depends on the key's existing
+entry. That entry may not be on any disk yet, so it is committed and copied instead of a new entry.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -39,9 +41,11 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_TTL, Entries, Keep, Kept
 
 COPIES_TIMEOUT = 5.0
-"""Seconds after its commit for which a write waits for its copies."""
+"""How many seconds a write waits for confirmations from peers after its local commit."""
 _REQUEST = 600
-"""Bytes that a request counts for besides its entries, so that empty ones are bounded too."""
+"""The bytes that each request adds towards the `copies_bytes` limit, in addition to its entries.
+This also limits the number of requests without entries.
+"""
 
 
 def confirms(table: MemberList, link: Link) -> bool:
@@ -55,21 +59,23 @@ def _weight(entries: Iterable[Entry]) -> int:
 
 
 class _PendingWrite(msgspec.Struct, kw_only=True):
-    """A batch that needs copies."""
+    """A batch of writes whose reply must wait until peers confirm that they have stored it."""
 
     request: RequestId
     results: tuple[Entry, ...]
     """The entries that the client receives in the reply."""
     copied: tuple[Entry, ...]
-    """The written entries, and those that we hold for the other keys of the batch."""
+    """The entries to copy: the new ones, and the existing ones for keys that didn't change."""
     wanted: int | set[str]
-    """A number of nodes; for `all`, the ids of the other members."""
+    """The required number of copies or, for `copies="all"`, the IDs of the other members."""
     due: float = 0.0
-    """Monotonic seconds."""
+    """When to stop waiting for confirmations, in monotonic seconds."""
     frames: dict[int, bytes] = {}
-    """By number."""
+    """The encoded `keep` frames, by frame number."""
     unconfirmed: dict[LinkId, set[int]] = {}
-    """The links that got the frames, each with the numbers that its peer has yet to confirm."""
+    """For each connection that was sent the frames, the frame numbers that are still
+    unconfirmed.
+    """
     stored: set[str] = set()
     """The peers that have confirmed all frames."""
     refused: set[str] = set()
@@ -82,12 +88,12 @@ class _PendingWrite(msgspec.Struct, kw_only=True):
 
 
 class CopyRequests:
-    """The writer's end: asks peers to store entries, and counts their confirmations."""
+    """Asks peers to store this node's writes, and counts their confirmations."""
 
     def __init__(
         self, context: Context, table: MemberList, replica: Replica, stale: Callable[[], str | None]
     ) -> None:
-        """`stale` says why this node may not know all members, if so."""
+        """`stale` returns the reason why this node's member list may be incomplete, or None."""
         self._context = context
         self._table = table
         self._broadcaster = replica.broadcaster
@@ -98,7 +104,7 @@ class CopyRequests:
         self._by_frame: dict[int, _PendingWrite] = {}
         self._numbers = count(1)
         self._bytes = 0
-        """The bytes of all writes that need copies, committed or not."""
+        """The total size in bytes of the writes that are waiting for a commit or for copies."""
         self._timer_set = False
 
     # Before the commit
@@ -123,7 +129,7 @@ class CopyRequests:
         return copied
 
     def _confirming_links(self) -> list[Link]:
-        """The links to the peers that can confirm."""
+        """Return the connections to the peers that support write confirmation."""
         return [link for link in self._context.links.native() if confirms(self._table, link)]
 
     def _require_count(self, wanted: int) -> int:
@@ -158,14 +164,14 @@ class CopyRequests:
         return Status.INACTIVE if member is None else member.status
 
     def _unchanged(self, event: WriteRequested, written: tuple[Entry, ...]) -> Iterator[Entry]:
-        """The entries that we hold for the keys that a batch leaves as they are."""
+        """Yield the existing entries for the keys in a batch that the batch doesn't change."""
         changed = {entry.key for entry in written}
         for key in (write.key for write in event.writes if write.key not in changed):
             if (held := self._broadcaster.state.get(key)) is not None:
                 yield held
 
     def failed(self, request: RequestId) -> None:
-        """Forget a batch that was not stored here."""
+        """Forget a batch whose local commit failed."""
         if (write := self._committing.pop(request, None)) is not None:
             self._bytes -= _weight(write.copied)
 
@@ -187,14 +193,14 @@ class CopyRequests:
         return True
 
     def _pages(self, entries: tuple[Entry, ...]) -> Iterator[list[bytes]]:
-        """Cut entries into at least one page: each peer needs a frame to confirm."""
+        """Split entries into pages. Always yield one, because peers need a frame to confirm."""
         rest, most = iter(entries), self._context.config.limits.slice_entries
         yield self._broadcaster.page(rest, most)
         while page := self._broadcaster.page(rest, most):
             yield page
 
     def _advance(self, write: _PendingWrite, confirming: list[Link]) -> None:
-        """Send the frames to the peers that lack them, or reply if there is nothing to wait for."""
+        """Send the frames to peers that haven't had them yet, or reply if the wait is over."""
         if not isinstance(write.wanted, int):
             # A member that has left gracefully serves no reads, so it needs no copy.
             write.wanted = {it for it in write.wanted if self._status(it) is not Status.INACTIVE}
@@ -211,14 +217,17 @@ class CopyRequests:
             send_announced(self._context, new, frame, periods=1)
 
     def links_changed(self) -> None:
-        """Continue after a link has closed or drained. Another link to its peer may take over."""
+        """Recheck the waiting writes after a connection has closed or become writable again.
+
+        If a peer has another connection, its frames are sent again on that connection.
+        """
         if self._waiting:
             confirming = self._confirming_links()
             for write in list(self._waiting.values()):
                 self._advance(write, confirming)
 
     def on_response(self, link: Link, response: Kept) -> None:
-        """Count the response to one frame. It is normal for some to arrive after our reply."""
+        """Record a peer's response to one frame. Responses after the client's reply are ignored."""
         write = self._by_frame.get(response.n)
         if write is None or (numbers := write.unconfirmed.get(link.id)) is None:
             return
@@ -230,7 +239,7 @@ class CopyRequests:
         self._advance(write, self._confirming_links())
 
     def stop(self) -> None:
-        """Reply to all writers that wait."""
+        """Reply to all clients that are still waiting for copies, because the node is stopping."""
         for write in list(self._waiting.values()):
             self._end(write, "the node is stopping")
 
@@ -248,7 +257,7 @@ class CopyRequests:
         self._set_timer()
 
     def _end(self, write: _PendingWrite, why: str) -> None:
-        """Reply to the writer. `why` explains too few copies."""
+        """Reply to the client. `why` is included in the reply if there are too few copies."""
         del self._waiting[write.request]
         for number in write.frames:
             del self._by_frame[number]
@@ -273,18 +282,18 @@ class CopyRequests:
 
 
 class CopyResponder:
-    """The peer's end: stores the entries of a `keep` at once, and says whether it has."""
+    """Commits the entries in a peer's `keep` frame immediately, and reports whether that worked."""
 
     def __init__(self, context: Context, broadcaster: Broadcaster) -> None:
         self._context = context
         self._broadcaster = broadcaster
         self._commits: dict[RequestId, tuple[Link, int, int]] = {}
-        """For each commit under way: the link, the number of its frame, and its bytes."""
+        """For each running commit: the connection, the frame number, and the size in bytes."""
         self._requests = count(-1, -1)
         self._bytes = 0
 
     def on_request(self, link: Link, keep: Keep) -> None:
-        """Merge the entries like pushed ones, then commit what we hold for their keys."""
+        """Merge the entries like a normal push, then commit our current entries for their keys."""
         self._context.work(self._keep(link, keep))
 
     def _keep(self, link: Link, keep: Keep) -> Iterator[None]:
@@ -305,7 +314,7 @@ class CopyResponder:
             self._context.emit(Commit(request, held))
 
     def ended(self, requests: Iterable[RequestId], *, stored: bool) -> None:
-        """Respond to the peers whose commits are among these."""
+        """Send `kept` for each of these finished commits that a peer requested."""
         for request in requests:
             if request in self._commits:
                 link, number, weight = self._commits.pop(request)

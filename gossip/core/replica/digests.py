@@ -1,15 +1,17 @@
-"""Digests of a set for anti-entropy: a shallow hash tree that is updated as the set changes.
+"""The hashes that anti-entropy compares: a shallow hash tree that is updated incrementally.
 
-A root shows whether two sets are equal. If they are not, the sketch shows which parts differ: it
-has one cell for each of 256 parts, the sum over the entries there. The first byte of the key's hash
-is the number of the part, so all versions of a key are in the same one. An *element* identifies an
-entry in 64 bits: 16 of the hash of the key, then 48 of its own hash.
+- The *root* (root hash) shows whether two sets are equal.
+- A set is divided into 256 *parts* by the first byte of each key's hash. All versions of a key are
+  therefore in the same part.
+- The *sketch* (set digest) shows which parts differ. It has one *cell* for each part, which is the
+  sum of the hashes of that part's entries. A large part also has a finer sketch of 32 cells.
+- An *element* is a 64-bit ID for an entry: 16 bits of the key's hash, followed by 48 bits of the
+  entry's hash.
+- A *range* is either a whole part, or one cell of a part's finer sketch. It is encoded in two
+  bytes. The first is the part number. The second is 0 for the whole part, or the cell's index + 1.
 
-A large part has its own sketch of 32 cells. So a *range* is either a whole part or one cell of it.
-It is a number of 16 bits: the part, then 0 for all of it, or the position of the cell plus 1.
-
-Rateless sketches (Yang, Gilad, Alizadeh, 2024) find single differences with fewer bytes, but
-need much more code, and more processor time for a large set.
+Rateless sketches (Yang, Gilad, Alizadeh, 2024) find single differences with fewer bytes, but need
+much more code, and more processor time for a large set.
 """
 
 import struct
@@ -23,46 +25,52 @@ from msgspec import Meta
 from gossip.core.replica.entries import MAX_VERSION, OF_ENTRY, OF_KEY, Entry
 
 MODULUS = 2**128
-"""Modulus of the sum, so wide that 2^64 hashes of 64 bits cannot wrap."""
+"""The modulus of the root hash's sum. It is so large that 2^64 hashes of 64 bits can't overflow."""
 Count = Annotated[int, Meta(ge=0, le=MAX_VERSION)]
 SILENT, REFUSED = "silent", "refused"
 """The values of `Root.waits`."""
 
 PARTS = 256
 CELLS = 32
-"""Cells in the sketch of a part."""
+"""The number of hash sums (cells) in the finer sketch of one part."""
 _PART = 2**56
-"""The number of possible elements in a part; `_RANGE` is the same for one cell of its sketch."""
+"""The number of possible element values in one part. `_RANGE` is the number in one cell."""
 _RANGE = _PART // CELLS
 _CELL = 2**64 - 1
 _WIDTH = 8
-"""Bytes of an element."""
+"""The size of an element (an entry's 64-bit ID) in bytes."""
 _OWN = slice(OF_ENTRY.stop - 6, OF_ENTRY.stop)
 
 
 class Stage(StrEnum):
-    """How far a node is in fetching the state of its cluster (`phases`)."""
+    """The progress of a node's initial sync, as reported to its peers. See `phases`."""
 
     COMPLETE = "complete"
     FETCHING = "fetching"
     SEARCHING = "searching"
-    """It has no peer from which it can fetch."""
+    """The node has no peer from which it can download the data."""
 
 
 class Root(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The number of entries in a set, and the sum of their hashes. Equal roots mean equal sets."""
+    """A root hash: the number of entries in a set and the sum of their hashes.
+
+    Two sets with equal root hashes are equal. The remaining fields report the sender's status, and
+    aren't compared.
+    """
 
     n: Count
     sum: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,32}\Z")]
-    """In hexadecimal digits."""
+    """The sum of the entry hashes, in hexadecimal."""
     floor: Count = 0
-    """Old tombstones up to this time were dropped, and are no longer part of the set."""
+    """The tombstone garbage collection watermark, as Unix time in milliseconds. Tombstones up to
+    this time have been discarded, and are no longer part of the set.
+    """
     stage: Stage = Stage.COMPLETE
     waits: Annotated[str, Meta(max_length=16)] = ""
-    """Why a searching node may not found a cluster yet (see `bootstrap`)."""
+    """Why the sender may not bootstrap a cluster yet, or an empty string. See `bootstrap`."""
 
     def equals(self, other: "Root") -> bool:
-        """Whether both sets are equal, whatever else their nodes say."""
+        """Whether the two sets are equal. This ignores `floor`, `stage` and `waits`."""
         return self.n == other.n and self.sum == other.sum
 
 
@@ -76,32 +84,34 @@ def _packed(hashes: bytes) -> bytes:
 
 
 def ranges_of(parts: bytes) -> list[int]:
-    """Return the range of each cell of a sketch: of the whole set, or of these parts of it."""
+    """Return the range number of each cell in the sketch of `parts`, or of the whole set."""
     if not parts:
         return [part << 8 for part in range(PARTS)]
     return [part << 8 | place + 1 for part in parts for place in range(CELLS)]
 
 
 def end_of(number: int) -> int:
-    """The first element after a range."""
+    """Return the exclusive upper bound of the elements in the range with this number."""
     part, place = divmod(number, 256)
     return part * _PART + (place * _RANGE or _PART)
 
 
 class Summary:
-    """Sum, sketch and elements of one set."""
+    """Maintains the hashes that are needed to compare one set with a peer's copy."""
 
     def __init__(self) -> None:
         self.count = 0
         """The number of entries."""
         self._sums = [0] * PARTS
         self._packed = [bytearray() for _ in range(PARTS)]
-        """The elements of each part, in any order. A dictionary takes five times the memory."""
+        """The unsorted elements of each part, packed as bytes. A dict needs five times the
+        memory.
+        """
         self._keys: list[list[str]] = [[] for _ in range(PARTS)]
-        """The key of each element, in the same order."""
+        """The key of each element, in the same order as in `_packed`."""
 
     def add(self, entries: Iterable[Entry]) -> None:
-        """Count entries whose keys have none here."""
+        """Add entries to the summary. Any previous entries for their keys must be removed first."""
         for entry in entries:
             hashes = entry.hashes()
             part = hashes[0]
@@ -111,13 +121,14 @@ class Summary:
             self.count += 1
 
     def remove(self, entries: Iterable[Entry]) -> None:
-        """Stop counting entries that were added."""
+        """Remove entries that were previously added to the summary."""
         for entry in entries:
             element = _packed(entry.hashes())
             part = element[0]
             packed, keys = self._packed[part], self._keys[part]
             start = packed.index(element)
-            # These bytes may also span two elements, or be the element of another key.
+            # Keep searching until the key matches. The same bytes could also occur across two
+            # neighboring elements, or as the element of another key.
             while keys[start // _WIDTH] != entry.key:
                 start = packed.index(element, start + 1)
             del packed[start : start + _WIDTH], keys[start // _WIDTH]
@@ -137,7 +148,7 @@ class Summary:
         return len(self._keys[part])
 
     def sketch(self, parts: bytes = b"") -> list[int]:
-        """The sketch: for each range of `ranges_of(parts)` a sum in 64 bits."""
+        """Return the sketch, which has one 64-bit hash sum for each range in `ranges_of(parts)`."""
         if not parts:
             return [total & _CELL for total in self._sums]
         sums = [0] * (len(parts) * CELLS)
@@ -147,7 +158,7 @@ class Summary:
         return [total & _CELL for total in sums]
 
     def elements(self, ranges: Iterable[int], start: int = 0) -> Iterator[tuple[int, str]]:
-        """The elements of these ranges from `start` on, in order, each with its key."""
+        """Yield sorted (element, key) pairs for these ranges, skipping elements below `start`."""
         for number in sorted(set(ranges)):
             end = end_of(number)
             if end > start:

@@ -1,13 +1,13 @@
-"""Hand-over: a stopping node has a peer store its entries, since its disk may never come back.
+"""Handover: before a node stops, it asks a peer to store its entries, in case its disk is lost.
 
-Theory of operation. The node sends its root to a few peers and says that it is leaving. Each pulls
-at once, waits until its store has all that it holds in memory, and confirms. The first confirmation
-is enough. Equal roots spare the pull, but not the confirmation: a root does not show what is on
-disk.
+The node sends its root hash to a few peers, with a flag that means that it is leaving. Each of
+these peers immediately pulls the missing entries, waits until all of its own data is on disk, and
+confirms. One confirmation is enough. If the root hashes are equal, the peer skips the pull but must
+still confirm, because a root hash doesn't show what is on disk.
 
-A peer that is still catching up may confirm too, since its disk then has all our entries. A peer of
-an earlier release can only show that it has received them. The node prefers the others, and warns
-the operator if it gets nothing better.
+A peer that is still catching up may confirm too, because its disk then has all our entries. A peer
+that runs an older release can only report that it has received the entries. The node therefore
+prefers newer peers, and warns the operator if none of them confirms.
 """
 
 from functools import partial
@@ -27,13 +27,15 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.wire.messages import Pulled, RootExchange
 
 HANDOVER_TIMEOUT = 1.0
-"""Seconds that a hand-over may take. A whole stop may take five."""
+"""The time limit for a handover in seconds. The whole shutdown may take five seconds."""
 _FANOUT = 3
-"""Peers that are asked at a time: one may be frozen, or busy with another pull."""
+"""How many peers to ask at a time. Any one of them may be frozen, or busy with another pull."""
 
 
 class Handover:
-    """Both ends of a hand-over."""
+    """Hands over this node's entries at shutdown, and stores the entries of peers that shut
+    down.
+    """
 
     def __init__(self, context: Context, table: MemberList, anti_entropy: AntiEntropy) -> None:
         self._context = context
@@ -50,14 +52,17 @@ class Handover:
         self._peer_lost = False
         """Whether a peer that we asked went away without leaving gracefully."""
         self._had_peer = False
-        """Whether a link to a peer has closed in this run."""
+        """Whether a peer has disconnected or announced its shutdown since this node started."""
         self._storing: list[Link] = []
-        """The links of leaving peers whose entries wait for our store."""
+        """The connections to leaving peers that we will confirm to once our data is on disk."""
 
     # The node that leaves
 
     def begin(self) -> None:
-        """Ask the peers that need least time to store the rest. `HandedOver` follows."""
+        """Start the handover with the peers that are likely to finish first.
+
+        `HandedOver` is emitted when the handover has succeeded or failed.
+        """
         self._leaving = True
         self._broadcaster.flush()
         ours = self._broadcaster.state.root
@@ -73,7 +78,9 @@ class Handover:
         return [link for link in self._context.links.native() if not link.leaves]
 
     def _request(self) -> None:
-        """Ask more peers if too few are asked, or end if no useful response can come."""
+        """Ask more peers until `_FANOUT` are pending, or finish if no useful response can
+        arrive.
+        """
         links = [link for link in self._staying() if link.id not in self._tried]
         if self._received:
             links = [link for link in links if confirms(self._table, link)]
@@ -100,7 +107,7 @@ class Handover:
         member_silent = self._table.any_silent()
         # Members that left gracefully before this run may be back, behind a partition.
         no_peer_reached = bool(context.config.bootstrap) and not (self._had_peer or links.best())
-        # A store that is not complete may never have met its cluster.
+        # A node that hasn't caught up may never have been in contact with its cluster.
         not_caught_up = not context.sync_status.complete
         return (
             self._peer_lost or member_unlinked or member_silent or no_peer_reached or not_caught_up
@@ -111,7 +118,7 @@ class Handover:
         return silent, not confirms(self._table, link), root.stage is not Stage.COMPLETE, -root.n
 
     def on_response(self, link: Link, response: Pulled) -> None:
-        """Note that a peer has all our entries."""
+        """Handle a peer's report that it has received, and possibly stored, all our entries."""
         if self._pending.pop(link.id, None) is None:
             return
         if response.stored:
@@ -121,7 +128,7 @@ class Handover:
             self._request()
 
     def gone(self, link: Link) -> None:
-        """Wait no longer for the peer on this link."""
+        """Stop waiting for a peer that has disconnected or is shutting down, and ask another."""
         self._had_peer = self._had_peer or link.joined
         if self._pending.pop(link.id, None) is not None:
             member = self._table.get(link.peer or "")
@@ -149,7 +156,7 @@ class Handover:
     # The peer that stays
 
     def on_request(self, link: Link, theirs: Root) -> None:
-        """Fetch and store the rest from a peer that leaves, unless we leave too."""
+        """Pull and store the missing entries from a leaving peer, unless we are leaving too."""
         known, link.leaves = link.leaves, True
         self.gone(link)
         if self._leaving or known:
@@ -160,20 +167,23 @@ class Handover:
             self._anti_entropy.pull_from(link, partial(self._fetched, link))
 
     def _fetched(self, link: Link, complete: bool) -> None:
-        # A pull also fails if we have refused entries, as for the quota.
+        # Don't confirm if we rejected any entries, for example because of the quota.
         if complete and link.sync("data").failing_since is None:
             self._store(link)
 
     def _store(self, link: Link) -> None:
-        """Flush the store, which writes a `SyncStatus` after all queued entries."""
+        """Save the `SyncStatus`, which flushes the database because queued entries are saved
+        first.
+        """
         context = self._context
         self._storing = [*(each for each in self._storing if not each.closing), link]
-        # A new object, so that the event for an earlier, equal status is not mistaken for ours.
+        # Make a new object, because `stored` compares by identity to tell this flush from an
+        # earlier flush of an equal status.
         context.sync_status = msgspec.structs.replace(context.sync_status)
         context.emit(StoreSyncStatus(context.sync_status))
 
     def stored(self, sync_status: SyncStatus) -> None:
-        """Confirm to the peers that leave, once the latest `SyncStatus` is durable."""
+        """Confirm the handover to the leaving peers, once the latest `SyncStatus` is on disk."""
         if sync_status is self._context.sync_status and not self._leaving:
             links, self._storing = self._storing, []
             for link in links:

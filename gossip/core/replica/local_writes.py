@@ -1,13 +1,14 @@
 """The writes of this node's clients.
 
-Theory of operation. A request is a batch of writes; a single write is a batch of one. Each write
-becomes an entry, and one refusal refuses them all. The entries wait until the journal has committed
-them together. Only then are they merged, pushed and acknowledged, within one event. A batch that
-needs copies is acknowledged later: see `copies`.
+Each request is a batch of one or more writes. Each write becomes an entry, and if any write is
+rejected, the whole batch is rejected. The entries are committed to the database together. Only then
+are they merged into memory, pushed to peers and acknowledged, all while handling a single event. A
+batch that needs copies on other nodes is acknowledged later (see `copies`).
 
-A write always beats the entry that it replaces: it gets a higher version than the one that this
-node holds, whatever the clock says. So a version from the future is overwritten like any other, and
-no version is ever changed because of a clock. An imported entry keeps its own version instead.
+A write always wins against the entry that it replaces, because it is given a higher version
+regardless of the clock. So an entry with a version in the future can be overwritten like any other,
+and an existing version never has to be corrected because of a wrong clock. An imported entry keeps
+its own version instead.
 
 An unconditional delete writes a tombstone even if the key has no value on this node, because an
 earlier write may still be on its way from another node. The reply omits that tombstone, which tells
@@ -38,7 +39,7 @@ class _Batch(msgspec.Struct):
     """Writes that wait for their commit."""
 
     began: float
-    """Monotonic seconds."""
+    """When the batch was accepted, in monotonic seconds."""
     entries: list[Entry] = []
     results: list[Entry] = []
     """The entries that the client receives in the reply."""
@@ -63,13 +64,17 @@ class LocalWrites:
         self._copies = copies
         self._pending: dict[RequestId, _Batch] = {}
         self._pending_keys: dict[str, Entry] = {}
-        """The greatest waiting entry of each key."""
+        """For each key, the winning entry among those that are waiting to be committed."""
         self._pending_entries = 0
         self._pending_growth = 0
         self._pending_tombstone_growth = 0
 
     def begin(self, event: WriteRequested) -> None:
-        """Begin a batch. `committed` or `failed` ends it, unless it gets its reply at once."""
+        """Validate a batch of writes, and request its commit.
+
+        `committed` or `failed` handles the result. If the batch is rejected or there is nothing to
+        commit, reply immediately instead.
+        """
         request, plain = event.request, event.copies == 1
         try:
             batch = self._new_batch(event)
@@ -102,7 +107,7 @@ class LocalWrites:
                 self._context.emit(Reply(request, tuple(batch.results)))
 
     def failed(self, requests: Iterable[RequestId], detail: str) -> None:
-        """Refuse batches that were not stored. Nobody has seen them."""
+        """Reject batches whose commit failed. No reader or peer has seen their entries."""
         for request in requests:
             if request in self._pending:
                 self._settle(request)
@@ -124,7 +129,7 @@ class LocalWrites:
         self._context.stats.writes_refused += 1
         self._context.emit(Reply(request, (), refusal.reason, str(refusal), refusal.key))
 
-    # Validation. It changes nothing, and raises `WriteRefused`.
+    # Validation. These methods don't change the node's data, and raise `WriteRefused`.
 
     def _new_batch(self, event: WriteRequested) -> _Batch:
         self._check_node(len(event.writes))
@@ -200,12 +205,15 @@ class LocalWrites:
             raise WriteRefused("overloaded", "too many writes wait for the journal")
 
     def _latest(self, key: str) -> Entry | None:
-        """The entry that the key has once the waiting writes are committed."""
+        """Return the entry that the key will have once all pending writes are committed."""
         held, pending = self._replica.get(key), self._pending_keys.get(key)
         return pending if pending is not None and pending.supersedes(held) else held
 
     def _imported(self, entry: Entry) -> Entry | None:
-        """Return the entry if it beats ours. A waiting write does not count, since it may fail."""
+        """Return an imported entry if it should be stored, or None if it is outdated.
+
+        The entry isn't compared with pending writes, because their commits may still fail.
+        """
         key, held = entry.key, self._replica.get(entry.key)
         if not entry.supersedes(held):
             return None
@@ -252,15 +260,17 @@ class LocalWrites:
         reason = self._replica.unsure(key)
         if reason == "behind":
             raise WriteRefused(reason, unsure_text(reason, key), key)
-        # A delete is how an operator gets rid of a damaged key that no peer has. And it must reach
-        # a key that only this node lacks.
+        # Don't treat a damaged key as missing, because deleting it is how an operator removes a
+        # damaged key that no peer has. Likewise, if our data is incomplete, other nodes may have
+        # the key, and the delete must reach them.
         return reason is None and self._replica.complete
 
     def _version_above(self, held: Entry | None) -> int:
-        """Return the least version that beats this entry and all that nodes may derive from it.
+        """Return the lowest version that wins against `held` and any entry derived from it.
 
-        Resolving a tie adds one to a version, and an expiry adds another. A dropped tombstone may
-        have had any version up to the floor.
+        Other nodes may add one to the version to resolve a tie, and one more when the entry
+        expires. The result is also above the garbage collection watermark (`floor`), because a
+        discarded tombstone may have had any version up to that.
         """
         if held is None:
             return self._state.floor + 2

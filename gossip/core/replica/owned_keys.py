@@ -1,9 +1,9 @@
-"""Owned keys: a node signs the entries below `@<node id>/`.
+"""Owned keys: only one node may write the keys that start with `@<node id>/`.
 
-Theory of operation. The id of such a node is the hash of its node key. An entry below that id
-carries the public key and a signature, so that every node can check it, even one that does not know
-the owner. If the entry expires, any node may publish its tombstone. So the owner signs the
-tombstone in advance, and the others refuse it before its time.
+The owner's ID is the hash of its public key. Each entry with that prefix contains the public key
+and a signature, so any node can verify the entry without knowing the owner. Any node may publish
+the tombstone of an expired entry, so the owner signs that tombstone in advance. Other nodes reject
+the tombstone if it arrives before the expiry time.
 
 Signatures are verified only if `GOSSIP_ADMISSION` is `require`. With either `require` or `accept`,
 a node rejects a client's write to another node's key with 403. With `off`, such a key is like any
@@ -23,16 +23,18 @@ from gossip.core.replica.entries import SIGNATURE, Entry
 
 _LABEL = b"gossipnode entry 1"
 _PUBLIC = 32
-"""Bytes of a public key."""
+"""The size of an Ed25519 public key in bytes."""
 _EARLY = 5_000
-"""Milliseconds by which a tombstone may be early, as the clock of its publisher may be ahead."""
+"""Accept an expiry tombstone this many milliseconds early, because its sender's clock may be
+fast.
+"""
 OWNED = "@0x"
 """The beginning of all keys that belong to a node."""
 _OWNED = re.compile("@(0x[0-9a-f]{64})/")
 
 
 class Owners:
-    """Says who may write a key, and signs and checks entries."""
+    """Decides which keys this node may write, and signs and verifies the entries of owned keys."""
 
     def __init__(self, context: Context, key: NodeKey) -> None:
         self._context = context
@@ -76,25 +78,27 @@ def is_forged(entry: Entry, held: Entry | None, wall: int) -> bool:
         return False
     signature = entry.signature or ""
     if entry.expires_at is not None and not entry.deleted:
-        # Without the second signature nobody could publish its tombstone.
+        # Also require the signature for the future tombstone. Without it, other nodes couldn't
+        # delete the entry when it expires.
         return not (
             _is_signed_by(owned[1], entry, signature[:SIGNATURE])
             and _is_signed_by(owned[1], entry.ended(), signature[SIGNATURE:])
         )
-    # Only a tombstone that was signed in advance can come too early. The version of a real
-    # delete is never below its timestamp, nor just one above that of the value.
+    # Only an expiry tombstone, which is signed in advance, can arrive too early. An explicit delete
+    # is never mistaken for one: its version is never below its timestamp, and is at least two above
+    # the version of the deleted value.
     in_advance = entry.timestamp > entry.version or (held is not None and entry == held.ended())
     early = entry.deleted and in_advance and entry.timestamp > wall + _EARLY
     return early or not _is_signed_by(owned[1], entry, signature)
 
 
 def forgery(key: str) -> WriteRefused:
-    """Return the refusal of an imported entry for which `is_forged` holds."""
+    """Return the error for an imported entry that doesn't have its owner's signature."""
     return WriteRefused("owner", f"{key!r} lacks the signature of its owner", key)
 
 
 def _text(entry: Entry) -> bytes:
-    """The bytes to sign: the digest, and the time before which a tombstone does not count."""
+    """Return the bytes to sign. They include the timestamp, so a tombstone can't be backdated."""
     return _LABEL + entry.digest + entry.timestamp.to_bytes(8)
 
 

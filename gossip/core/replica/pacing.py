@@ -1,47 +1,54 @@
-"""Paces the pushes of a stream of writes, so that many writes share a frame.
+"""Rate-limits pushes during a stream of writes, so that many writes share one frame.
 
-Theory of operation. A receiver spends more on a frame than on its entries. So a leaky bucket limits
-the flushes: a few may follow each other at once, and after them one in each *period*. A flush to a
+A frame costs its receiver more than the entries in it do. So a leaky bucket limits how often the
+push queue is flushed: it allows a short burst, and then one flush per *period*. A flush to only a
 few peers counts as a fraction of a flush.
 
-A flush of our own writes wakes every member, and a *paced* cluster (`members.sizes`) has many.
-Members that share cores or a disk with us then slow our commits down, and with them a client that
-awaits each response. That client would never reach a fixed limit, and each of its writes would wake
-all members again. So the period of a paced cluster grows with the time that our commits take.
+In a *paced* cluster (32 nodes or more, see `members.sizes`), each flush of our own writes wakes
+many members. Members that share a CPU or a disk with this node then slow down our commits, and
+therefore any client that waits for each response. Such a client would never write fast enough to
+hit a fixed rate limit, so each of its writes would wake all members again. To prevent this, the
+period in a paced cluster grows with the duration of our commits.
 """
 
 from math import inf
 
 _COALESCE = 0.003
-"""Seconds within which writes are sent as one array: shorter than a commit."""
+"""The minimum time between flushes in seconds, so that simultaneous writes share a frame. It is
+shorter than a commit takes.
+"""
 _FRAME_COST = 0.003
-"""Seconds of a period that a frame to one peer uses up."""
+"""Each frame to one peer uses up this many seconds of the rate limit's period."""
 _PERIOD = 0.05
-"""Seconds of the period in a small cluster, and so the longest that a write waits there."""
+"""The period in seconds in a small cluster, which is also the longest that a push is delayed."""
 _PACED_PERIOD = 0.2
-"""The same in a paced cluster while commits are fast."""
+"""The period in seconds in a cluster of 32 nodes or more, as long as commits are fast."""
 _LONGEST_PERIOD = 2.0
-"""The same however slow commits are."""
+"""The upper limit on the period in seconds, no matter how slow commits are."""
 _COMMITS_PER_PERIOD = 20
-"""How many of the slowest recent commits fit into the period of a paced cluster."""
+"""In a cluster of 32 nodes or more, the target period is this multiple of the slowest recent
+commit.
+"""
 _BURST = 5
-"""How many whole flushes may follow each other at once, so that a few writes do not wait."""
+"""The size of the burst of flushes that isn't rate-limited, so that a few writes aren't delayed."""
 
 
 class Pacer:
-    """Says when the next flush is due. Instants are monotonic seconds."""
+    """Calculates when the push queue may next be flushed. All times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._flushed_at = -inf
         self._level = 0.0
-        """Flushes in the bucket at that instant. One leaks out in each period."""
+        """The level of the leaky bucket at `_flushed_at`, in flushes. It drops by one per
+        period.
+        """
         self._period = _PERIOD
         self._slowest_commit = 0.0
-        """Seconds of the slowest commit since we last sent frames."""
+        """The duration in seconds of the slowest commit since we last sent frames."""
 
     @property
     def due(self) -> float:
-        """The earliest instant of the next flush."""
+        """The earliest time at which the next flush is allowed."""
         return self._flushed_at + max(_COALESCE, (self._level - _BURST) * self._period)
 
     def committed(self, seconds: float) -> None:
@@ -49,17 +56,22 @@ class Pacer:
         self._slowest_commit = max(self._slowest_commit, seconds)
 
     def flushed(self, now: float, frames: int, *, paced: bool, own: bool) -> None:
-        """Count a flush. `paced`: the cluster is paced. `own`: the flush has our own writes."""
+        """Record a flush that sent `frames` frames.
+
+        `paced` is True in a cluster of 32 nodes or more. `own` is True if the flush included writes
+        that this node accepted.
+        """
         left = max(self._level - (now - self._flushed_at) / self._period, 0.0)
         if frames:
             self._period = self._paced_period() if paced else _PERIOD
             self._slowest_commit = 0.0
         cost = 1.0 if paced and own else min(frames * _FRAME_COST, _PERIOD) / self._period
-        # A full frame or a link that drains causes an early flush. These must not add up.
+        # Cap the level. A full frame, or a connection that becomes writable again, forces an early
+        # flush, and such flushes must not build up an ever longer delay.
         self._level = min(left + cost, _BURST + 1)
         self._flushed_at = now
 
     def _paced_period(self) -> float:
-        """The next period. It at most doubles or halves, so that no single commit decides it."""
+        """Return the next period. It can only double or halve, so one commit has limited effect."""
         wanted = _COMMITS_PER_PERIOD * self._slowest_commit
         return max(_PACED_PERIOD, self._period / 2, min(wanted, 2 * self._period, _LONGEST_PERIOD))

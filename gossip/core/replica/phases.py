@@ -1,4 +1,4 @@
-"""The phases of a node's initial sync: the one record of whether it has its cluster's state.
+"""The phases of a node's initial sync, which record whether the node has its cluster's data.
 
 `catch_up` turns events into triggers, and changes the phase according to `TRANSITIONS`. Everything
 that clients, probes and peers are told follows from the phase, and from whether the quota has
@@ -19,7 +19,7 @@ from gossip.core.replica.digests import Stage
 
 
 class Phase(Enum):
-    """How far a node is in getting the state.
+    """How far a node has progressed in obtaining its cluster's data.
 
     In the `catching_up` phases, a read of a missing key waits up to three seconds for the node to
     catch up, and then fails with 503. In `PROVISIONAL` and `STALLED`, HTTP reads return what the
@@ -33,21 +33,22 @@ class Phase(Enum):
     """
 
     SEARCHING = auto()
-    """It looks for a peer that has the state."""
+    """The node is looking for a peer that has the data."""
     REFUSED = auto()
-    """A cluster is there, but the node cannot join it."""
+    """A cluster exists, but the node can't join it."""
     PROVISIONAL = auto()
-    """A bootstrap peer is silent, and may have the state."""
+    """A bootstrap peer isn't responding, and may have the data."""
     FETCHING = auto()
+    """The node is downloading the data from a peer."""
     STALLED = auto()
-    """Its fetch has made no progress for a minute."""
+    """The download has made no progress for a minute."""
     COMPARING = auto()
-    """It has restarted with the state, and fetches what it missed meanwhile."""
+    """The node has restarted with complete data, and is pulling the writes that it missed."""
     COMPLETE = auto()
 
     @property
     def searching(self) -> bool:
-        """Whether the node has no peer to fetch from, and may still found a cluster."""
+        """Whether the node has no peer to download from, and may still bootstrap a cluster."""
         return self in (Phase.SEARCHING, Phase.REFUSED, Phase.PROVISIONAL)
 
     @property
@@ -60,35 +61,38 @@ class Phase(Enum):
 
     @property
     def caught_up(self) -> bool:
-        """Whether the node has had the whole state, so that it may report a key as absent."""
+        """Whether the node has finished its initial sync, so it may report a key as missing."""
         return self in (Phase.COMPLETE, Phase.COMPARING)
 
     @property
     def stage(self) -> Stage:
-        """The stage that our root reports. `STALLED` reports searching, so no peer waits for us."""
+        """The stage to report to peers in our root hash.
+
+        `STALLED` is reported as searching, so that peers don't wait for our download to finish.
+        """
         if self.caught_up:
             return Stage.COMPLETE
         return Stage.FETCHING if self is Phase.FETCHING else Stage.SEARCHING
 
 
 class Trigger(Enum):
-    """What moves the phase. The first four are the results of a step of `bootstrap`."""
+    """An event that can change the phase. The first four are the results of `Bootstrap.step`."""
 
     UNDECIDED = auto()
     REFUSAL = auto()
     SILENCE = auto()
     FOUND = auto()
-    """The node founds a cluster."""
+    """The node bootstraps a new cluster."""
     SOURCE = auto()
-    """It meets a peer that has the state."""
+    """The node is connected to a peer that has the data."""
     FULLER = auto()
-    """Its store is young, and it meets a peer with far more entries."""
+    """The node is young (see `catch_up`), and a new peer has over twice as many entries."""
     STALL = auto()
     PROGRESS = auto()
     STORED = auto()
-    """All that it has fetched is on its disk."""
+    """All the downloaded data has been written to disk."""
     COMPARED = auto()
-    """It has pulled from a peer, no peer responds, or it has waited long enough."""
+    """The restarted node has pulled from a peer, has no peer to pull from, or has given up."""
 
 
 _FROM_SEARCH: Final = {
@@ -108,7 +112,7 @@ TRANSITIONS: Final[dict[Phase, dict[Trigger, Phase]]] = {
     Phase.COMPARING: {Trigger.COMPARED: Phase.COMPLETE, Trigger.FULLER: Phase.FETCHING},
     Phase.COMPLETE: {Trigger.FULLER: Phase.FETCHING},
 }
-"""A trigger that a phase does not list changes nothing."""
+"""Maps a phase and a trigger to the next phase. A trigger that isn't listed has no effect."""
 
 UNREADY: Final = {
     Phase.SEARCHING: Problem.CATCHING_UP,
@@ -118,4 +122,4 @@ UNREADY: Final = {
     Phase.STALLED: Problem.BEHIND,
     Phase.COMPARING: Problem.STARTING,
 }
-"""The phases in which `/readyz` fails, each with the kind of its reason."""
+"""The phases in which `/readyz` fails, each with the problem that it reports."""

@@ -1,10 +1,11 @@
-"""The quota: bounds the memory of the state.
+"""The quota: limits the memory that a node's data may use.
 
-Theory of operation. Clients' writes may grow the values up to the quota. Tombstones have extra room
-beside the quota, and may also use what the values leave free. So an operator who deletes keys can
-write others at once. Entries from peers may exceed both bounds by a margin: nodes accept writes
-concurrently, and must still converge. An update that does not grow the state is always accepted.
-Nothing is evicted to make room, since a dropped tombstone would revive its key.
+Clients may write values until the values fill the quota. Tombstones have extra room in addition to
+the quota, and may also use any room that values leave free. So an operator who deletes keys can
+immediately write others. Entries from peers may exceed both limits by a margin, because nodes
+accept writes concurrently and must still converge. An update that doesn't increase the size is
+always accepted. Nothing is evicted to make room, because evicting a tombstone would let its key
+come back.
 
 Deleting a key that the node doesn't have adds a tombstone without freeing anything. Such tombstones
 may use only a part of the extra room, so that they can't fill the space for values.
@@ -21,45 +22,51 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 
 _WITH_TOMBSTONES = 1.5
-"""The bound of values and tombstones together, as a multiple of the quota."""
+"""The limit on values and tombstones together for local writes, as a multiple of the quota."""
 _FOR_PEERS, _FOR_PEERS_WITH_TOMBSTONES = 1.5, 1.75
-"""The bounds for entries of peers, as multiples of the quota: of the values, and of values and
-tombstones together."""
+"""The limits for entries from peers, as multiples of the quota. The first applies to values, and
+the second to values and tombstones together.
+"""
 _OLD_TOMBSTONES = 0.25
-"""Fraction of the quota that tombstones past their grace may take."""
+"""The fraction of the quota that tombstones may use after their grace period has ended."""
 _FOR_MISSING_KEYS = 0.4
 """The fraction of the quota that all tombstones may take before deletes of missing keys stop adding
 more. It is below the tombstones' extra room of 0.5, because other nodes add some concurrently."""
 _SKIP_WARNING_INTERVAL = 60.0
 """The minimum number of seconds between two warnings about skipped tombstones."""
 _WARNING = 0.8
-"""Fraction of the quota from which health warns."""
+"""The health check warns once this fraction of the quota is in use."""
 _ABOVE_INHERITED = 1.5
-"""The least default quota, as a multiple of the state that an earlier release left."""
+"""The default quota is raised to at least this multiple of the data left by an older release."""
 _SHORTFALL_FOR = 120.0
-"""Seconds after refusing an entry for which we assume that we still lack it. A peer that has it
-offers it again within that time."""
+"""For this many seconds after the quota rejects a peer's entry, assume that we are still missing
+the entry. A peer that has the entry offers it again within this time.
+"""
 
 
 class Quota:
-    """Says whether the state may grow."""
+    """Decides whether a write or a peer's entry fits within the limit on the size of the data.
+
+    A node has a *shortfall* while it is missing entries from peers because they didn't fit.
+    """
 
     def __init__(self, context: Context, state: StateMap) -> None:
         self._context = context
         self._state = state
         self.limit = context.config.max_state_bytes
-        """Bytes."""
+        """The quota in bytes."""
         self._refused_at = -inf
         self._refused: Entry | None = None
         """The last entry that did not fit."""
         self._offered_at = -inf
-        """When that entry came. Unlike `_refused_at`, no tick renews it."""
+        """When that entry arrived, in monotonic seconds. Unlike `_refused_at`, `tick` leaves it."""
         self._skip_warned_at = -inf
 
     def start(self) -> None:
-        """Restore a stored shortfall, and raise a default quota above an inherited state.
+        """Restore the saved shortfall, and raise the default quota if existing data needs more
+        room.
 
-        An inherited state is one that grew under a release without a quota.
+        The quota is raised only for data that was written by a release without a quota.
         """
         if self._context.sync_status.shortfall and self._context.sync_status.complete:
             self._refused_at = self._context.now.monotonic
@@ -71,9 +78,12 @@ class Quota:
             self.limit = max(self.limit, int(inherited * _ABOVE_INHERITED))
 
     def tick(self, *, cut_off: bool) -> None:
-        """Store whether we lack entries. `cut_off`: no peer could offer them again now."""
-        # A full node keeps its shortfall even if nobody offers the entries: their holder may be
-        # away.
+        """Save whether we are missing entries that didn't fit.
+
+        `cut_off` is True if we have lost all peers, so that none could offer those entries again.
+        """
+        # Extend the shortfall while this node is full or cut off, even if no peer is offering the
+        # entries. The node that has them may be offline.
         if self.has_shortfall and (cut_off or self.used >= 1):
             self._refused_at = self._context.now.monotonic
         self._context.remember(shortfall=self.has_shortfall)
@@ -84,16 +94,16 @@ class Quota:
 
     @property
     def for_old_tombstones(self) -> int:
-        """Bytes that tombstones past their grace may take."""
+        """The number of bytes that tombstones may use after their grace period has ended."""
         return int(self.limit * _OLD_TOMBSTONES)
 
     @property
     def used(self) -> float:
-        """How full the state is: from 1 on, writes that grow it are refused."""
+        """The fraction of the quota in use. At 1 or above, writes that add data are rejected."""
         return max(self._values, self._state.size / _WITH_TOMBSTONES) / self.limit
 
     def check_write(self, key: str, growth: int, pending: int) -> None:
-        """Raise `WriteRefused` unless a write fits, beside `pending` uncommitted bytes."""
+        """Raise `WriteRefused` unless `growth` bytes fit on top of `pending` uncommitted bytes."""
         if growth <= 0:
             return
         if self._values + pending + growth > self.limit:
@@ -147,7 +157,7 @@ class Quota:
         )
 
     def try_admit(self, entry: Entry, growth: int) -> bool:
-        """Return whether a peer's entry fits, and note a shortfall if it does not."""
+        """Return whether a peer's entry fits. If it doesn't, record that we are missing it."""
         if growth <= 0 or (
             self._values + growth <= self.limit * _FOR_PEERS
             and self._state.size + growth <= self.limit * _FOR_PEERS_WITH_TOMBSTONES
@@ -159,20 +169,23 @@ class Quota:
 
     @property
     def has_shortfall(self) -> bool:
-        """Whether we lack entries of peers, because they did not fit."""
+        """Whether this node is missing entries from peers because they didn't fit in the quota."""
         return self._context.now.monotonic - self._refused_at < _SHORTFALL_FOR
 
     def on_equal_peer(self) -> None:
-        """End the shortfall, since we equal a peer that says that it has everything."""
-        # A peer that is as full as we are may lack the same entries, and not have said so yet.
-        # But an entry that nobody offers any more may be gone from all nodes.
+        """Clear the shortfall, because a peer that reports complete data has the same entries."""
+        # Keep the shortfall if the rejected entry was offered recently and is still missing. The
+        # equal peer may be full too, and not have reported that yet. An entry that is no longer
+        # offered may be gone from all nodes, so don't wait for it.
         refused = self._refused
         offered = self._context.now.monotonic - self._offered_at < _SHORTFALL_FOR
         if not (offered and refused and refused.supersedes(self._state.get(refused.key))):
             self._refused, self._refused_at = None, -inf
 
     def reasons(self) -> Iterator[str]:
-        """The health reason about a state that is nearly too large, or too large."""
+        """Yield a health warning if the quota is nearly full, or has rejected entries from
+        peers.
+        """
         used = f"the state takes {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
         if self.has_shortfall:
             yield Problem.QUOTA.reason(f"{used}; this node lacks entries of peers that did not fit")

@@ -1,6 +1,7 @@
-"""Splits many entries into chunks (*steps*) that are bounded in number and in bytes.
+"""Splits entries into chunks (*steps*) that are limited both in count and in bytes.
 
-A number alone is no bound: a thousand entries have ten kilobytes or a hundred megabytes.
+Limiting only the count isn't enough, because a thousand entries can take ten kilobytes or a hundred
+megabytes.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -9,24 +10,25 @@ from typing import Final, TypeVar
 from gossip.core.replica.entries import Entry
 
 STEP_BYTES: Final = 65_536
-"""Bytes that end a step of a listing. A client that never reads holds a few such steps."""
+"""The chunk size in bytes for a listing. A client that stops reading ties up a few such chunks."""
 BULK_BYTES: Final = 1_048_576
-"""Bytes that end a step of a start, a commit, an import or an export on the database."""
+"""The chunk size in bytes for bulk work: startup, commits, imports, exports and multi-key reads."""
 
 T = TypeVar("T")
 
 
 def in_steps(entries: Iterable[Entry], most: int, size: int) -> Iterator[list[Entry]]:
-    """Yield all entries in steps, each as `first_step` takes it."""
+    """Yield all entries in chunks of up to `most` entries and about `size` bytes."""
     left = iter(entries)
     while step := first_step(left, most, size, _length):
         yield step
 
 
 def first_step(items: Iterator[T], most: int, size: int, length: Callable[[T], int]) -> list[T]:
-    """Take `most` items, or fewer once they have `size` bytes. The last one may exceed `size`.
+    """Return the next `most` items, or fewer if they reach `size` bytes first.
 
-    Takes nothing in advance, so the next step begins with an item that is fresh.
+    The last item may take the total above `size`. The iterator isn't read ahead, so the next chunk
+    doesn't start with an item that has become outdated in the meantime.
     """
     step: list[T] = []
     for item in items:

@@ -1,33 +1,44 @@
-"""The sync status: what a store records about how complete its entries are."""
+"""The sync status: the record in a node's database of how complete its data is."""
 
 import msgspec
 
 ESTABLISHED = 600
-"""Seconds among peers after which a node has surely met its cluster, because every node dials each
-of its bootstrap peers within this time."""
+"""After this many seconds connected to complete peers, a node can assume that it has found its real
+cluster, because every node tries each of its bootstrap peers within this time.
+"""
 
 
 class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """How far a store can be trusted. The defaults describe a store of an earlier release."""
+    """How complete the data in a node's database is.
+
+    The defaults describe a database that was written by an older release.
+    """
 
     complete: bool = True
-    """Whether the store has caught up with its cluster once, or founded it."""
+    """Whether the node has finished its initial sync, or has bootstrapped the cluster."""
     together: int = ESTABLISHED
-    """Seconds in touch with complete peers, up to `ESTABLISHED`."""
+    """The total number of seconds spent connected to complete peers, up to `ESTABLISHED`."""
     floor: int = 0
-    """See `Root`."""
+    """The tombstone garbage collection watermark. See `Root.floor`."""
     contact: int | None = None
-    """None until the store has met a cluster or founded one. Only release 0.3.0 reads the wall time
-    here, and it would withhold keys if that were before the floor."""
+    """A Unix time in milliseconds, or None if the node has never found or bootstrapped a cluster.
+
+    Only release 0.3.0 uses the time itself. It is kept up to date because that release would
+    withhold keys from its peers if the time were before `floor`.
+    """
     withheld: tuple[str, ...] = ()
-    """Keys that release 0.3.0 kept from its peers. A start logs them, and empties this."""
+    """The keys that release 0.3.0 withheld from its peers. They are logged and cleared at
+    startup.
+    """
     inherited: int | None = None
-    """Bytes of state that an earlier release left; None until a node has counted them."""
+    """The size in bytes of the data left by a release without a quota, or None until measured."""
     shortfall: bool = False
-    """Whether it lacks entries of peers that did not fit."""
+    """Whether the node is missing entries from peers because they didn't fit in the quota."""
     forgot_members: bool = False
-    """Whether it has forgotten its members for a new name or id, and has met no cluster since."""
+    """Whether the node discarded its member list because its cluster name or node ID changed, and
+    hasn't found a cluster since.
+    """
 
 
 NEW = SyncStatus(complete=False, together=0, inherited=0)
-"""The status of a store on which no node has run yet."""
+"""The status of a new database, which no node has used yet."""

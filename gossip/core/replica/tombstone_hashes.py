@@ -1,10 +1,10 @@
-"""What a node keeps of the tombstones that it has dropped: a hash of each key, and the version.
+"""Compact records of discarded tombstones, each with a hash of the key and the version.
 
-That is enough to recognise a deleted value when a peer offers it, and to make the tombstone again.
-The hashes belong to this node: they are neither compared nor sent.
+A record is enough to recognize a deleted value when a peer offers it, and to recreate the
+tombstone. The records are local to this node, and are never compared with or sent to peers.
 
-A million Python objects would take over 100 MB. So the records lie side by side in byte arrays, one
-for each of 4,096 buckets, and a lookup searches one array.
+A million Python objects would take over 100 MB. So the records are packed into 4,096 byte arrays
+(buckets), and a lookup searches only one of them.
 """
 
 import struct
@@ -18,18 +18,19 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import size_of
 
 _HASH: Final = 12
-"""Bytes of the key's SHA-256. A false match would delete a key; among a million hashes, one lookup
-in 10^22 has one."""
+"""How many bytes of the key's SHA-256 a record keeps. A collision would delete the wrong key, but
+with a million records the chance is about one in 10^22 per lookup.
+"""
 _RECORD: Final = struct.Struct(f">{_HASH}sQ")
-"""The hash and the version. Stores keep records in this form."""
+"""The layout of a record: the key's hash, then the version. The database uses the same layout."""
 _BUCKETS: Final = 4_096
 RECORD_BYTES: Final = _RECORD.size
 COST: Final = 25
-"""Bytes of memory for a record, with its place in the queue and the spare room of the arrays."""
+"""The memory per record in bytes, including its queue slot and the arrays' spare capacity."""
 
 
 def record_of(tombstone: Entry) -> bytes:
-    """Return what stays of a tombstone without a signature."""
+    """Return the compact record that replaces an unsigned tombstone when it is discarded."""
     return _RECORD.pack(_hash_of(tombstone.key), tombstone.version)
 
 
@@ -42,22 +43,26 @@ def _bucket_of(record: bytes | bytearray) -> int:
 
 
 class TombstoneHashes:
-    """The most recently dropped tombstones. When it is full, it evicts the oldest record."""
+    """Remembers the most recently discarded tombstones, and evicts the oldest record when full."""
 
     def __init__(self, most: int) -> None:
-        """`most`: the number of records. Signed tombstones get as much memory again."""
+        """Keep up to `most` records. Signed tombstones have a separate budget of the same size."""
         self._most = most
         self._buckets = defaultdict[int, bytearray](bytearray)
         self._queue = bytearray()
-        """The first two bytes of each record, oldest first."""
+        """The eviction queue, oldest first. It has two bytes of each record, to locate its
+        bucket.
+        """
         self._signed = OrderedDict[str, Entry]()
-        """These stay whole, since only the owner of the key could sign them again."""
+        """Signed tombstones are kept in full, because only the key's owner could sign them
+        again.
+        """
         self._signed_size = 0
         self._highest = 0
-        """No record has a greater version, so a new write needs no lookup."""
+        """The highest version of any record. An entry with a higher version needs no lookup."""
 
     def add(self, tombstone: Entry) -> None:
-        """Keep a tombstone that is being dropped."""
+        """Remember a tombstone that is being discarded from the data."""
         if tombstone.signature is None:
             self._extend(record_of(tombstone))
             return
@@ -69,13 +74,13 @@ class TombstoneHashes:
             self._signed_size -= size_of(self._signed.popitem(last=False)[1])
 
     def restore(self, records: bytes, signed: Iterable[Entry]) -> None:
-        """Keep what a store has kept, oldest first."""
+        """Load the records and signed tombstones from the database. Both must be oldest first."""
         self._extend(records)
         for tombstone in signed:
             self.add(tombstone)
 
     def _extend(self, records: bytes) -> None:
-        # Each pass does as little as it can in Python, since a start has a million records.
+        # Keep the Python work per record to a minimum, because startup may load a million records.
         [highest] = max(struct.iter_unpack(f">{_HASH}xQ", records), default=[0])
         self._highest = max(self._highest, highest)
         starts, buckets = memoryview(records).cast("H")[:: RECORD_BYTES // 2], self._buckets
@@ -89,7 +94,10 @@ class TombstoneHashes:
             del self._queue[:2]
 
     def get(self, key: str) -> Entry | None:
-        """The greatest dropped tombstone of this key. Unsigned, its timestamp is its version."""
+        """Return the newest discarded tombstone for this key, or None if there is none.
+
+        An unsigned tombstone is recreated from its record, with its version as the timestamp.
+        """
         wanted, version = _hash_of(key), 0
         bucket = self._buckets.get(_bucket_of(wanted), b"")
         at = bucket.find(wanted)
@@ -106,6 +114,6 @@ class TombstoneHashes:
         return Entry(key, version, None, timestamp=version) if version else None
 
     def covering(self, entry: Entry) -> Entry | None:
-        """The dropped tombstone that beats or equals this entry, if any."""
+        """Return the discarded tombstone that wins against or equals this entry, if any."""
         tombstone = self.get(entry.key) if entry.version <= self._highest else None
         return None if entry.supersedes(tombstone) else tombstone

@@ -1,4 +1,4 @@
-"""Comparing roots and pulling what differs, so that nodes end equal whatever their peers do."""
+"""Tests for anti-entropy: comparing root hashes, and pulling the entries that differ."""
 
 from base64 import b64decode
 from collections.abc import Iterable
@@ -24,7 +24,7 @@ from tests.support.pair import LINK, Pair
 
 COMMON = [Entry(f"key {number:05}", 1, b"1") for number in range(3_000)]
 ENTRIES = tuple(sorted(COMMON[:5], key=element_of))
-"""In the order of pages."""
+"""Five entries, sorted in the order in which a pull receives them."""
 
 
 LAST = packed([2**64 - 1])
@@ -51,31 +51,31 @@ def root_of(*entries: Entry) -> Frame:
 
 
 def sketch(peer: str, *entries: Entry, theirs: Frame | None = None) -> Frame:
-    """The sketch of a peer that holds these entries."""
+    """Return the `sketch` (set digest) frame of a peer that has these entries."""
     cells = packed(state_of(*entries).summary.sketch())
     return exchange(peer, "sketch", cells=cells, root=theirs or root_of(*entries))
 
 
 @cache
 def common_sketch() -> Frame:
-    """The sketch of `a`, which holds `COMMON`."""
+    """Return the `sketch` frame of peer `a`, which has the entries in `COMMON`."""
     return sketch("a", *COMMON)
 
 
 def joining(peer: str, **roots: Frame) -> Frame:
-    """A `join` with these roots."""
+    """Return a `join` frame that contains these root hashes."""
     frame = join(peer)
     frame["data"] |= roots
     return frame
 
 
 def root_answer(peer: str, theirs: Frame) -> Frame:
-    """The root of a peer that leaves the next pull to us."""
+    """Return a root hash frame in which the peer says that it is our turn to pull."""
     return exchange(peer, "root", root=theirs, answer=True)
 
 
 def pulling(**changes: Any) -> Subject:
-    """A node that asked `a`, on link 1, for its sketch."""
+    """Return a node that has requested the sketch of peer `a` on connection 1."""
     subject = Subject(**changes)
     subject.joined(1, "a")
     assert kinds(subject.receive(1, exchange("a", "root", root=root(90))), 1) == ["sketch-req"]
@@ -83,14 +83,14 @@ def pulling(**changes: Any) -> Subject:
 
 
 def paging(**changes: Any) -> Subject:
-    """A node that asked `a`, on link 1, for its first page: `a` has entries in every part."""
+    """Return a node that has requested the first page of entries from peer `a` on connection 1."""
     subject = pulling(**changes)
     assert requests(subject.receive(1, common_sketch())) == [None]
     return subject
 
 
 def requests(effects: Any, link: int = 1) -> list[str | None]:
-    """The first elements of the requested pages; None is the beginning."""
+    """Return the `start` field of each page request. None means the first page."""
     exchanges = [frame["data"] for frame in sent(effects, link)]
     return [
         data.get("start")
@@ -103,10 +103,10 @@ def at(entry: Entry) -> str:
     return packed([element_of(entry)])
 
 
-# Roots
+# Root hashes
 
 
-def test_equal_roots_end_the_comparison() -> None:
+def test_equal_root_hashes_trigger_no_pull() -> None:
     subject = Subject()
     subject.hold(*ENTRIES)
     subject.joined(1, "a")
@@ -115,26 +115,26 @@ def test_equal_roots_end_the_comparison() -> None:
         assert sent(subject.receive(1, frame)) == []
 
 
-def test_after_a_join_the_dialing_end_pulls_if_the_roots_differ() -> None:
+def test_initiator_pulls_after_join_if_root_hashes_differ() -> None:
     subject = Subject()
     subject.reach(1, "ws://a.example/ws")
     assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["sketch-req"]
 
 
-def test_after_a_join_the_accepting_end_waits() -> None:
+def test_acceptor_does_not_pull_after_join() -> None:
     subject = Subject()
     subject.accept(1)
     assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["join"]
 
 
-def test_the_member_table_is_compared_in_the_same_way() -> None:
+def test_differing_membership_root_hash_in_join_triggers_membership_pull() -> None:
     subject = Subject()
     subject.reach(1, "ws://a.example/ws")
     [asked] = sent(subject.receive(1, joining("a", mroot=root(3))), 1)
     assert (asked["data"]["x"], asked["data"]["set"]) == ("sketch-req", "members")
 
 
-def test_the_node_with_fewer_entries_pulls_first() -> None:
+def test_node_with_more_entries_asks_peer_to_pull_first() -> None:
     subject = Subject()
     subject.hold(*ENTRIES)
     subject.joined(1, "a")
@@ -142,7 +142,7 @@ def test_the_node_with_fewer_entries_pulls_first() -> None:
     assert answer["data"] == {"x": "root", "root": root_of(*ENTRIES), "answer": True}
 
 
-def test_a_node_pulls_in_its_turn_even_if_it_has_more_entries() -> None:
+def test_node_with_more_entries_pulls_when_peer_asks_for_pull() -> None:
     subject = Subject()
     subject.hold(*ENTRIES)
     subject.joined(1, "a")
@@ -150,7 +150,7 @@ def test_a_node_pulls_in_its_turn_even_if_it_has_more_entries() -> None:
     assert kinds(subject.receive(1, root_answer("a", root(2)))) == ["sketch-req"]
 
 
-def test_a_node_pulls_from_the_same_peer_at_most_once_an_interval() -> None:
+def test_node_pulls_from_same_peer_at_most_once_per_interval() -> None:
     subject = paging()
     subject.receive(1, page("a"))
     assert kinds(subject.receive(1, root_answer("a", root(90))), 1) == []
@@ -158,22 +158,22 @@ def test_a_node_pulls_from_the_same_peer_at_most_once_an_interval() -> None:
     assert kinds(subject.receive(1, root_answer("a", root(90))), 1) == ["sketch-req"]
 
 
-def test_no_root_is_sent_to_a_peer_during_a_pull_from_it() -> None:
+def test_root_hash_is_not_sent_to_peer_while_pulling_from_that_peer() -> None:
     subject = pulling(pull_timeout=60.0)
     assert "root" not in kinds(subject.wait(5.0), 1)
 
 
-# Two nodes from beginning to end
+# Complete exchanges between two real nodes
 
 
-def test_equal_nodes_exchange_only_rounds() -> None:
+def test_nodes_with_equal_data_exchange_only_round_frames() -> None:
     pair = Pair(*COMMON[:10])
     pair.frames.clear()
     pair.round()
     assert {data["x"] for data in exchanges(pair)} == {"round"}
 
 
-def test_only_entries_that_differ_are_sent_and_each_once() -> None:
+def test_only_differing_entries_are_transferred_once_each() -> None:
     pair = Pair(*COMMON)
     ours, theirs = entries([4_000], version=2), entries([5_000, 5_001], version=2)
     pair.differ(ours, theirs)
@@ -182,7 +182,7 @@ def test_only_entries_that_differ_are_sent_and_each_once() -> None:
     assert sorted(pair.travelled) == sorted((e.key, e.version) for e in [*ours, *theirs])
 
 
-def test_if_all_parts_differ_one_request_names_all_entries() -> None:
+def test_single_page_request_lists_all_local_entries_when_all_keys_differ() -> None:
     pair = Pair(*COMMON)
     pair.differ(entries(range(1_500), version=2), entries(range(1_500, 3_000), version=2))
     pair.round()
@@ -192,7 +192,7 @@ def test_if_all_parts_differ_one_request_names_all_entries() -> None:
 
 
 @pytest.mark.parametrize("swapped", [False, True])
-def test_nodes_with_equal_versions_end_with_the_same_value(swapped: bool) -> None:
+def test_nodes_converge_on_conflicting_values_with_same_version(swapped: bool) -> None:
     pair = Pair()
     sides = [[Entry("key", 5, b"1")], [Entry("key", 5, b"2")]]
     pair.differ(*(reversed(sides) if swapped else sides))
@@ -201,7 +201,7 @@ def test_nodes_with_equal_versions_end_with_the_same_value(swapped: bool) -> Non
 
 
 @pytest.mark.parametrize("swapped", [False, True])
-def test_a_newcomer_gets_each_entry_once(swapped: bool) -> None:
+def test_empty_node_receives_each_entry_once(swapped: bool) -> None:
     pair = Pair()
     sides = [[], COMMON[:1_200]]
     pair.differ(*(reversed(sides) if swapped else sides))
@@ -213,7 +213,7 @@ def test_a_newcomer_gets_each_entry_once(swapped: bool) -> None:
 # Pulls
 
 
-def test_only_the_parts_that_differ_are_requested() -> None:
+def test_page_request_covers_only_hash_ranges_that_differ() -> None:
     subject = Subject()
     subject.hold(*COMMON[:3])
     subject.joined(1, "a")
@@ -234,15 +234,15 @@ def test_pages_are_pulled_one_after_another() -> None:
     assert set(subject.node.entries()) == set(ENTRIES)
 
 
-def test_a_page_is_applied_before_the_next_is_requested() -> None:
+def test_page_spanning_several_time_slices_is_stored_and_next_page_requested() -> None:
     subject = paging(limits=Limits(slice_entries=2))
     effects = subject.receive(1, page("a", *ENTRIES, next=LAST))
     assert requests(effects) == [LAST]
     assert len(stored(effects)) == 5
 
 
-def test_a_page_of_the_usual_length_leaves_no_work() -> None:
-    """Else the driver would not read the next answer until all other work is done."""
+def test_page_within_one_time_slice_is_merged_without_deferred_work() -> None:
+    """Deferred work would stop the driver from reading the next page until all work is done."""
     subject = paging(limits=Limits(slice_entries=len(ENTRIES)))
     frame = to_json(page("a", *ENTRIES, next=LAST))
     effects = subject.step(FrameReceived(LinkId(1), frame))
@@ -250,7 +250,7 @@ def test_a_page_of_the_usual_length_leaves_no_work() -> None:
     assert ScheduleResume() not in effects
 
 
-def test_a_page_that_does_not_advance_ends_the_pull() -> None:
+def test_pull_ends_when_page_cursor_does_not_advance() -> None:
     subject = paging()
     here = at(ENTRIES[2])
     assert requests(subject.receive(1, page("a", *ENTRIES[:2], next=here))) == [here]
@@ -258,7 +258,7 @@ def test_a_page_that_does_not_advance_ends_the_pull() -> None:
     assert subject.refused["pull-endless"] == 1
 
 
-def test_an_endless_pull_gives_way_to_the_next_peer() -> None:
+def test_pull_exceeding_time_limit_ends_and_next_peer_is_pulled() -> None:
     subject = paging(pull_longest=3.0)
     subject.joined(2, "b")
     subject.receive(2, root_answer("b", root(90)))
@@ -270,7 +270,7 @@ def test_an_endless_pull_gives_way_to_the_next_peer() -> None:
     assert (requests(effects), kinds(effects, 2)) == ([], ["sketch-req"])
 
 
-def test_a_pull_from_a_silent_peer_is_given_up() -> None:
+def test_pull_from_silent_peer_times_out_and_next_peer_is_pulled() -> None:
     subject = pulling()
     subject.joined(2, "b")
     subject.receive(2, root_answer("b", root(80)))
@@ -279,7 +279,7 @@ def test_a_pull_from_a_silent_peer_is_given_up() -> None:
     assert subject.refused["pull-timeout"] == 1
 
 
-def test_each_page_extends_the_timeout_of_a_pull() -> None:
+def test_each_received_page_resets_pull_timeout() -> None:
     subject = paging()
     for number in range(1, 4):
         subject.wait(4.0)
@@ -288,7 +288,7 @@ def test_each_page_extends_the_timeout_of_a_pull() -> None:
     assert subject.refused["pull-timeout"] == 0
 
 
-def test_the_next_peer_is_pulled_from_only_if_its_root_still_differs() -> None:
+def test_queued_peer_is_skipped_if_root_hash_no_longer_differs() -> None:
     subject = paging()
     for link, peer, theirs in ((2, "b", root_of(*ENTRIES)), (3, "c", root(70))):
         subject.joined(link, peer)
@@ -298,14 +298,14 @@ def test_the_next_peer_is_pulled_from_only_if_its_root_still_differs() -> None:
     assert "sketch-req" in kinds(effects, 3)
 
 
-def test_when_a_link_closes_the_node_pulls_from_the_next_peer() -> None:
+def test_closed_connection_starts_pull_from_next_queued_peer() -> None:
     subject = pulling()
     subject.joined(2, "b")
     subject.receive(2, root_answer("b", root(80)))
     assert kinds(subject.lose(1), 2) == ["sketch-req"]
 
 
-def test_a_page_or_sketch_that_was_not_requested_is_dropped() -> None:
+def test_unrequested_page_or_digest_is_dropped() -> None:
     subject = pulling()
     subject.joined(2, "b")
     odd = (1, page("a", *ENTRIES)), (2, page("b", *ENTRIES)), (2, sketch("b", *ENTRIES))
@@ -318,7 +318,7 @@ def test_a_page_or_sketch_that_was_not_requested_is_dropped() -> None:
 @pytest.mark.parametrize(
     ("count", "more", "passed_on"), [(50, {}, 50), (51, {}, 0), (1, {"next": packed([1])}, 0)]
 )
-def test_one_short_page_is_passed_on_and_more_is_only_announced(
+def test_single_short_page_is_forwarded_but_larger_pull_only_announces_root_hash(
     count: int, more: Frame, passed_on: int
 ) -> None:
     subject = paging()
@@ -329,7 +329,7 @@ def test_one_short_page_is_passed_on_and_more_is_only_announced(
 
 
 @pytest.mark.parametrize(("meshed", "expected"), [(False, (200, False)), (True, (0, True))])
-def test_a_long_page_that_overtakes_pushes_is_passed_on_in_their_place(meshed, expected) -> None:
+def test_long_page_is_forwarded_during_pushes_unless_fully_meshed(meshed, expected) -> None:
     subject = paging()
     subject.joined(2, "b")
     if not meshed:
@@ -339,7 +339,7 @@ def test_a_long_page_that_overtakes_pushes_is_passed_on_in_their_place(meshed, e
     assert (len(pushed(effects, 2)), "root" in kinds(effects, 2)) == expected
 
 
-def test_a_page_that_comes_after_its_time_out_is_taken_and_the_next_gets_longer() -> None:
+def test_late_sync_page_is_stored_and_increases_next_timeout() -> None:
     subject = paging()
     subject.wait(8.0)
     assert subject.refused["pull-timeout"] == 1
@@ -352,7 +352,7 @@ def test_a_page_that_comes_after_its_time_out_is_taken_and_the_next_gets_longer(
 
 
 @pytest.mark.parametrize(("room", "count"), [(1, 1), (2_500, 3), (0, 112), (2**50, 112)])
-def test_a_page_ends_with_the_entry_that_fills_its_room(room: int, count: int) -> None:
+def test_page_ends_with_entry_that_reaches_requested_size(room: int, count: int) -> None:
     subject = Subject()
     subject.hold(*(Entry(f"key {number:03}", 1, to_json("x" * 1_000)) for number in range(300)))
     subject.joined(1, "a")
@@ -360,7 +360,7 @@ def test_a_page_ends_with_the_entry_that_fills_its_room(room: int, count: int) -
     assert len(answer["data"]["entries"]) == count
 
 
-def test_a_large_part_is_narrowed_down_by_its_own_sketch() -> None:
+def test_large_hash_range_is_narrowed_with_sub_digest() -> None:
     names = (f"key {number}" for number in count())
     common = [Entry(name, 1, b"1") for name in islice(filter(in_first_part, names), 301)]
     pair = Pair(*common[1:])
@@ -379,18 +379,18 @@ def in_first_part(key: str) -> bool:
 
 
 @pytest.mark.parametrize("number", [PARTS - 1, PARTS + 1])
-def test_a_sketch_of_the_wrong_size_is_ignored(number: int) -> None:
+def test_digest_with_wrong_size_is_ignored(number: int) -> None:
     subject = pulling()
     odd = exchange("a", "sketch", cells=packed([1] * number), root=root(90))
     assert sent(subject.receive(1, odd)) == []
     assert subject.refused["answer-late"] == 1
 
 
-# Answers
+# Responding to a peer that pulls
 
 
 def asked(*held: Entry, **fields: Any) -> Frame:
-    """A request for all entries but these."""
+    """Return a page request for all entries except those in `held`."""
     said = {"ranges": parts(), "held": packed(map(element_of, held))}
     return exchange("a", "page-req", **(said | fields))
 
@@ -407,7 +407,7 @@ def served(subject: Subject, request: Frame) -> tuple[list[str], str | None]:
     return [entry["key"] for entry in frame["data"]["entries"]], frame["data"].get("next")
 
 
-def test_pages_cover_the_requested_parts_and_leave_no_state_behind() -> None:
+def test_page_requests_can_be_served_in_any_order() -> None:
     subject = serving(*ENTRIES, limits=Limits(slice_entries=2))
     keys, places = [entry.key for entry in ENTRIES], [at(entry) for entry in ENTRIES]
     assert served(subject, asked()) == (keys[:2], places[2])
@@ -417,14 +417,14 @@ def test_pages_cover_the_requested_parts_and_leave_no_state_behind() -> None:
     assert subject.node.stats.pages_served == 4
 
 
-def test_entries_that_the_peer_holds_are_not_sent() -> None:
+def test_page_omits_entries_that_requester_already_has() -> None:
     subject = serving(*ENTRIES)
     assert served(subject, asked(*ENTRIES[1:])) == ([ENTRIES[0].key], None)
     only = part_of(element_of(ENTRIES[3]))
     assert ENTRIES[3].key in served(subject, asked(ranges=parts(only, only)))[0]
 
 
-def test_a_page_ends_where_its_frame_is_full() -> None:
+def test_page_of_large_entries_is_cut_to_fit_frame() -> None:
     subject = serving(*(Entry(f"{n}", 1, b'"%b"' % (b"x" * 100_000)) for n in range(5)))
     keys, following = served(subject, asked())
     assert 1 <= len(keys) < 5
@@ -432,7 +432,7 @@ def test_a_page_ends_where_its_frame_is_full() -> None:
 
 
 @pytest.mark.parametrize("request_", [exchange("a", "sketch-req"), asked()])
-def test_a_request_on_a_blocked_link_is_not_answered(request_: Frame) -> None:
+def test_pull_request_on_blocked_connection_is_ignored(request_: Frame) -> None:
     subject = serving(*ENTRIES)
     subject.handle(LinkBlocked(LinkId(1)))
     assert sent(subject.receive(1, request_)) == []
@@ -457,13 +457,13 @@ def test_a_request_on_a_blocked_link_is_not_answered(request_: Frame) -> None:
         ("page", {"entries": [0] * 501}),
     ],
 )
-def test_a_malformed_exchange_is_a_fault(x: str, fields: Frame) -> None:
+def test_malformed_anti_entropy_frame_is_rejected_and_counted(x: str, fields: Frame) -> None:
     subject = serving(*ENTRIES)
     assert sent(subject.receive(1, exchange("a", x, **fields))) == []
     assert subject.refused["data"] == 1
 
 
-def test_nodes_end_equal_once_a_blocked_link_drains() -> None:
+def test_nodes_converge_after_blocked_connection_becomes_writable() -> None:
     pair = Pair(*COMMON[:10])
     pair.differ(COMMON[10:15], [])
     pair.ours.step(LinkBlocked(LinkId(LINK)))
@@ -479,14 +479,14 @@ def test_nodes_end_equal_once_a_blocked_link_drains() -> None:
 
 
 def refusing(count: int = 1) -> Pair:
-    """`theirs` holds entries whose versions are too far ahead for `ours`."""
+    """Return two nodes, where `ours` rejects entries of `theirs` as too far in the future."""
     pair = Pair(*COMMON[:10])
     pair.differ([], [Entry(f"far {n}", WALL + MOST_AHEAD + 3_600_000, b"1") for n in range(count)])
     pair.round(pair.ours)
     return pair
 
 
-def test_a_refused_entry_is_asked_for_again_in_the_next_round() -> None:
+def test_rejected_entry_is_pulled_again_in_next_round() -> None:
     pair = refusing()
     assert not pair.equal
     pair.ours.skew = 3_600_000
@@ -494,7 +494,7 @@ def test_a_refused_entry_is_asked_for_again_in_the_next_round() -> None:
     assert pair.equal
 
 
-def test_many_refused_entries_are_not_sent_again_in_each_round() -> None:
+def test_many_rejected_entries_delay_next_pull() -> None:
     pair = refusing(3_000)
     pair.frames.clear()
     for _ in range(14):

@@ -1,4 +1,4 @@
-"""Batches of writes and of imported entries: all or none."""
+"""Tests for atomic batches of writes and of imported entries."""
 
 import pytest
 from msgspec.structs import replace
@@ -40,7 +40,7 @@ def shown(effects: list[Effect]) -> list[tuple[str, bytes | None]]:
     ]
 
 
-def test_a_batch_is_one_commit_and_appears_at_once() -> None:
+def test_batch_is_committed_and_becomes_visible_atomically() -> None:
     subject = mesh()
     subject.hold(entry("gone"))
     request, [commit] = subject.begin_batch(*sets("b", "a"), delete("gone"), delete("never"))
@@ -52,7 +52,7 @@ def test_a_batch_is_one_commit_and_appears_at_once() -> None:
     assert subject.node.get("never") is None
 
 
-def test_one_failed_condition_refuses_all_and_leaves_no_trace() -> None:
+def test_one_failed_condition_rejects_whole_batch() -> None:
     subject = Subject()
     subject.hold(entry("taken", 5))
     first = KeyWrite("free", b"1", Absent())
@@ -60,13 +60,13 @@ def test_one_failed_condition_refuses_all_and_leaves_no_trace() -> None:
     assert len(commits(written(subject, first, KeyWrite("taken", b"2", AtVersion(5))))) == 2
 
 
-def test_the_condition_of_a_delete_of_nothing_counts() -> None:
+def test_delete_of_missing_key_still_checks_condition() -> None:
     doomed = KeyWrite("k", None, AtVersion(4), skip_absent=True)
     assert refusal(Subject(), doomed) == ("condition", "k")
     assert refusal(Subject(), delete("k")) == (None, None)
 
 
-def test_conditions_see_a_batch_that_waits_until_its_commit_fails() -> None:
+def test_conditions_see_pending_batch_until_commit_fails() -> None:
     subject = Subject()
     request, _ = subject.begin_batch(*sets("a", "b"))
     again = [KeyWrite(key, b"2", Absent()) for key in "cb"]
@@ -77,7 +77,7 @@ def test_conditions_see_a_batch_that_waits_until_its_commit_fails() -> None:
 
 
 @pytest.mark.parametrize("waiting", [b"1", None])
-def test_a_delete_does_not_rely_on_a_write_that_may_fail(waiting: bytes | None) -> None:
+def test_delete_takes_effect_when_earlier_pending_write_fails(waiting: bytes | None) -> None:
     subject = Subject()
     subject.hold(entry("k"))
     request, _ = subject.begin("k", waiting)
@@ -87,7 +87,7 @@ def test_a_delete_does_not_rely_on_a_write_that_may_fail(waiting: bytes | None) 
     assert subject.value("k") is None
 
 
-def test_a_delete_follows_the_first_write_of_a_key_that_still_waits() -> None:
+def test_delete_removes_new_key_whose_write_is_still_pending() -> None:
     subject = Subject()
     request, _ = subject.begin("k", b"1")
     later, _ = subject.begin_batch(delete("k"))
@@ -95,14 +95,14 @@ def test_a_delete_follows_the_first_write_of_a_key_that_still_waits() -> None:
     assert subject.value("k") is None
 
 
-def test_watchers_hear_the_last_write_of_a_key_in_one_commit() -> None:
+def test_watchers_receive_only_last_write_per_key_in_one_commit() -> None:
     subject = Subject()
     first, _ = subject.begin_batch(*sets("a", "b"))
     second, _ = subject.begin("a", b"2")
     assert shown(subject.commit(first, second)) == [("b", b"1"), ("a", b"2")]
 
 
-def test_the_quota_counts_the_whole_batch_and_those_that_wait() -> None:
+def test_quota_counts_whole_batch_and_pending_batches() -> None:
     subject = Subject(max_state_bytes=2_000)
     assert refusal(subject, *sets(*"abcd")) == ("quota", "d")
     request, _ = subject.begin_batch(*sets(*"ab"))
@@ -114,7 +114,7 @@ def test_the_quota_counts_the_whole_batch_and_those_that_wait() -> None:
     assert len(commits(written(subject, *map(delete, "abc")))) == 3
 
 
-def test_each_key_counts_as_a_waiting_write() -> None:
+def test_each_key_in_batch_counts_towards_pending_write_limit() -> None:
     subject = Subject(limits=Limits(pending_writes=3))
     request, _ = subject.begin_batch(*sets(*"ab"))
     assert refusal(subject, *sets(*"cd")) == ("overloaded", None)
@@ -122,7 +122,7 @@ def test_each_key_counts_as_a_waiting_write() -> None:
     assert len(commits(written(subject, *sets(*"cde")))) == 3
 
 
-def test_imported_entries_keep_their_versions_and_the_greater_stays() -> None:
+def test_import_keeps_versions_and_skips_outdated_entries() -> None:
     subject = mesh()
     subject.hold(entry("same", 5), entry("newer here", 9), entry("deleted", 5))
     news = (Entry("new", 3, b"1", None, 3, "elsewhere"), Entry("deleted", 6, None, None, WALL))
@@ -133,7 +133,7 @@ def test_imported_entries_keep_their_versions_and_the_greater_stays() -> None:
     assert subject.node.get("new") is news[0]
 
 
-def test_an_import_does_not_rely_on_a_greater_write_that_may_fail() -> None:
+def test_import_takes_effect_when_newer_pending_write_fails() -> None:
     subject = Subject()
     request, _ = subject.begin("k", b"2")
     imported, _ = subject.begin_batch(entry("k", 5))
@@ -142,24 +142,24 @@ def test_an_import_does_not_rely_on_a_greater_write_that_may_fail() -> None:
     assert subject.node.get("k") == entry("k", 5)
 
 
-def test_a_write_beats_an_imported_entry_that_waits() -> None:
+def test_write_gets_higher_version_than_pending_import() -> None:
     subject = Subject()
     subject.begin_batch(entry("k", WALL + 500))
     assert [each.version for each in commits(subject.begin("k", b"2")[1])] == [WALL + 502]
 
 
-def test_watchers_never_hear_an_imported_value_that_has_expired() -> None:
+def test_watchers_are_not_notified_of_expired_imported_value() -> None:
     subject = Subject()
     subject.hold(entry("held", 1))
     expired = [Entry(key, 5, b"2", WALL - 1, 5) for key in ("new", "held")]
     assert shown(written(subject, *expired)) == [("held", None)]
 
 
-def test_an_imported_version_has_the_bound_of_a_peers() -> None:
+def test_import_rejects_version_too_far_in_future() -> None:
     assert refusal(Subject(), entry("a"), entry("b", WALL + MOST_AHEAD + 1)) == ("clock", "b")
 
 
-def test_the_key_of_another_node_needs_its_signature() -> None:
+def test_batch_with_key_owned_by_another_node_requires_owner_signature() -> None:
     signed = write(Meeting(rules(), rules()), b"1")
     other = Meeting(rules(), rules()).acceptor
     assert refusal(other, *sets("a", KEY)) == ("owner", KEY)

@@ -21,7 +21,7 @@ def keys(batch: PushBatch) -> list[str]:
     return [f"{item['key']} {item['version']}" for item in map(json.loads, batch.entries)]
 
 
-def test_links_that_wait_for_the_same_entries_share_a_batch() -> None:
+def test_connections_with_identical_queues_share_batch() -> None:
     waiting = BroadcastQueue(Limits())
     waiting.add(entry("a"), 0, [TWO, ONE])
     waiting.add(entry("b"), 0, [ONE, TWO])
@@ -39,14 +39,14 @@ def test_entries_with_different_hops_go_in_different_batches() -> None:
     ]
 
 
-def test_a_newer_version_replaces_the_waiting_one() -> None:
+def test_newer_version_replaces_queued_entry() -> None:
     waiting = BroadcastQueue(Limits())
     for key, version in (("a", 1), ("b", 1), ("a", 2)):
         waiting.add(entry(key, version), 0, [ONE])
     assert taken(waiting, ONE) == [((1,), 0, ["b 1", "a 2"])]
 
 
-def test_entries_for_a_blocked_link_stay_in_the_outbox() -> None:
+def test_entries_for_blocked_connection_stay_queued() -> None:
     waiting = BroadcastQueue(Limits())
     waiting.add(entry("a"), 0, [ONE, TWO])
     assert taken(waiting, TWO) == [((2,), 0, ["a 1"])]
@@ -64,7 +64,7 @@ def test_entries_for_a_closed_link_are_dropped() -> None:
 @pytest.mark.parametrize(
     "limits", [Limits(outbox_entries=2), Limits(outbox_bytes=2 * len(encode_entry(entry("a"))))]
 )
-def test_only_entries_that_still_wait_count_towards_the_limit(limits: Limits) -> None:
+def test_replaced_entries_do_not_count_towards_queue_limit(limits: Limits) -> None:
     waiting = BroadcastQueue(limits)
     assert waiting.fullness(ONE) == 0
     for key, version in (("a", 1), ("a", 2), ("b", 1)):
@@ -74,7 +74,7 @@ def test_only_entries_that_still_wait_count_towards_the_limit(limits: Limits) ->
     assert waiting.overflows(ONE)
 
 
-def test_an_entry_is_dropped_unless_it_is_newer_than_that_of_the_peer() -> None:
+def test_queued_entry_is_discarded_if_peer_has_same_or_newer_version() -> None:
     waiting = BroadcastQueue(Limits())
     for key, theirs in (("a", 1), ("b", 2), ("c", 3)):
         waiting.add(entry(key, 2), 0, [ONE])

@@ -1,4 +1,4 @@
-"""How much of a frame a node merges at once, and to whom it forwards the new entries."""
+"""Tests for merging received entries in time slices, and for forwarding the new ones."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def linked_to(peers: list[str], me: str = "m") -> Subject:
     return subject
 
 
-def test_fewer_large_entries_than_small_ones_are_merged_in_one_step() -> None:
+def test_time_slice_merges_fewer_large_entries_than_small_entries() -> None:
     def merged_at_once(size: int) -> int:
         entries = [entry(f"k{number}", value=to_json("v" * size)) for number in range(50)]
         return len(stored(mesh().step(FrameReceived(LinkId(1), to_json(sync("a", *entries))))))
@@ -26,7 +26,7 @@ def test_fewer_large_entries_than_small_ones_are_merged_in_one_step() -> None:
     assert 0 < merged_at_once(15_000) < merged_at_once(1) == 50
 
 
-def test_an_entry_is_forwarded_to_the_peers_of_an_earlier_release_and_counted() -> None:
+def test_entry_is_forwarded_to_older_release_peers_and_counted_in_stats() -> None:
     peers = list("ndzcbyax")
     subject = linked_to(peers, me="m")
     before = subject.node.stats.forwarded
@@ -35,13 +35,13 @@ def test_an_entry_is_forwarded_to_the_peers_of_an_earlier_release_and_counted() 
     assert subject.node.stats.forwarded == before + 7
 
 
-def test_the_hops_of_a_legacy_node_are_ignored() -> None:
+def test_entry_from_legacy_node_is_forwarded_despite_zero_hops() -> None:
     subject = mesh()
     subject.legacy(3, "p")
     assert hops(subject.receive(3, sync("p", entry(), hops=0)) + subject.wait(0.1), 1)
 
 
-def test_a_row_is_not_forwarded_to_a_peer_that_sent_it_meanwhile() -> None:
+def test_membership_entry_is_not_forwarded_to_peer_that_also_sent_it() -> None:
     subject = linked_to(["a", "b", "c"])
     for link in (1, 2):
         deliver_rows(subject, row("x"), link=link, hops=1)
@@ -49,7 +49,7 @@ def test_a_row_is_not_forwarded_to_a_peer_that_sent_it_meanwhile() -> None:
     assert [link for link in (1, 2, 3) if "x" in pushed_rows(effects, link)] == [3]
 
 
-def test_further_rows_do_not_postpone_the_forwarding_of_the_first() -> None:
+def test_later_membership_entries_do_not_postpone_scheduled_flush() -> None:
     subject = linked_to(["a", "b"])
     deliver_rows(subject, row("x"), hops=1)
     due = subject.timers["flush-members"].at
@@ -58,7 +58,7 @@ def test_further_rows_do_not_postpone_the_forwarding_of_the_first() -> None:
 
 
 def blocked(waiting: int) -> Subject:
-    """A node with so many entries queued for link 1, which may have ten."""
+    """Return a node with `waiting` entries queued on blocked connection 1, whose limit is ten."""
     subject = mesh(1, limits=Limits(outbox_entries=10))
     subject.handle(LinkBlocked(LinkId(1)))
     for number in range(waiting):
@@ -67,37 +67,39 @@ def blocked(waiting: int) -> Subject:
 
 
 @pytest.mark.parametrize(("waiting", "backed_up"), [(4, False), (6, True)])
-def test_a_blocked_link_is_backed_up_beyond_half_its_limit(waiting: int, backed_up: bool) -> None:
+def test_blocked_connection_is_backed_up_above_half_queue_limit(
+    waiting: int, backed_up: bool
+) -> None:
     node = blocked(waiting).node
     [link] = node._context.links
     assert node._replica.broadcaster.is_backed_up(link) is backed_up
 
 
-def test_a_closed_link_leaves_no_queue_behind() -> None:
+def test_closing_connection_discards_push_queue() -> None:
     subject = blocked(4)
     subject.lose(1)
     assert subject.node._replica.broadcaster._queue.fullness(LinkId(1)) == 0
 
 
-def test_a_writable_link_is_not_backed_up_by_rows_that_await_their_flush() -> None:
+def test_writable_connection_with_queued_entries_is_not_backed_up() -> None:
     subject = mesh(limits=Limits(outbox_entries=10))
     deliver_rows(subject, *(row(f"x{number}") for number in range(8)), hops=1)
     node = subject.node
     assert not any(map(node._table.broadcaster.is_backed_up, node._context.links))
 
 
-def test_rows_are_not_paced_like_a_stream_of_writes() -> None:
+def test_membership_entries_are_not_rate_limited() -> None:
     subject = linked_to([f"p{number}" for number in range(34)])
     for link in range(40, 55):
         assert f"p{link}" in pushed_rows(subject.joined(link, f"p{link}") + subject.wait(0.02), 1)
 
 
-def test_a_write_is_always_forwarded_in_a_large_mesh() -> None:
+def test_write_has_nonzero_hops_in_large_full_mesh() -> None:
     subject = linked_to([f"p{number}" for number in range(34)])
     assert hops(subject.write("k", b"1"), 1) not in ([], [0])
 
 
-def test_a_full_frame_does_not_wait_for_the_next_flush() -> None:
+def test_queue_is_flushed_early_when_frame_is_full() -> None:
     subject = mesh()
     subject.write("first", b"1")
     value = to_json("v" * 50_000)
@@ -106,7 +108,7 @@ def test_a_full_frame_does_not_wait_for_the_next_flush() -> None:
     assert len(pushed(effects, 1)) == count
 
 
-def test_forwarded_entries_are_not_paced_like_own_writes_in_a_large_mesh() -> None:
+def test_forwarded_entries_are_not_delayed_like_local_writes_in_large_mesh() -> None:
     subject = linked_to([f"p{number}" for number in range(34)])
     subject.wait(2)
     for number in range(15):
@@ -114,7 +116,7 @@ def test_forwarded_entries_are_not_paced_like_own_writes_in_a_large_mesh() -> No
         subject.wait(0.02)
 
 
-def test_own_writes_are_paced_although_forwarded_entries_share_their_flushes() -> None:
+def test_local_writes_are_rate_limited_when_mixed_with_forwarded_entries() -> None:
     subject, effects = linked_to([f"p{number}" for number in range(34)]), []
     for number in range(400):
         effects += subject.write(f"own{number}", b"1")

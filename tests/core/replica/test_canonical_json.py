@@ -1,4 +1,4 @@
-"""Values are normalised to what a JavaScript peer would hold."""
+"""Tests that values are normalized to match how a JavaScript peer represents them."""
 
 import json
 from hashlib import sha256
@@ -18,18 +18,18 @@ LIMITS = Limits()
 VECTORS: list[dict[str, str]] = json.loads(
     (Path(__file__).parents[2] / "vectors" / "values.json").read_text()
 )["values"]
-"""Made by a JavaScript engine: see `make.mjs` beside it."""
+"""Test vectors that a JavaScript engine generated. See `tests/vectors/make.mjs`."""
 
 
 def reason(text: bytes) -> str:
-    """Why a value is refused."""
+    """Return the reason with which `normalise` rejects this value."""
     with pytest.raises(EntryFault) as fault:
         normalise(text, LIMITS)
     return fault.value.reason
 
 
 @pytest.mark.parametrize("vector", VECTORS, ids=lambda vector: ascii(vector["text"])[:40])
-def test_a_normalised_value_is_what_javascript_holds(vector: dict[str, str]) -> None:
+def test_normalised_value_matches_javascript_vectors(vector: dict[str, str]) -> None:
     ours = normalise(vector["text"].encode(), LIMITS)
     theirs = normalise(vector["javascript"].encode(), LIMITS)
     assert canonical(ours) == canonical(theirs) == vector["canonical"].encode()
@@ -42,7 +42,7 @@ INTEGERS = [vector for vector in VECTORS if vector["javascript"].removeprefix("-
 
 
 @pytest.mark.parametrize("vector", INTEGERS, ids=lambda vector: ascii(vector["text"])[:40])
-def test_an_integer_has_the_digits_that_javascript_writes(vector: dict[str, str]) -> None:
+def test_integer_is_formatted_like_javascript(vector: dict[str, str]) -> None:
     assert normalise(vector["text"].encode(), LIMITS) == vector["javascript"].encode()
     in_object = normalise(b'{"n":[%b]}' % vector["text"].encode(), LIMITS)
     assert in_object == b'{"n":[%b]}' % vector["javascript"].encode()
@@ -62,20 +62,20 @@ def test_numbers_stored_by_an_earlier_version_are_rewritten_with_the_same_hash(
 ) -> None:
     assert respelled(stored) == today
     assert entry_from_row((*entry_to_row(Entry("k", 5, stored)), None)).value == today
-    # So older and newer nodes agree on what is equal, and repair nothing.
+    # Both spellings must compare equal, so that old and new releases find nothing to repair.
     earlier, later = Entry("k", 5, stored), Entry("k", 5, today)
     assert (earlier, earlier.hash, earlier.tag) == (later, later.hash, later.tag)
     assert not earlier.ties(later)
 
 
-def test_the_zeros_of_large_numbers_do_not_make_a_value_too_large() -> None:
+def test_large_numbers_keep_exponent_if_full_digits_exceed_size_limit() -> None:
     short = b"[" + b",".join([b"1e20"] * (LIMITS.value // 5)) + b"]"
     assert normalise(short, LIMITS) == short
     assert reason(short[:-1] + b",1e20]") == "value-size"
 
 
 def typed(value: Any) -> Any:
-    """With the types of numbers, which Python's `==` does not see, and members in one order."""
+    """Make a value comparable including the types of its numbers, and ignoring object key order."""
     if isinstance(value, dict):
         return sorted((key, typed(item)) for key, item in value.items())
     if isinstance(value, list):
@@ -102,7 +102,7 @@ def nested(depth: int) -> bytes:
     return b'{"a":[' * (depth // 2) + b"[" * (depth % 2) + b"]" * (depth % 2) + b"]}" * (depth // 2)
 
 
-def test_the_depth_of_a_value_has_a_limit() -> None:
+def test_value_nested_beyond_depth_limit_is_rejected() -> None:
     assert normalise(nested(LIMITS.depth), LIMITS) == nested(LIMITS.depth)
     assert reason(nested(LIMITS.depth + 1)) == "depth"
     assert reason(nested(200_000)) == "depth"
@@ -114,7 +114,7 @@ def test_brackets_in_strings_do_not_count_as_depth() -> None:
     assert normalise(text, LIMITS) == text
 
 
-def test_siblings_do_not_count_as_depth() -> None:
+def test_sibling_arrays_do_not_increase_depth() -> None:
     assert not depth_exceeds(b"[" + b"[]," * 100 + b"[]]", 2)
     assert depth_exceeds(b"[" + b"[]," * 100 + b"[[]]]", 2)
 
@@ -125,7 +125,8 @@ def test_white_space_does_not_count_in_the_size_limit_of_a_value() -> None:
     assert reason(b'"x' + largest[1:]) == "value-size"
 
 
-def test_a_string_without_an_end_is_scanned_only_once() -> None:
-    # Quadratic if a pattern requires the closing quote: half a minute instead of milliseconds.
+def test_depth_check_of_unterminated_string_takes_linear_time() -> None:
+    # A regex that required the closing quote would take quadratic time on this input: half a minute
+    # instead of milliseconds.
     hostile = b"[]" * 40 + b'"' + b'\\"' * 65_536
     assert not depth_exceeds(hostile, 32)

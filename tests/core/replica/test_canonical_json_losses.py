@@ -31,7 +31,7 @@ def reasons(text: str) -> list[str]:
         '{"a": "\\u003a", "b": 1}',
     ],
 )
-def test_a_value_that_keeps_its_meaning_has_no_loss(text: str) -> None:
+def test_value_unchanged_by_normalisation_reports_no_loss(text: str) -> None:
     assert reasons(text) == []
 
 
@@ -46,11 +46,11 @@ def test_a_value_that_keeps_its_meaning_has_no_loss(text: str) -> None:
     ],
     ids=range(5),
 )
-def test_a_repeated_name_is_found(text: str) -> None:
+def test_duplicate_object_key_is_reported(text: str) -> None:
     assert reasons(text) == ["repeated_name"]
 
 
-def test_an_integer_is_reported_if_a_reader_gets_another() -> None:
+def test_integer_is_reported_only_if_rounding_changes_it() -> None:
     rng = random.Random(1)
     numbers = [2**53 + step for step in range(-3, 4)] + [2**60, 2**64, 10**300 + 1]
     numbers += [
@@ -63,6 +63,6 @@ def test_an_integer_is_reported_if_a_reader_gets_another() -> None:
         assert reasons(text) == (["rounded"] if read != signed else []), text
 
 
-def test_a_message_counts_the_other_cases() -> None:
+def test_loss_message_shows_first_rounded_integer_and_counts_others() -> None:
     (loss,) = losses(b"[1152921504606846976,9007199254740993,9007199254740995]")
     assert "1152921504606846976 was rounded to 1152921504606847000 (and 2 more)" in loss.message

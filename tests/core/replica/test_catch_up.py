@@ -1,4 +1,7 @@
-"""A new node among peers that a simulated cluster does not have: legacy nodes, and a balancer."""
+"""Tests for a new node's initial sync in cases that the cluster simulation doesn't cover.
+
+These cases involve legacy nodes or a load balancer.
+"""
 
 from gossip.core.effects import Effect, StoreSyncStatus
 from gossip.core.events import DialFailed, Started, SyncStatusStored
@@ -18,28 +21,28 @@ def new() -> Subject:
 
 
 def store(subject: Subject, effects: list[Effect]) -> None:
-    """Report the standings of these effects as durable."""
+    """Tell the node that each `SyncStatus` in these effects has been written to disk."""
     for effect in effects:
         if isinstance(effect, StoreSyncStatus):
             subject.handle(SyncStatusStored(effect.sync_status))
 
 
 def meet(subject: Subject, link: int, node_id: str, said: dict[str, object]) -> None:
-    """Let the bootstrap URL lead to a native node with this root."""
+    """Connect through the bootstrap URL to a native node whose root hash is `said`."""
     subject.reach(link, BOOTSTRAP)
     frame = join(node_id)
     frame["data"]["root"] = said
     subject.receive(link, frame)
 
 
-def test_a_new_node_takes_plain_writes_and_judges_no_condition() -> None:
+def test_new_node_accepts_plain_writes_but_rejects_conditional_writes() -> None:
     subject = new()
     assert commits(subject.begin("k", b"1")[1])
     [reply] = replies(subject.begin("other", b"1", Absent())[1])
     assert reply.refused == "behind"
 
 
-def test_a_new_node_is_complete_once_it_has_stored_the_state_of_a_legacy_node() -> None:
+def test_new_node_catches_up_once_legacy_node_data_is_on_disk() -> None:
     subject = new()
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     subject.legacy(1, "p")
@@ -50,7 +53,7 @@ def test_a_new_node_is_complete_once_it_has_stored_the_state_of_a_legacy_node() 
     assert (subject.node.catching_up, subject.reasons()) == (False, ())
 
 
-def test_a_new_node_reads_every_legacy_node_that_it_knows_of() -> None:
+def test_new_node_downloads_from_every_known_legacy_node_before_ready() -> None:
     subject = new()
     subject.legacy(1, "p")
     subject.wait(0.3)
@@ -67,7 +70,7 @@ def test_a_new_node_reads_every_legacy_node_that_it_knows_of() -> None:
     assert (subject.node.ready, subject.value("k0"), subject.value("other0")) == (True, b"1", b"1")
 
 
-def test_an_unreadable_legacy_node_holds_a_new_node_up_for_a_minute() -> None:
+def test_unreadable_legacy_node_blocks_catch_up_for_one_minute() -> None:
     subject = new()
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     subject.legacy(1, "p")
@@ -82,7 +85,7 @@ def test_an_unreadable_legacy_node_holds_a_new_node_up_for_a_minute() -> None:
     assert subject.node.overview(subject.now).complete
 
 
-def test_two_newcomers_behind_a_balancer_do_not_make_each_other_complete() -> None:
+def test_new_node_reaching_another_new_node_through_load_balancer_keeps_searching() -> None:
     subject = new()
     meet(subject, 1, "newcomer", root(0, 0) | {"stage": "searching"})
     assert dials(subject.wait(0.3)) == [BOOTSTRAP]
@@ -91,7 +94,7 @@ def test_two_newcomers_behind_a_balancer_do_not_make_each_other_complete() -> No
     assert subject.reasons() == ("catching-up: this node has 0 of 1000 entries",)
 
 
-def test_a_peer_that_asks_for_hand_overs_again_and_again_gets_one_pull() -> None:
+def test_repeated_handover_requests_from_peer_cause_only_one_pull() -> None:
     subject = Subject()
     subject.joined(1, "a")
     for _ in range(5):
@@ -100,7 +103,7 @@ def test_a_peer_that_asks_for_hand_overs_again_and_again_gets_one_pull() -> None
     assert subject.node.stats.pulls == 1
 
 
-def test_a_legacy_node_that_stays_unreadable_does_not_keep_a_new_node_behind() -> None:
+def test_new_node_catches_up_although_one_legacy_node_stays_unreadable() -> None:
     subject = new()
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     subject.legacy(1, "p")

@@ -1,4 +1,4 @@
-"""Writes that wait for copies: the writer's end, then the peer's."""
+"""Tests for writes that wait for copies, first on the writing node and then on its peers."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -28,7 +28,7 @@ ONE = KeyWrite("k", b"1")
 
 
 def cluster(size: int = 2, **changes: Any) -> Subject:
-    """A node linked to peers a, b … on links 1, 2 …, which can confirm."""
+    """Return a node with peers a, b, … on connections 1, 2, …, which support write confirmation."""
     subject = Subject(**changes)
     for link, peer in enumerate("abcdef"[:size], 1):
         subject.joined(link, peer, capabilities=CURRENT)
@@ -81,10 +81,10 @@ def refusal(subject: Subject, copies: Copies, *writes: KeyWrite | Entry) -> tupl
     return reply.refused, reply.detail
 
 
-# The writer's end
+# The node that accepts the write
 
 
-def test_a_write_is_answered_once_when_enough_peers_have_stored_it() -> None:
+def test_write_is_acknowledged_once_after_enough_peers_confirm() -> None:
     subject = cluster(3)
     asked = write(subject, 3)
     assert subject.value("k") == b"1"
@@ -97,7 +97,7 @@ def test_a_write_is_answered_once_when_enough_peers_have_stored_it() -> None:
     assert not replies(subject.wait(6.0))
 
 
-def test_each_peer_gets_the_entry_once() -> None:
+def test_each_peer_receives_entry_once_as_keep_or_push() -> None:
     subject = cluster(1)
     subject.joined(2, "older")
     subject.legacy(3, "legacy")
@@ -106,13 +106,13 @@ def test_each_peer_gets_the_entry_once() -> None:
     assert got == [(["k"], []), ([], ["k"]), ([], ["k"])]
 
 
-def test_a_plain_write_asks_nobody() -> None:
+def test_write_with_one_copy_requests_no_confirmation() -> None:
     effects = write(cluster(), 1)
     assert outcome(replies(effects)) == (1, True)
     assert (kept_keys(effects, 1), pushed(effects, 1)) == ([], ["k"])
 
 
-def test_older_and_legacy_peers_do_not_count() -> None:
+def test_older_and_legacy_peers_do_not_count_towards_copies() -> None:
     subject = cluster(1)
     subject.joined(3, "older")
     subject.legacy(4, "legacy")
@@ -122,7 +122,7 @@ def test_older_and_legacy_peers_do_not_count() -> None:
     assert subject.value("k") is None
 
 
-def test_a_suspected_peer_does_not_count() -> None:
+def test_suspected_peer_does_not_count_towards_copies() -> None:
     subject = cluster(1, probe_interval=1.0)
     while subject.statuses()["a"] == "active":
         subject.wait(0.1)
@@ -130,7 +130,7 @@ def test_a_suspected_peer_does_not_count() -> None:
     assert refusal(subject, 2)[0] == "copies"
 
 
-def test_each_write_waits_five_seconds_of_its_own() -> None:
+def test_each_write_has_separate_five_second_timeout() -> None:
     subject = cluster()
     answer(subject, 1, write(subject, 3))
     subject.wait(2.0)
@@ -143,7 +143,7 @@ def test_each_write_waits_five_seconds_of_its_own() -> None:
     assert outcome(replies(subject.wait(0.2))) == (1, False)
 
 
-def test_the_answer_comes_at_once_when_no_other_peer_can_confirm() -> None:
+def test_write_returns_immediately_when_no_remaining_peer_can_confirm() -> None:
     subject = cluster(3)
     asked = write(subject, 3)
     assert not answer(subject, 1, asked, stored=False)
@@ -153,7 +153,7 @@ def test_the_answer_comes_at_once_when_no_other_peer_can_confirm() -> None:
     assert "a.example:3001 could not store it" in reply.detail
 
 
-def test_a_stop_answers_writes_that_wait_and_those_that_are_committed_later() -> None:
+def test_shutdown_replies_to_waiting_writes_and_writes_committed_later() -> None:
     subject = cluster()
     write(subject, 2)
     [late] = requests(ask(subject, 2))
@@ -161,7 +161,7 @@ def test_a_stop_answers_writes_that_wait_and_those_that_are_committed_later() ->
     assert outcome(replies(subject.commit(late))) == (1, False)
 
 
-def test_a_large_batch_is_cut_into_frames_and_needs_an_answer_to_each() -> None:
+def test_large_batch_is_split_into_frames_that_each_need_confirmation() -> None:
     subject = cluster(1)
     writes = [KeyWrite(f"k{n}", b'"%b"' % (b"x" * 1_000)) for n in range(1_000)]
     asked = write(subject, 2, *writes)
@@ -173,7 +173,7 @@ def test_a_large_batch_is_cut_into_frames_and_needs_an_answer_to_each() -> None:
     assert outcome(replies(subject.receive(1, last))) == (2, True)
 
 
-def test_a_blocked_link_is_asked_when_it_drains() -> None:
+def test_copy_request_is_sent_when_blocked_connection_becomes_writable() -> None:
     subject = cluster(1)
     subject.handle(LinkBlocked(LinkId(1)))
     waiting = write(subject, 2)
@@ -184,28 +184,28 @@ def test_a_blocked_link_is_asked_when_it_drains() -> None:
     assert outcome(answer(subject, 1, asked)) == (2, True)
 
 
-def test_a_link_that_stays_blocked_gets_the_entry_after_the_answer() -> None:
+def test_blocked_peer_receives_normal_push_after_write_is_acknowledged() -> None:
     subject = cluster(2)
     subject.handle(LinkBlocked(LinkId(1)))
     assert outcome(answer(subject, 2, write(subject, 2))) == (2, True)
     assert pushed(subject.handle(LinkWritable(LinkId(1))), 1) == ["k"]
 
 
-def test_a_link_that_replaces_another_is_asked_again() -> None:
+def test_copy_request_is_resent_on_replacement_connection() -> None:
     subject = cluster(1)
     write(subject, 2)
     subject.joined(2, "a", anew=True, capabilities=CURRENT)
     assert outcome(answer(subject, 2, subject.lose(1))) == (2, True)
 
 
-def test_a_peer_that_was_not_asked_cannot_confirm() -> None:
+def test_confirmation_from_peer_that_was_not_asked_is_ignored() -> None:
     subject = cluster(1)
     subject.joined(2, "older")
     [keep] = said(write(subject, 2), 1, "keep")
     assert not replies(subject.receive(2, exchange("", "kept", n=keep["n"], stored=True)))
 
 
-def test_waiting_writes_are_bounded_and_each_end_makes_room() -> None:
+def test_writes_waiting_for_copies_are_limited_and_free_space_when_finished() -> None:
     subject = cluster(1, limits=Limits(copies_bytes=2_500))
     [failing] = requests(ask(subject, 2))
     asked = write(subject, 2)
@@ -224,7 +224,7 @@ def test_waiting_writes_are_bounded_and_each_end_makes_room() -> None:
     ("held", "unchanged"),
     [(entry("k", 5), entry("k", 4)), (entry("k", 5, None), KeyWrite("k", None, skip_absent=True))],
 )
-def test_what_a_write_relies_on_is_stored_and_copied(
+def test_noop_write_with_copies_replicates_existing_entry(
     held: Entry, unchanged: Entry | KeyWrite
 ) -> None:
     subject = cluster(1)
@@ -237,16 +237,16 @@ def test_what_a_write_relies_on_is_stored_and_copied(
     assert (reply.entries, reply.copies, reply.confirmed) == ((), 2, True)
 
 
-def test_a_delete_of_a_key_that_never_was_is_confirmed_like_any_write() -> None:
+def test_delete_of_unknown_key_with_copies_is_confirmed() -> None:
     subject = cluster(1)
     asked = write(subject, 2, KeyWrite("k", None, skip_absent=True))
     assert outcome(answer(subject, 1, asked)) == (2, True)
 
 
-# All
+# Writes with `copies="all"`
 
 
-def test_all_waits_for_every_native_member() -> None:
+def test_copies_all_waits_for_every_native_member() -> None:
     subject = cluster(2)
     subject.legacy(3, "legacy")
     asked = write(subject, "all")
@@ -254,11 +254,11 @@ def test_all_waits_for_every_native_member() -> None:
     assert outcome(answer(subject, 2, asked)) == (3, True)
 
 
-def test_all_of_a_lone_node_is_one() -> None:
+def test_copies_all_on_single_node_succeeds_with_one_copy() -> None:
     assert outcome(replies(write(Subject(), "all"))) == (1, True)
 
 
-def test_all_is_refused_in_doubt_and_unless_every_member_can_confirm() -> None:
+def test_copies_all_is_rejected_if_node_is_stale_or_member_cannot_confirm() -> None:
     doubtful = bootstrapped(started=False)
     doubtful.handle(Started(WALL, sync_status=NEW))
     mixed, sparse = cluster(1), cluster(1)
@@ -273,7 +273,7 @@ def test_all_is_refused_in_doubt_and_unless_every_member_can_confirm() -> None:
 
 
 @pytest.mark.parametrize("in_order", [True, False])
-def test_all_does_without_a_member_only_if_it_left_in_order(in_order: bool) -> None:
+def test_copies_all_skips_member_only_after_graceful_leave(in_order: bool) -> None:
     subject = cluster(2)
     answer(subject, 1, write(subject, "all"))
     if in_order:
@@ -282,7 +282,7 @@ def test_all_does_without_a_member_only_if_it_left_in_order(in_order: bool) -> N
     assert outcome(replies(subject.lose(2))) == (2, in_order)
 
 
-# The peer's end
+# The peer that stores a copy
 
 
 def keep(*entries: Entry, n: int = 7, **fields: Any) -> Frame:
@@ -293,7 +293,7 @@ def kept(effects: Iterable[Effect]) -> list[tuple[int, bool]]:
     return [(each["n"], each["stored"]) for each in said(effects, 1, "kept")]
 
 
-def test_a_peer_shows_the_entry_and_confirms_only_after_its_commit() -> None:
+def test_peer_serves_entry_immediately_but_confirms_only_after_commit() -> None:
     subject = cluster(1)
     effects = subject.receive(1, keep(entry()))
     assert (subject.value("k"), commits(effects), kept(effects)) == (b"1", [entry()], [])
@@ -301,13 +301,13 @@ def test_a_peer_shows_the_entry_and_confirms_only_after_its_commit() -> None:
     assert (kept(done), replies(done)) == ([(7, True)], [])
 
 
-def test_a_peer_commits_a_greater_entry_that_it_has_only_in_memory() -> None:
+def test_peer_commits_own_newer_entry_instead_of_requested_entry() -> None:
     subject = cluster(1)
     subject.receive(1, sync("a", entry(version=9)))
     assert commits(subject.receive(1, keep(entry()))) == [entry(version=9)]
 
 
-def test_a_peer_whose_disk_fails_says_so() -> None:
+def test_peer_reports_not_stored_when_commit_fails() -> None:
     subject = cluster(1)
     failed = subject.fail(*requests(subject.receive(1, keep(entry()))))
     assert (kept(failed), replies(failed)) == ([(7, False)], [])
@@ -318,13 +318,13 @@ def test_a_peer_whose_disk_fails_says_so() -> None:
     [wire(entry("large", value=b'"%b"' % (b"x" * 5_000))), wire(entry("late", 2**53 - 1)), {}],
     ids=["quota", "version", "malformed"],
 )
-def test_a_peer_that_refuses_one_entry_does_not_confirm(second: Frame) -> None:
+def test_peer_does_not_confirm_if_any_entry_is_rejected(second: Frame) -> None:
     subject = cluster(1, max_state_bytes=2_000)
     effects = subject.receive(1, exchange("", "keep", n=7, entries=[wire(entry()), second]))
     assert (kept(effects), commits(effects)) == ([(7, False)], [])
 
 
-def test_a_peer_forwards_the_entries_while_hops_are_left() -> None:
+def test_peer_forwards_copied_entries_only_if_hops_remain() -> None:
     subject = cluster(2)
     effects = subject.receive(1, keep(entry("near"))) + subject.receive(
         1, keep(entry("far"), hops=2)
@@ -332,7 +332,7 @@ def test_a_peer_forwards_the_entries_while_hops_are_left() -> None:
     assert pushed(effects + subject.wait(0.1), 2) == ["far"]
 
 
-def test_commits_for_peers_are_bounded_but_their_entries_still_arrive() -> None:
+def test_overloaded_peer_merges_entries_but_does_not_confirm() -> None:
     subject = cluster(1, limits=Limits(copies_bytes=1_300))
     first = subject.receive(1, keep(entry("first")))
     assert kept(subject.receive(1, keep(entry("second"), n=8))) == [(8, False)]

@@ -1,4 +1,4 @@
-"""A node that lacks nearly all of a large set fetches it in the order of its keys."""
+"""Tests that a node that is missing nearly all of a large set downloads it in key order."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def far_behind(*ours: Entry, theirs: list[Entry] = STATE) -> Pair:
 
 
 def answer(pair: Pair, request: Frame) -> Frame:
-    """Let the full node answer one request."""
+    """Return the response to one request from the node that has all the data."""
     [frame] = sent(pair.theirs.receive(LINK, request), LINK)
     return frame
 
@@ -42,20 +42,20 @@ def keys_travelled(pair: Pair) -> list[str]:
     return [key for key, _ in pair.travelled]
 
 
-def test_an_empty_node_gets_each_entry_once_and_in_the_order_of_the_keys() -> None:
+def test_empty_node_receives_each_entry_once_in_key_order() -> None:
     pair = far_behind()
     pair.round()
     assert keys_travelled(pair) == KEYS
     assert pair.equal
 
 
-def test_a_node_that_has_a_good_part_gets_only_the_rest() -> None:
+def test_node_with_half_of_data_receives_only_missing_entries() -> None:
     pair = far_behind(*STATE[::2])
     pair.round()
     assert sorted(keys_travelled(pair)) == KEYS[1::2]
 
 
-def test_the_pull_behind_the_copy_brings_what_was_written_meanwhile() -> None:
+def test_pull_after_key_order_copy_fetches_concurrent_writes() -> None:
     pair = far_behind()
     effects = pair.ours.receive(LINK, answer(pair, begin(pair)))
     pair.theirs.hold(Entry("a key before all others", 1, b"1"), Entry(KEYS[0], 2, b"2"))
@@ -63,7 +63,7 @@ def test_the_pull_behind_the_copy_brings_what_was_written_meanwhile() -> None:
     assert pair.equal
 
 
-def test_the_next_pull_continues_a_copy_that_timed_out() -> None:
+def test_next_pull_resumes_key_order_copy_after_timeout() -> None:
     pair = far_behind()
     request = begin(pair)
     for _ in range(3):
@@ -74,7 +74,7 @@ def test_the_next_pull_continues_a_copy_that_timed_out() -> None:
     assert keys_travelled(pair) == KEYS[30:]
 
 
-def test_a_peer_of_an_earlier_release_sends_each_entry_once_too() -> None:
+def test_older_peer_without_key_order_support_sends_each_entry_once() -> None:
     pair = far_behind()
     request = begin(pair)
     del request["data"]["after"]
@@ -84,14 +84,14 @@ def test_a_peer_of_an_earlier_release_sends_each_entry_once_too() -> None:
     assert sorted(keys_travelled(pair)) == KEYS
 
 
-def test_a_page_of_refused_entries_ends_the_copy_but_not_the_pull() -> None:
+def test_page_of_rejected_entries_ends_key_order_copy_but_pull_continues() -> None:
     refused = [Entry(f"ahead {number}", WALL + 2 * MOST_AHEAD, b"1") for number in range(20)]
     pair = far_behind(theirs=refused + STATE)
     pair.round()
     assert [entry.key for entry in pair.ours.node.entries()] == KEYS
 
 
-def test_a_cursor_longer_than_a_key_gets_no_answer() -> None:
+def test_page_request_with_cursor_longer_than_key_limit_is_ignored() -> None:
     subject = Subject()
     subject.joined(1, "a")
     request = exchange("a", "page-req", ranges="AAA=", after="x" * (Limits().key + 1))

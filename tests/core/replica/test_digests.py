@@ -1,4 +1,4 @@
-"""The summary of a set stays correct as the set changes."""
+"""Tests that a set's hashes (`Summary`) stay correct as the set changes."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -21,7 +21,9 @@ def summary(*entries: Entry) -> Summary:
 
 
 @given(st.lists(st.tuples(st.sampled_from("abcde"), st.integers(1, 9)), max_size=30))
-def test_a_summary_after_many_writes_equals_a_fresh_one(writes: list[tuple[str, int]]) -> None:
+def test_incrementally_updated_summary_equals_rebuilt_summary(
+    writes: list[tuple[str, int]],
+) -> None:
     held: dict[str, Entry] = {}
     counted = Summary()
     for key, version in writes:
@@ -37,14 +39,14 @@ def test_a_summary_after_many_writes_equals_a_fresh_one(writes: list[tuple[str, 
     assert dict(counted.elements(ALL)) == {element_of(e): e.key for e in held.values()}
 
 
-def test_all_versions_of_a_key_share_a_part() -> None:
+def test_all_versions_of_key_hash_to_same_part() -> None:
     one, other = element_of(Entry("key", 1, b"1")), element_of(Entry("key", 2, None))
     assert one != other
     assert part_of(one) == part_of(other)
     assert part_of(one) != part_of(element_of(Entry("yek", 1, b"1")))
 
 
-def test_a_sketch_shows_which_parts_differ() -> None:
+def test_changed_entry_alters_only_own_part_of_set_digest() -> None:
     counted, changed = summary(*ENTRIES), Entry("key 7", 2, b"1")
     before = counted.sketch()
     counted.remove([ENTRIES[7]])
@@ -53,7 +55,7 @@ def test_a_sketch_shows_which_parts_differ() -> None:
     assert [part for part, (one, two) in cells if one != two] == [part_of(element_of(changed))]
 
 
-def test_the_sketch_of_a_part_shows_which_range_differs() -> None:
+def test_changed_entry_alters_exactly_one_range_of_sub_digest() -> None:
     counted, changed = summary(*ENTRIES), Entry("key 7", 2, b"1")
     part = bytes([part_of(element_of(changed))])
     before = counted.sketch(part)
@@ -68,7 +70,7 @@ def test_the_sketch_of_a_part_shows_which_range_differs() -> None:
     assert element_of(changed) in dict(counted.elements(differing))
 
 
-def test_elements_come_in_order_from_any_start() -> None:
+def test_entry_hashes_are_listed_in_order_from_any_start() -> None:
     counted = summary(*ENTRIES)
     everything = [element for element, _ in counted.elements(ALL)]
     assert everything == sorted(map(element_of, ENTRIES))
@@ -78,7 +80,7 @@ def test_elements_come_in_order_from_any_start() -> None:
     assert some == [element for element in everything if part_of(element) in {3, 9}]
 
 
-def test_an_element_is_told_from_the_same_bytes_of_other_keys() -> None:
+def test_removing_entry_keeps_other_keys_with_colliding_hash_bytes() -> None:
     def having(key: str, element: bytes) -> Entry:
         return Entry(key, 1, b"1", _hashes=element[:2] + bytes(2) + element[2:])
 

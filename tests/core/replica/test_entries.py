@@ -1,4 +1,4 @@
-"""Versions of a key and their total order."""
+"""Tests for `Entry`: hashes, equality, pickling, and which of two entries wins."""
 
 import json
 import pickle
@@ -45,12 +45,12 @@ def test_timestamp_and_origin_do_not_count_in_a_comparison() -> None:
     [entry(6), entry(value=None), entry(value=b"2"), entry(expires_at=1), Entry("l", 5, b"1")],
     ids=["version", "tombstone", "value", "expiry", "key"],
 )
-def test_every_other_field_counts_in_a_comparison(other: Entry) -> None:
+def test_version_value_expiry_and_key_affect_equality_and_hash(other: Entry) -> None:
     assert other != entry()
     assert other.hash != entry().hash
 
 
-def test_the_order_of_members_in_a_value_does_not_count() -> None:
+def test_json_object_key_order_does_not_affect_equality() -> None:
     ours, theirs = entry(value=b'{"b":1,"10":2}'), entry(value=b'{"10":2,"b":1}')
     assert ours == theirs
     assert not ours.supersedes(theirs)
@@ -75,24 +75,24 @@ def test_version_then_tombstone_then_hash_then_expiry_decide_which_entry_wins() 
         assert not lower.supersedes(higher)
 
 
-def test_null_is_an_ordinary_value() -> None:
+def test_json_null_is_value_not_tombstone() -> None:
     assert not entry(value=b"null").deleted
     assert entry(value=None).deleted
     assert entry(value=None).value_hash == b""
 
 
-def test_equal_entries_do_not_differ() -> None:
+def test_not_equal_operator_compares_contents() -> None:
     pairs = [(Entry("k", 1, b"1"), Entry("k", 1, value)) for value in (b"1", b"2")]
     assert [one != other for one, other in pairs] == [False, True]
 
 
-def test_an_entry_may_be_changed_after_its_value_was_hashed() -> None:
+def test_replace_after_hashing_value_yields_correct_entry_hash() -> None:
     first = entry()
     assert first.tag
     assert replace(first, key="other", version=6).hash == Entry("other", 6, b"1").hash
 
 
-def test_a_pickle_of_release_0_2_is_read() -> None:
+def test_entry_pickled_by_release_0_2_can_be_loaded() -> None:
     class Released:
         def __reduce__(self) -> tuple[object, ...]:
             return Entry, ("k", 5, b"1", None, 7, "me", None, entry().value_hash, entry().hash)

@@ -42,7 +42,7 @@ def test_a_write_with_a_lifetime_gets_an_expiry() -> None:
     assert entry.expires_at == subject.wall + HOUR
 
 
-def test_the_origin_publishes_a_tombstone_as_soon_as_a_key_expires() -> None:
+def test_writing_node_publishes_tombstone_as_soon_as_key_expires() -> None:
     subject = Subject()
     subject.joined(1, "a")
     request, _ = subject.begin("k", b"1", lifetime=2_000)
@@ -57,7 +57,7 @@ def test_the_origin_publishes_a_tombstone_as_soon_as_a_key_expires() -> None:
     assert stored(effects) == [Entry("k", version + 1, None)]
 
 
-def test_other_nodes_leave_the_tombstone_to_the_origin_for_a_minute() -> None:
+def test_other_nodes_wait_one_minute_before_publishing_expiry_tombstone() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.receive(1, sync("a", expiring(origin="a")))
@@ -78,7 +78,7 @@ def test_every_node_makes_the_same_tombstone_for_an_expired_key() -> None:
         assert getattr(held(one), field) == getattr(held(other), field)
 
 
-def test_a_later_write_outlives_the_expiry_of_an_earlier_one() -> None:
+def test_overwritten_key_is_not_deleted_by_old_expiry() -> None:
     subject = Subject()
     subject.hold(expiring())
     subject.write("k", b"2")
@@ -86,7 +86,7 @@ def test_a_later_write_outlives_the_expiry_of_an_earlier_one() -> None:
     assert held(subject).value == b"2"
 
 
-def test_an_entry_that_expired_before_a_restart_ends_an_hour_after_it() -> None:
+def test_entry_expired_during_downtime_is_deleted_one_hour_after_restart() -> None:
     subject = Subject(started=False)
     subject.hold(expiring(after=30 * DAY))
     subject.skew = 31 * DAY
@@ -97,7 +97,7 @@ def test_an_entry_that_expired_before_a_restart_ends_an_hour_after_it() -> None:
     assert held(subject) == Entry("k", WALL + 1, None)
 
 
-def test_a_legacy_node_gets_the_tombstone_a_minute_after_such_an_expiry() -> None:
+def test_entry_expired_by_wall_clock_is_deleted_after_one_minute_with_legacy_peer() -> None:
     subject = Subject()
     subject.hold(expiring(after=30 * DAY))
     subject.skew = 31 * DAY
@@ -107,7 +107,7 @@ def test_a_legacy_node_gets_the_tombstone_a_minute_after_such_an_expiry() -> Non
 
 
 @pytest.mark.parametrize("linked", [True, False])
-def test_a_fast_clock_alone_ends_no_entry_of_a_cluster(linked: bool) -> None:
+def test_one_fast_clock_in_cluster_does_not_delete_entry_early(linked: bool) -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.hold(expiring(after=30 * DAY))
@@ -121,7 +121,7 @@ def test_a_fast_clock_alone_ends_no_entry_of_a_cluster(linked: bool) -> None:
     assert held(subject).lasts(subject.wall)
 
 
-def test_the_lease_of_a_fast_writer_ends_after_its_lifetime() -> None:
+def test_entry_written_with_fast_clock_is_deleted_after_its_lifetime() -> None:
     subject = Subject()
     subject.skew = 3 * DAY
     subject.commit(subject.begin("k", b"1", lifetime=10_000)[0])
@@ -130,7 +130,7 @@ def test_the_lease_of_a_fast_writer_ends_after_its_lifetime() -> None:
     assert held(subject).deleted
 
 
-def test_a_damaged_timestamp_does_not_end_an_entry_early() -> None:
+def test_wrong_future_timestamp_does_not_delete_entry_early() -> None:
     subject = Subject()
     subject.hold(Entry("k", WALL, b"1", WALL + HOUR, WALL + 2 * HOUR, ME))
     assert stored(subject.wait(120.0)) == []
@@ -140,12 +140,12 @@ def test_a_damaged_timestamp_does_not_end_an_entry_early() -> None:
 
 
 def heard(effects: list[Effect]) -> list[bytes | None]:
-    """The values that watchers are told."""
+    """Return the values that watchers are notified of. None stands for a delete."""
     fresh = (each for each in effects if not getattr(each, "notified", False))
     return [each.entry.value for each in fresh if isinstance(each, NotifyWatchers | StoreEntry)]
 
 
-def test_watchers_hear_of_an_expiry_with_the_readers_and_only_once() -> None:
+def test_watchers_are_notified_once_at_expiry_time() -> None:
     subject = Subject()
     subject.hold(expiring(origin="dead"))
     assert heard(subject.wait(1.9)) == []
@@ -154,7 +154,7 @@ def test_watchers_hear_of_an_expiry_with_the_readers_and_only_once() -> None:
     assert held(subject).deleted
 
 
-def test_watchers_hear_what_readers_see_while_the_clock_jumps() -> None:
+def test_watchers_see_key_expire_and_reappear_when_clock_jumps() -> None:
     subject = Subject()
     subject.hold(expiring(after=HOUR))
     for skew, expected in (DAY, [None]), (2 * DAY, []), (0, [b"1"]), (DAY, [None]):
@@ -162,7 +162,7 @@ def test_watchers_hear_what_readers_see_while_the_clock_jumps() -> None:
         assert heard(subject.wait(2.0)) == expected
 
 
-def test_watchers_never_hear_of_a_value_that_arrives_expired() -> None:
+def test_watchers_are_not_notified_of_value_that_arrives_expired() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.hold(Entry("shown", 1, b"1"))
@@ -170,7 +170,7 @@ def test_watchers_never_hear_of_a_value_that_arrives_expired() -> None:
     assert heard(subject.receive(1, sync("a", *late)) + subject.hear(70, a=1)) == [None]
 
 
-# Bounds
+# Limits
 
 
 def test_many_keys_that_expire_together_are_deleted_in_slices() -> None:
@@ -196,7 +196,7 @@ def test_conditions_treat_an_expired_key_as_absent(
     assert bool(replies(effects)) != taken
 
 
-def test_many_writes_of_one_key_take_no_more_memory_than_a_few() -> None:
+def test_rewriting_expiring_key_does_not_leak_memory() -> None:
     subject = Subject()
 
     def renew(times: int) -> int:

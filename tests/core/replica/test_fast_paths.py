@@ -1,4 +1,4 @@
-"""Each shortcut to a value's text or an entry's hashes gives the bytes of the plain way."""
+"""Tests that the fast paths for encoding and hashing match the straightforward implementations."""
 
 from collections.abc import Iterator
 from hashlib import sha256
@@ -67,7 +67,7 @@ def results() -> list[tuple[bytes, ...] | str]:
     return [result(text) for text in texts()]
 
 
-def test_values_are_written_and_refused_as_without_shortcuts(
+def test_json_fast_paths_give_same_output_and_errors_as_slow_path(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     fast = results()
@@ -89,7 +89,7 @@ def entries(rng: Random, count: int) -> Iterator[Entry]:
 
 
 def plain_hashes(entry: Entry) -> tuple[bytes, bytes, int, int]:
-    """The value's hash, the digest, the hash and the element, as the protocol defines them."""
+    """Compute the value hash, full entry hash, entry hash and element from the protocol's rules."""
     of_key = sha256(entry.key.encode()).digest()
     of_value = b"" if entry.deleted else sha256(rfc8785.dumps(entry.data)).digest()
     fields = of_key.hex(), entry.version, entry.deleted, of_value.hex() or None, entry.expires_at
@@ -97,14 +97,14 @@ def plain_hashes(entry: Entry) -> tuple[bytes, bytes, int, int]:
     return of_value, digest, int.from_bytes(digest[:8]), int.from_bytes(of_key[:2] + digest[2:8])
 
 
-def test_the_hashes_of_an_entry_are_those_of_the_protocol() -> None:
+def test_entry_hashes_match_protocol_definition() -> None:
     for first in entries(Random(2), 1_000):
         for entry in first, first.raised_to(first.version // 2 + 1):
             ours = entry.value_hash, entry.digest, entry.hash, element_of(entry)
             assert ours == plain_hashes(entry)
 
 
-def test_the_summary_of_a_changing_state_is_that_of_its_entries() -> None:
+def test_summary_matches_entries_after_random_merges_and_removals() -> None:
     rng, state = Random(3), StateMap()
     for _ in range(10):
         for entry in entries(rng, 700):

@@ -1,4 +1,4 @@
-"""The hand-over at a stop: the node that leaves, then the peer that stays."""
+"""Tests for handing over data at shutdown, first on the leaving node and then on its peer."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -21,7 +21,7 @@ WARNING, UNCONFIRMED = NoticeKind.NOT_HANDED_OVER, NoticeKind.HANDED_OVER_UNCONF
 
 
 def node(*peers: tuple[str, ...], peer_root: Frame = SAME) -> Subject:
-    """A node with one entry, and peers p1, p2 … with these capabilities and this root."""
+    """Return a node with one entry, and peers p1, p2, … with these capabilities and root hash."""
     subject = Subject()
     subject.hold(entry())
     for link, capabilities in enumerate(peers, 1):
@@ -31,12 +31,12 @@ def node(*peers: tuple[str, ...], peer_root: Frame = SAME) -> Subject:
 
 
 def asked(effects: list[Effect]) -> list[int]:
-    """The links on which the node says that it leaves."""
+    """Return the connections on which the node requested a handover."""
     return [n for n in range(1, 9) if any("leaving" in it["data"] for it in sent(effects, n))]
 
 
 def end(effects: list[Effect]) -> list[NoticeKind] | None:
-    """What the operator is told as the hand-over ends; None if it does not end."""
+    """Return the notices logged when the handover ended, or None if it hasn't ended."""
     reported = [kind for kind, _ in notices(effects) if kind in (WARNING, UNCONFIRMED)]
     return reported if reported or HandedOver() in effects else None
 
@@ -44,32 +44,32 @@ def end(effects: list[Effect]) -> list[NoticeKind] | None:
 # The node that leaves
 
 
-def test_an_equal_root_is_no_confirmation() -> None:
+def test_handover_needs_confirmation_even_if_root_hashes_are_equal() -> None:
     subject = node(CURRENT)
     begun = subject.handle(HandOverRequested())
     assert (asked(begun), end(begun)) == ([1], None)
     assert end(subject.wait(HANDOVER_TIMEOUT)) == [WARNING]
 
 
-def test_the_first_peer_that_has_stored_everything_ends_it() -> None:
+def test_handover_ends_on_first_stored_confirmation() -> None:
     subject = node(CURRENT, CURRENT)
     subject.handle(HandOverRequested())
     assert end(subject.receive(2, STORED)) == []
     assert end(subject.receive(1, STORED) + subject.wait(HANDOVER_TIMEOUT)) is None
 
 
-def test_an_older_peer_with_the_same_root_causes_no_wait_and_no_warning() -> None:
+def test_handover_to_older_peer_with_equal_data_ends_immediately_as_unconfirmed() -> None:
     assert end(node(OLDER).handle(HandOverRequested())) == [UNCONFIRMED]
 
 
-def test_the_answer_of_an_older_peer_is_not_taken_for_stored() -> None:
+def test_response_from_older_peer_ends_handover_as_unconfirmed() -> None:
     subject = node(OLDER, OLDER, peer_root=root(0, 0))
     subject.handle(HandOverRequested())
     assert end(subject.receive(1, RECEIVED)) == [UNCONFIRMED]
 
 
 @pytest.mark.parametrize("confirms", [True, False])
-def test_a_peer_that_can_confirm_is_asked_first_and_waited_for(confirms: bool) -> None:
+def test_handover_prefers_and_waits_for_peer_that_can_confirm(confirms: bool) -> None:
     subject = node(OLDER, OLDER, OLDER, CURRENT, peer_root=root(0, 0))
     assert asked(subject.handle(HandOverRequested())) == [1, 2, 4]
     assert end(subject.receive(1, RECEIVED)) is None
@@ -77,7 +77,7 @@ def test_a_peer_that_can_confirm_is_asked_first_and_waited_for(confirms: bool) -
     assert end(effects) == ([] if confirms else [UNCONFIRMED])
 
 
-def test_another_peer_is_asked_for_each_that_goes_away() -> None:
+def test_handover_asks_another_peer_when_one_leaves_or_disconnects() -> None:
     subject = node(*[CURRENT] * 5)
     assert asked(subject.handle(HandOverRequested())) == [1, 2, 3]
     assert asked(subject.receive(1, LEAVING)) == [4]
@@ -86,7 +86,7 @@ def test_another_peer_is_asked_for_each_that_goes_away() -> None:
 
 
 @pytest.mark.parametrize("in_order", [True, False])
-def test_peers_that_stop_too_cause_a_warning_only_if_one_breaks_off(in_order: bool) -> None:
+def test_simultaneous_shutdown_warns_only_if_peer_drops_without_leave(in_order: bool) -> None:
     subject = node(CURRENT, CURRENT)
     subject.handle(HandOverRequested())
     if in_order:
@@ -100,7 +100,7 @@ def test_peers_that_stop_too_cause_a_warning_only_if_one_breaks_off(in_order: bo
 
 
 def flushes(effects: Iterable[Effect]) -> list[SyncStatusStored]:
-    """The answers that a working store would give."""
+    """Return the events with which the database would confirm each `StoreSyncStatus`."""
     return [SyncStatusStored(it.sync_status) for it in effects if isinstance(it, StoreSyncStatus)]
 
 
@@ -108,7 +108,7 @@ def confirmations(effects: list[Effect], link: int = 1) -> list[Frame]:
     return [frame for frame in sent(effects, link) if frame["data"].get("x") == "pulled"]
 
 
-def test_a_peer_with_the_same_root_confirms_only_once_its_store_has_answered() -> None:
+def test_peer_with_equal_data_confirms_only_after_database_flush() -> None:
     subject = node(CURRENT)
     effects = subject.receive(1, LEAVING)
     assert kinds(effects) == []
@@ -116,7 +116,7 @@ def test_a_peer_with_the_same_root_confirms_only_once_its_store_has_answered() -
     assert confirmations(subject.handle(flushed)) == [STORED]
 
 
-def test_the_answer_to_an_earlier_flush_confirms_no_later_one() -> None:
+def test_earlier_database_flush_does_not_confirm_later_handover() -> None:
     subject = node(CURRENT, CURRENT)
     [earlier], [later] = (flushes(subject.receive(link, LEAVING)) for link in (1, 2))
     assert earlier == later
@@ -125,7 +125,7 @@ def test_the_answer_to_an_earlier_flush_confirms_no_later_one() -> None:
     assert confirmations(effects, 1) == confirmations(effects, 2) == [STORED]
 
 
-def test_a_peer_that_has_begun_to_stop_does_not_confirm() -> None:
+def test_peer_that_is_shutting_down_does_not_confirm_handover() -> None:
     subject = node(CURRENT)
     [flushed] = flushes(subject.receive(1, LEAVING))
     subject.handle(HandOverRequested())
@@ -141,7 +141,7 @@ def test_a_peer_that_has_begun_to_stop_does_not_confirm() -> None:
     ],
     ids=["taken", "quota", "version"],
 )
-def test_a_peer_confirms_a_pull_only_if_it_has_taken_every_entry(
+def test_peer_confirms_handover_only_if_no_entry_was_rejected(
     only_here: dict[str, Any], expected: list[NoticeKind]
 ) -> None:
     pair = Pair(entry("common"), max_state_bytes=2_000)

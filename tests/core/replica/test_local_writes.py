@@ -18,7 +18,7 @@ def test_the_version_of_a_write_is_the_time_in_milliseconds() -> None:
     assert (written.deleted, written.timestamp, written.origin) == (True, WALL, ME)
 
 
-def test_a_version_is_two_above_the_stored_or_pending_one() -> None:
+def test_new_version_is_at_least_two_above_stored_or_pending_version() -> None:
     subject = Subject()
     subject.hold(entry("stored", WALL + 500))
     for key, versions in (("stored", (502, 504)), ("other", (0, 2))):
@@ -35,7 +35,7 @@ def test_a_write_replaces_the_stored_value_although_the_clock_was_set_back() -> 
     assert subject.value("k") == b"2"
 
 
-def test_a_received_version_does_not_raise_the_clock() -> None:
+def test_received_future_version_does_not_affect_versions_of_other_keys() -> None:
     subject = mesh()
     subject.receive(1, sync("a", entry("poisoned", WALL + 80_000_000)))
     assert subject.node.get("poisoned") is not None
@@ -77,7 +77,7 @@ def test_writes_are_acknowledged_in_the_order_of_their_commits() -> None:
     assert replies(subject.commit(third)) == []
 
 
-def test_a_failed_commit_leaves_no_trace() -> None:
+def test_write_whose_commit_fails_is_neither_visible_nor_pushed() -> None:
     subject = mesh()
     lost, _ = subject.begin("k", b"1")
     kept, _ = subject.begin("k", b"2")
@@ -89,7 +89,7 @@ def test_a_failed_commit_leaves_no_trace() -> None:
     assert subject.value("k") == b"2"
 
 
-def test_a_write_overtaken_before_its_commit_is_still_acknowledged() -> None:
+def test_write_superseded_by_peer_before_commit_is_still_acknowledged() -> None:
     subject = mesh()
     request, _ = subject.begin("k", b"1")
     subject.receive(1, sync("a", entry(version=WALL + 5_000, value=b"2")))
@@ -108,7 +108,7 @@ def test_a_write_is_refused_while_too_many_are_pending() -> None:
     assert commits(subject.begin("c", b"1")[1])
 
 
-def test_a_write_that_peers_would_not_take_is_refused() -> None:
+def test_write_is_rejected_if_version_would_be_too_far_in_future() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.receive(1, sync("a", Entry("k", WALL + MOST_AHEAD, b"1")))
@@ -166,7 +166,7 @@ def test_a_condition_is_checked_against_a_pending_write() -> None:
     assert commits(effects)
 
 
-def test_a_condition_is_checked_against_a_received_version_above_a_pending_write() -> None:
+def test_condition_uses_received_entry_if_newer_than_pending_write() -> None:
     subject = mesh(1)
     [pending] = commits(subject.begin("k", b"2")[1])
     greater = pending.version + 50

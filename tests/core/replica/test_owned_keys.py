@@ -14,7 +14,7 @@ from tests.support.frames import WALL, sync
 from tests.support.meeting import DIALER, LINK, Meeting, key_of, rules
 
 KEY = f"@{bound_id(bytes.fromhex(key_of(DIALER).public))}/status"
-"""A key that belongs to the dialing node."""
+"""A key that is owned by `Meeting.dialer`, the node that opens the connection."""
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def write(meeting: Meeting, value: bytes | None, lifetime: int | None = None) ->
 
 
 def refusal(subject: Subject, key: str) -> str | None:
-    """Why this node does not write a key."""
+    """Try to write the key, and return the reason if the node rejects the write."""
     _, effects = subject.begin(key, b"1")
     return next((each.refused for each in effects if isinstance(each, Reply)), None)
 
@@ -83,14 +83,14 @@ def test_an_owned_key_expires_even_without_its_owner(meeting: Meeting) -> None:
     assert newcomer.node.get(KEY) == end
 
 
-def test_a_tombstone_signed_in_advance_counts_only_after_the_expiry(meeting: Meeting) -> None:
+def test_presigned_expiry_tombstone_is_rejected_before_expiry(meeting: Meeting) -> None:
     entry = write(meeting, b"1", lifetime=3_600_000)
     for forged in entry.ended(), replace(entry.ended(), timestamp=WALL):
         meeting.acceptor.receive(LINK, sync(DIALER, forged))
     assert meeting.acceptor.value(KEY) == b"1"
 
 
-def test_an_owned_entry_that_expires_needs_a_signed_tombstone(meeting: Meeting) -> None:
+def test_expiring_owned_entry_is_rejected_without_tombstone_signature(meeting: Meeting) -> None:
     entry = write(meeting, b"1", lifetime=3_600_000)
     newcomer = Meeting(rules(), rules()).acceptor
     assert entry.signature is not None
@@ -101,7 +101,7 @@ def test_an_owned_entry_that_expires_needs_a_signed_tombstone(meeting: Meeting) 
 
 
 @pytest.mark.parametrize("lifetime", [None, 600_000])
-def test_a_delete_by_an_owner_with_a_fast_clock_counts_at_once(
+def test_delete_by_owner_with_fast_clock_applies_immediately(
     meeting: Meeting, lifetime: int | None
 ) -> None:
     meeting.dialer.skew = 15_000
@@ -110,14 +110,14 @@ def test_a_delete_by_an_owner_with_a_fast_clock_counts_at_once(
     assert meeting.acceptor.value(KEY) is None
 
 
-def test_any_node_can_write_an_owned_key_where_no_proofs_are_required() -> None:
+def test_key_ownership_is_not_enforced_unless_authentication_is_required() -> None:
     meeting = Meeting(rules(Admission.OFF), rules(Admission.ACCEPT))
     meeting.acceptor.write(KEY, b"1")
     meeting.acceptor.receive(LINK, sync(DIALER, Entry(KEY, WALL + 9, b"2")))
     assert meeting.acceptor.value(KEY) == b"2"
 
 
-def test_signed_entries_are_merged_in_shorter_steps() -> None:
+def test_time_slice_merges_fewer_entries_if_signed() -> None:
     meeting = Meeting(rules(), rules())
     keys = [f"{KEY}{number}" for number in range(100)]
     for key in keys:

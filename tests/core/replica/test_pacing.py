@@ -1,4 +1,4 @@
-"""How long the writes of a stream wait, judged by the frames that a peer gets."""
+"""Tests for the rate limit on pushes, measured by the frames that a peer receives."""
 
 import pytest
 
@@ -12,7 +12,7 @@ SMALL, LARGE = 19, 49
 
 
 def write(subject: Subject, key: str, commit: float) -> list[Effect]:
-    """Write a key whose commit takes so many seconds."""
+    """Write a key, and let its commit take `commit` seconds."""
     request, effects = subject.begin(key, b"1")
     return effects + subject.wait(commit) + subject.commit(request)
 
@@ -29,7 +29,7 @@ def frames(effects: list[Effect]) -> int:
 
 
 @pytest.mark.parametrize("commits", [[0.1] * 60, [0.1, 0.1, 0.002] * 20])
-def test_slow_commits_make_even_a_slow_stream_share_frames(commits: list[float]) -> None:
+def test_slow_commits_batch_even_infrequent_writes_in_large_cluster(commits: list[float]) -> None:
     subject = linked(LARGE)
     effects = stream(subject, commits, pause=0.2) + subject.wait(2.0)
     assert len(pushed(effects, 1)) == 60
@@ -37,16 +37,16 @@ def test_slow_commits_make_even_a_slow_stream_share_frames(commits: list[float])
 
 
 @pytest.mark.parametrize(("peers", "commit"), [(LARGE, 0.005), (SMALL, 0.1)])
-def test_it_does_not_wait_with_fast_commits_or_few_members(peers: int, commit: float) -> None:
+def test_no_batching_with_fast_commits_or_small_cluster(peers: int, commit: float) -> None:
     assert frames(stream(linked(peers), [commit] * 60, pause=0.2)) == 60
 
 
-def test_a_few_writes_do_not_wait_however_slow_their_commits_are() -> None:
+def test_short_burst_is_not_delayed_even_with_slow_commits() -> None:
     assert frames(stream(linked(LARGE), [1.0, 0.1, 0.1, 0.1, 0.1])) == 5
 
 
 @pytest.mark.parametrize(("commit", "longest"), [(0.005, 0.2), (0.05, 1.0), (0.5, 2.0)])
-def test_the_wait_has_a_bound_even_after_early_flushes(commit: float, longest: float) -> None:
+def test_push_delay_stays_bounded_after_early_flushes(commit: float, longest: float) -> None:
     subject = linked(LARGE)
     for number in range(20):
         write(subject, f"k{number}", commit)
@@ -56,7 +56,7 @@ def test_the_wait_has_a_bound_even_after_early_flushes(commit: float, longest: f
 
 
 @pytest.mark.parametrize(("rest", "longest"), [(0.0, 0.4), (5.0, 0.2)])
-def test_one_slow_commit_delays_a_stream_little(rest: float, longest: float) -> None:
+def test_single_slow_commit_at_most_doubles_push_delay(rest: float, longest: float) -> None:
     subject = linked(LARGE)
     stream(subject, [0.002] * 20 + [0.15])
     subject.wait(rest)
@@ -65,7 +65,7 @@ def test_one_slow_commit_delays_a_stream_little(rest: float, longest: float) -> 
         assert f"last{number}" in pushed(effects + subject.wait(longest + 0.001), 1)
 
 
-def test_a_flush_of_nothing_does_not_lift_the_limit() -> None:
+def test_empty_flush_does_not_reset_rate_limit() -> None:
     subject = linked(LARGE)
     stream(subject, [0.005] * 20)
     for _ in range(2):
@@ -73,13 +73,13 @@ def test_a_flush_of_nothing_does_not_lift_the_limit() -> None:
     assert pushed(write(subject, "next", 0.005), 1) == []
 
 
-def test_writes_stop_waiting_when_commits_are_fast_again() -> None:
+def test_pushes_are_no_longer_delayed_once_commits_are_fast_again() -> None:
     subject = linked(LARGE)
     stream(subject, [0.1] * 20 + [0.002] * 40, pause=0.25)
     assert frames(stream(subject, [0.002] * 10, pause=0.25)) == 10
 
 
-def test_a_full_frame_does_not_wait() -> None:
+def test_full_frame_is_sent_despite_rate_limit() -> None:
     subject = linked(LARGE)
     stream(subject, [0.1] * 10)
     value = b'"%s"' % (b"x" * (Limits().frame_sent // 2))
@@ -87,11 +87,11 @@ def test_a_full_frame_does_not_wait() -> None:
     assert pushed(subject.write("full", value), 1)[-2:] == ["half", "full"]
 
 
-def test_a_fast_stream_to_a_few_peers_does_not_wait() -> None:
+def test_rapid_writes_to_two_peers_are_not_delayed() -> None:
     assert frames(stream(linked(2), [0.01] * 60)) == 60
 
 
-def test_a_fast_stream_in_a_small_cluster_shares_frames_and_waits_little() -> None:
+def test_rapid_writes_in_small_cluster_are_batched_with_short_delay() -> None:
     subject = linked(SMALL)
     effects = stream(subject, [0.005] * 60) + subject.wait(0.051)
     assert len(pushed(effects, 1)) == 60

@@ -1,4 +1,4 @@
-"""The guards of founding and of catching up, with peers that the test plays frame by frame."""
+"""Tests for when a node may bootstrap a cluster or finish catching up, using scripted peers."""
 
 from math import inf
 
@@ -21,7 +21,7 @@ PARTIAL = SyncStatus(complete=False, together=0, contact=WALL)
 YOUNG = SyncStatus(together=0, contact=WALL)
 SEARCHING = root(0, 0) | {"stage": "searching"}
 LARGE = Entry("large", WALL, b'"%b"' % (b"x" * 9_000))
-"""It does not fit into `SMALL`."""
+"""An entry that is too large for the quota in `SMALL`."""
 SMALL = {"max_state_bytes": 4_000}
 NO_CELLS = packed(StateMap().summary.sketch())
 
@@ -33,7 +33,7 @@ def started(status: SyncStatus = NEW, *members: str, **changes) -> Subject:
 
 
 def meet(subject: Subject, link: int, peer: str, said: dict, **roots: dict) -> list[Effect]:
-    """A peer with this root dials the node."""
+    """Accept a connection from a peer whose root hash is `said`."""
     frame = join(peer) | {"timestamp": subject.wall}
     frame["data"] |= {"root": said, **roots}
     return subject.accept(link) + subject.receive(link, frame)
@@ -45,7 +45,7 @@ def pulls(effects: list[Effect]) -> list[int]:
 
 
 def end_pull(subject: Subject, link: int, said: dict) -> list[Effect]:
-    """The peer responds that it has nothing more, and the disk stores what the node asks for."""
+    """End a pull with an empty sketch from the peer, and confirm any status that the node saves."""
     effects = subject.receive(link, exchange("", "sketch", cells=NO_CELLS, root=said))
     for each in effects:
         if isinstance(each, StoreSyncStatus):
@@ -54,7 +54,7 @@ def end_pull(subject: Subject, link: int, said: dict) -> list[Effect]:
 
 
 def stay(subject: Subject, seconds: float, *links: int) -> list[Effect]:
-    """Let time pass in which these peers show that they are alive, and respond to nothing."""
+    """Advance time while these peers send acks to stay alive, but answer no requests."""
     effects = []
     for _ in range(round(seconds)):
         for link in links:
@@ -64,19 +64,19 @@ def stay(subject: Subject, seconds: float, *links: int) -> list[Effect]:
 
 
 def announced(effects: list[Effect], link: int = 1) -> list[tuple[str, str]]:
-    """The stage in each root that the node sends unasked, and what it waits for."""
+    """Return the `stage` and `waits` fields of each root hash that the node sent unprompted."""
     exchanges = (frame["data"] for frame in sent(effects, link) if "x" in frame["data"])
     roots = (it["root"] for it in exchanges if it["x"] == "root" and not it.get("answer"))
     return [(each.get("stage", "complete"), each.get("waits", "")) for each in roots]
 
 
-# Founding
+# Bootstrapping a cluster
 
 
 @pytest.mark.parametrize(
     ("status", "members", "founds"), [(PARTIAL, "a", False), (PARTIAL, "", True), (NEW, "a", True)]
 )
-def test_without_bootstrap_peers_a_node_waits_only_for_members_that_it_fetched_from(
+def test_node_without_bootstrap_peers_waits_for_members_only_after_partial_sync(
     status: SyncStatus, members: str, founds: bool
 ) -> None:
     subject = started(status, *members, bootstrap=())
@@ -84,21 +84,21 @@ def test_without_bootstrap_peers_a_node_waits_only_for_members_that_it_fetched_f
     assert (subject.node.caught_up, subject.node.catching_up) == (founds, not founds)
 
 
-def test_a_new_node_does_not_wait_for_a_member_that_had_no_state_either() -> None:
+def test_new_node_bootstraps_without_waiting_for_offline_stored_member() -> None:
     subject = started(NEW, "gone", bootstrap=(endpoint("a"),))
     meet(subject, 1, "a", SEARCHING)
     subject.wait(0.5)
     assert subject.node.caught_up
 
 
-def test_a_node_founds_only_once_it_knows_the_members_that_its_peers_know() -> None:
+def test_node_does_not_bootstrap_until_membership_is_synced_with_peers() -> None:
     subject = started(bootstrap=(endpoint("a"),))
     meet(subject, 1, "a", SEARCHING, mroot=root(5))
     subject.wait(5.0)
     assert not subject.node.caught_up
 
 
-def test_one_whole_pull_of_the_members_is_enough_to_found_although_a_later_one_fails() -> None:
+def test_one_complete_membership_pull_allows_bootstrap_despite_later_timeout() -> None:
     subject = started(bootstrap=(endpoint("a"), endpoint("b")))
     meet(subject, 1, "a", SEARCHING)
     differs = {"set": "members", "root": root(2)}
@@ -114,7 +114,7 @@ def test_one_whole_pull_of_the_members_is_enough_to_found_although_a_later_one_f
     assert subject.node.caught_up
 
 
-def test_a_node_does_not_found_while_a_member_that_it_never_reached_may_refute() -> None:
+def test_node_does_not_bootstrap_while_unreached_member_is_suspected() -> None:
     subject = started(bootstrap=(endpoint("a"),))
     meet(subject, 1, "a", SEARCHING)
     deliver_rows(subject, suspicion("far"))
@@ -122,14 +122,14 @@ def test_a_node_does_not_found_while_a_member_that_it_never_reached_may_refute()
     assert not subject.node.caught_up
 
 
-def test_a_node_does_not_found_while_a_peer_fetches() -> None:
+def test_node_does_not_bootstrap_while_peer_is_downloading() -> None:
     subject = started(bootstrap=(endpoint("a"),))
     meet(subject, 1, "a", SEARCHING | {"stage": "fetching"})
     stay(subject, 100, 1)
     assert subject.node.unready == "catching-up"
 
 
-def test_a_node_is_provisional_after_two_seconds_and_founds_after_a_minute() -> None:
+def test_node_is_provisional_after_two_seconds_and_bootstraps_after_one_minute() -> None:
     subject, seen = started(), []
     for seconds in SEARCH - 0.5, 1.0, 57.0, 1.0:
         subject.wait(seconds)
@@ -139,7 +139,7 @@ def test_a_node_is_provisional_after_two_seconds_and_founds_after_a_minute() -> 
 
 
 @pytest.mark.parametrize("dialed", [True, False])
-def test_a_node_waits_longer_for_the_join_of_a_peer_that_it_dialed(dialed: bool) -> None:
+def test_outgoing_connection_awaiting_join_delays_provisional_phase(dialed: bool) -> None:
     subject = started(heartbeat_interval=100.0)
     subject.reach(1, BOOTSTRAP) if dialed else subject.accept(1)
     subject.wait(LONGEST_SEARCH - 1)
@@ -148,7 +148,7 @@ def test_a_node_waits_longer_for_the_join_of_a_peer_that_it_dialed(dialed: bool)
     assert subject.node.unready == "provisional"
 
 
-def test_a_name_for_several_nodes_is_dialed_again_and_again_only_at_first() -> None:
+def test_load_balanced_bootstrap_url_is_not_redialed_once_provisional() -> None:
     subject, count = started(), 0
     subject.wait(SEARCH + 0.5)
     for link in range(1, 6):
@@ -160,7 +160,7 @@ def test_a_name_for_several_nodes_is_dialed_again_and_again_only_at_first() -> N
     assert (count, subject.node.unready) == (0, "provisional")
 
 
-def test_a_refused_node_founds_nothing_and_fetches_once_it_is_admitted() -> None:
+def test_rejected_node_never_bootstraps_and_downloads_once_admitted() -> None:
     subject = started()
     subject.reach(1, BOOTSTRAP)
     subject.lose(1, CloseCode.NOT_ADMITTED)
@@ -169,7 +169,7 @@ def test_a_refused_node_founds_nothing_and_fetches_once_it_is_admitted() -> None
     assert pulls(meet(subject, 2, "a", root(9)) + subject.wait(1.0)) == [2]
 
 
-def test_a_provisional_node_stops_serving_misses_when_a_peer_has_found_the_state() -> None:
+def test_provisional_node_returns_to_catching_up_when_peer_is_downloading() -> None:
     subject = started()
     subject.wait(5.0)
     meet(subject, 1, "a", SEARCHING | {"stage": "fetching"})
@@ -177,7 +177,7 @@ def test_a_provisional_node_stops_serving_misses_when_a_peer_has_found_the_state
     assert subject.node.catching_up
 
 
-# Fetching
+# Downloading the data
 
 
 def fetching(**changes) -> Subject:
@@ -188,7 +188,7 @@ def fetching(**changes) -> Subject:
     return subject
 
 
-def test_a_node_pulls_twice_and_is_complete_once_that_is_stored() -> None:
+def test_new_node_pulls_twice_and_is_caught_up_once_data_is_on_disk() -> None:
     subject = fetching()
     assert pulls(end_pull(subject, 1, root(9))) == [1]
     effects = subject.receive(1, exchange("", "sketch", cells=NO_CELLS, root=root(9)))
@@ -200,7 +200,7 @@ def test_a_node_pulls_twice_and_is_complete_once_that_is_stored() -> None:
     assert subject.node.caught_up
 
 
-def test_a_stored_status_of_a_node_that_still_fetches_completes_nothing() -> None:
+def test_saving_incomplete_sync_status_does_not_finish_catch_up() -> None:
     subject = started()
     [stored] = [it for it in meet(subject, 1, "a", root(9)) if isinstance(it, StoreSyncStatus)]
     subject.handle(SyncStatusStored(stored.sync_status))
@@ -208,7 +208,7 @@ def test_a_stored_status_of_a_node_that_still_fetches_completes_nothing() -> Non
 
 
 @pytest.mark.parametrize(("entries", "pulled"), [(0, []), (5, [2])])
-def test_a_node_pulls_from_a_second_peer_only_if_that_has_more(entries: int, pulled: list) -> None:
+def test_second_peer_is_pulled_only_if_it_has_more_entries(entries: int, pulled: list) -> None:
     subject = fetching()
     meet(subject, 2, "b", root(entries, entries))
     end_pull(subject, 1, root(9))
@@ -216,7 +216,7 @@ def test_a_node_pulls_from_a_second_peer_only_if_that_has_more(entries: int, pul
     assert subject.node.caught_up == (not pulled)
 
 
-def test_a_node_does_without_a_second_peer_that_fails_twice() -> None:
+def test_catch_up_finishes_without_second_peer_that_fails_twice() -> None:
     subject = fetching()
     meet(subject, 2, "b", root(5))
     end_pull(subject, 1, root(9))
@@ -226,7 +226,7 @@ def test_a_node_does_without_a_second_peer_that_fails_twice() -> None:
     assert any(it.sync_status.complete for it in effects if isinstance(it, StoreSyncStatus))
 
 
-def test_a_node_pulls_once_at_a_time_and_only_from_a_peer_with_the_state() -> None:
+def test_node_does_not_download_from_peer_that_is_still_searching() -> None:
     subject = fetching()
     meet(subject, 2, "b", root(0, 0) | {"stage": "searching"})
     subject.wait(3.0)
@@ -235,7 +235,7 @@ def test_a_node_pulls_once_at_a_time_and_only_from_a_peer_with_the_state() -> No
     assert (pulls(effects), fetches(effects)) == ([], [])
 
 
-def test_a_fetch_stalls_after_a_minute_tells_its_peers_and_goes_on_with_progress() -> None:
+def test_stalled_download_is_announced_after_one_minute_and_resumes_on_progress() -> None:
     subject = fetching()
     assert announced(stay(subject, CATCH_UP_TIMEOUT + 2, 1)) == [("searching", "silent")]
     stay(subject, 100, 1)
@@ -244,7 +244,7 @@ def test_a_fetch_stalls_after_a_minute_tells_its_peers_and_goes_on_with_progress
     assert announced(end_pull(subject, 1, root(9))) == [("fetching", "")]
 
 
-def test_a_page_that_brings_entries_is_progress() -> None:
+def test_page_with_entries_resets_stall_timeout() -> None:
     subject, theirs = fetching(), StateMap()
     theirs.merge(Entry("k", WALL, b"1"))
     stay(subject, CATCH_UP_TIMEOUT - 10, 1)
@@ -256,18 +256,18 @@ def test_a_page_that_brings_entries_is_progress() -> None:
     assert subject.node.catching_up
 
 
-def test_a_node_that_lacks_room_stops_pulling_and_never_says_that_it_searches() -> None:
+def test_node_over_quota_pauses_pulls_and_never_announces_searching_stage() -> None:
     subject = fetching(**SMALL)
     end_pull(subject, 1, root(9))
     subject.receive(1, sync("a", LARGE))
     effects = end_pull(subject, 1, root(9)) + stay(subject, CATCH_UP_TIMEOUT + 10, 1)
     assert (pulls(effects), subject.node.unready) == ([], "behind")
     assert {stage for stage, _ in announced(effects)} <= {"fetching"}
-    # The pull in which an entry was refused has not counted.
+    # The pull during which an entry was rejected didn't count, so the node pulls again.
     assert pulls(stay(subject, 55, 1)) == [1]
 
 
-def test_a_newcomer_logs_no_old_key_of_its_cluster_and_takes_the_floor_at_the_end() -> None:
+def test_old_keys_are_logged_only_after_initial_sync_adopts_watermark() -> None:
     subject, said = started(), root(9) | {"floor": WALL - 2 * 86_400_000}
 
     def is_logged(key: str) -> bool:
@@ -281,7 +281,7 @@ def test_a_newcomer_logs_no_old_key_of_its_cluster_and_takes_the_floor_at_the_en
     assert is_logged("second")
 
 
-def test_an_unreadable_legacy_node_is_not_asked_every_second() -> None:
+def test_unreadable_legacy_node_is_not_retried_every_second() -> None:
     subject, count = started(), 0
     subject.legacy(1, "p")
     for _ in range(9):
@@ -291,7 +291,7 @@ def test_an_unreadable_legacy_node_is_not_asked_every_second() -> None:
     assert 0 < count < 5
 
 
-def test_a_node_that_has_read_a_legacy_node_waits_for_its_first_dials() -> None:
+def test_catch_up_from_legacy_node_waits_for_first_connection_attempts() -> None:
     subject = started()
     subject.legacy(1, "p")
     subject.wait(0.3)
@@ -299,10 +299,10 @@ def test_a_node_that_has_read_a_legacy_node_waits_for_its_first_dials() -> None:
     assert not any(it.sync_status.complete for it in effects if isinstance(it, StoreSyncStatus))
 
 
-# A node that had the state
+# Nodes that have already caught up
 
 
-def test_a_young_node_fetches_again_only_when_it_first_meets_a_far_fuller_peer() -> None:
+def test_young_node_resyncs_only_if_new_peer_has_over_twice_as_many_entries() -> None:
     subject = started(YOUNG, bootstrap=())
     subject.hold(*keys(5))
     meet(subject, 1, "a", root(10))
@@ -312,7 +312,7 @@ def test_a_young_node_fetches_again_only_when_it_first_meets_a_far_fuller_peer()
     assert not subject.node.caught_up
 
 
-def test_a_young_node_stays_unready_if_the_fuller_peer_vanishes() -> None:
+def test_young_node_stays_unready_if_peer_with_more_data_disconnects() -> None:
     subject = started(YOUNG)
     meet(subject, 1, "a", root(9))
     subject.lose(1)
@@ -320,7 +320,7 @@ def test_a_young_node_stays_unready_if_the_fuller_peer_vanishes() -> None:
     assert subject.node.unready == "behind"
 
 
-def test_a_node_says_whether_it_will_ever_found_a_cluster() -> None:
+def test_health_reports_when_provisional_node_will_bootstrap() -> None:
     soon, never = started(), started(found_after=inf)
     for subject, end in (soon, "after 60 s of silence"), (never, "GOSSIP_FOUND_AFTER is never"):
         subject.wait(5.0)
@@ -328,21 +328,21 @@ def test_a_node_says_whether_it_will_ever_found_a_cluster() -> None:
 
 
 @pytest.mark.parametrize(("members", "stale"), [("a", "behind"), ("", None)])
-def test_a_node_does_not_forget_what_did_not_fit_while_it_misses_its_members(members, stale):
+def test_node_missing_entries_stays_stale_while_members_are_unreachable(members, stale):
     subject = started(SyncStatus(contact=WALL, shortfall=True), *members, bootstrap=())
     assert subject.node.stale == "behind"
     subject.wait(300.0)
     assert (subject.node.ready, subject.node.stale) == (True, stale)
 
 
-def test_a_newcomer_that_lacked_room_tries_again_at_its_next_start() -> None:
+def test_new_node_that_hit_quota_retries_download_after_restart() -> None:
     subject = started(SyncStatus(complete=False, contact=WALL, shortfall=True))
     meet(subject, 1, "a", root(9))
     assert pulls(end_pull(subject, 1, root(9))) == [1]
 
 
 @pytest.mark.parametrize(("peer", "ages"), [("complete", True), ("legacy", True), ("new", False)])
-def test_a_store_ages_only_among_peers_with_the_state(peer: str, ages: bool) -> None:
+def test_time_in_cluster_counts_only_with_complete_or_legacy_peers(peer: str, ages: bool) -> None:
     subject = started(SyncStatus(together=590, contact=WALL, inherited=0), bootstrap=())
     if peer == "legacy":
         subject.legacy(1, "p")
@@ -353,7 +353,7 @@ def test_a_store_ages_only_among_peers_with_the_state(peer: str, ages: bool) -> 
     assert stored == ([600] if ages else [])
 
 
-def test_a_complete_node_says_behind_until_it_has_what_did_not_fit() -> None:
+def test_node_reports_behind_until_entry_rejected_by_quota_is_replaced() -> None:
     subject = started(SyncStatus(contact=WALL), bootstrap=(), **SMALL)
     meet(subject, 1, "a", root(0, 0))
     subject.receive(1, sync("a", LARGE))
@@ -368,7 +368,7 @@ def test_a_complete_node_says_behind_until_it_has_what_did_not_fit() -> None:
     assert announced(subject.wait(1.0)) == [("complete", "")]
 
 
-def test_a_restarted_node_pulls_once_even_from_a_peer_with_an_equal_root() -> None:
+def test_restarted_node_pulls_once_even_if_root_hashes_are_equal() -> None:
     subject = started(SyncStatus(contact=WALL))
     subject.handle(DialFailed(BOOTSTRAP, refused=True))
     assert pulls(meet(subject, 1, "new", SEARCHING) + meet(subject, 2, "a", root(0, 0))) == [2]
@@ -377,7 +377,7 @@ def test_a_restarted_node_pulls_once_even_from_a_peer_with_an_equal_root() -> No
     assert (pulls(effects), subject.node.ready) == ([], True)
 
 
-def test_a_restarted_node_sets_no_timer_for_catching_up_once_it_is_ready() -> None:
+def test_restarted_node_stops_catch_up_timers_once_ready() -> None:
     subject = started(SyncStatus(contact=WALL))
     meet(subject, 1, "a", root(0, 0))
     stay(subject, COMPARE_TIMEOUT - 1, 1)
@@ -387,14 +387,14 @@ def test_a_restarted_node_sets_no_timer_for_catching_up_once_it_is_ready() -> No
 
 
 @pytest.mark.parametrize("status", [YOUNG, NEW])
-def test_a_stop_notes_the_time_only_in_a_store_that_has_met_a_cluster(status: SyncStatus) -> None:
+def test_shutdown_saves_contact_time_only_if_node_has_found_cluster(status: SyncStatus) -> None:
     subject = started(status)
     effects = subject.wait(5.0) + subject.handle(StopRequested())
     *_, last = [status, *(it.sync_status for it in effects if isinstance(it, StoreSyncStatus))]
     assert last.contact == (subject.wall if status.contact else None)
 
 
-def test_a_legacy_node_that_was_never_read_completes_nobody() -> None:
+def test_node_stays_behind_if_only_legacy_peer_is_never_downloaded() -> None:
     subject = started()
     subject.legacy(1, "p")
     subject.handle(DialFailed(BOOTSTRAP, refused=True))

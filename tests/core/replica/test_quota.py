@@ -1,4 +1,4 @@
-"""The bounds of the state, and how long a node remembers that it refused an entry."""
+"""Tests for the quota's limits, and for how long a node remembers rejecting a peer's entry."""
 
 from random import Random
 
@@ -21,7 +21,7 @@ def context() -> Context:
 
 
 def filled(context: Context, values: int, tombstones: int = 0) -> Quota:
-    """A quota of 1,000 bytes, of which values and tombstones take so many."""
+    """Return a quota of 1,000 bytes, with the given bytes already used by values and tombstones."""
     state = StateMap()
     state.size, state.tombstone_size = values + tombstones, tombstones
     quota = Quota(context, state)
@@ -30,7 +30,7 @@ def filled(context: Context, values: int, tombstones: int = 0) -> Quota:
 
 
 @pytest.mark.parametrize(("tombstones", "advice"), [(100, "delete keys"), (900, "wait until")])
-def test_uncommitted_writes_take_room(context: Context, tombstones: int, advice: str) -> None:
+def test_pending_writes_count_against_quota(context: Context, tombstones: int, advice: str) -> None:
     quota = filled(context, min(900, 1400 - tombstones), tombstones)
     quota.check_write("k", 1, pending=99)
     with pytest.raises(WriteRefused, match=advice):
@@ -38,7 +38,9 @@ def test_uncommitted_writes_take_room(context: Context, tombstones: int, advice:
 
 
 @pytest.mark.parametrize(("values", "tombstones"), [(1400, 100), (650, 1000)])
-def test_entries_of_peers_have_a_margin(context: Context, values: int, tombstones: int) -> None:
+def test_peer_entries_may_exceed_quota_by_margin(
+    context: Context, values: int, tombstones: int
+) -> None:
     quota = filled(context, values, tombstones)
     assert quota.try_admit(ENTRY, 100)
     assert not quota.has_shortfall
@@ -46,7 +48,7 @@ def test_entries_of_peers_have_a_margin(context: Context, values: int, tombstone
     assert quota.has_shortfall
 
 
-def test_an_overfull_state_takes_only_what_does_not_grow_it(context: Context) -> None:
+def test_node_over_quota_accepts_only_updates_that_add_no_bytes(context: Context) -> None:
     quota = filled(context, 2000)
     quota.check_write("k", 0, pending=0)
     assert quota.try_admit(ENTRY, 0)
@@ -56,7 +58,7 @@ def test_an_overfull_state_takes_only_what_does_not_grow_it(context: Context) ->
 @pytest.mark.parametrize(
     ("values", "cut_off", "kept"), [(999, False, False), (999, True, True), (1000, False, True)]
 )
-def test_a_shortfall_ends_unless_the_node_is_full_or_cut_off(
+def test_missing_entries_flag_expires_unless_node_is_full_or_cut_off(
     context: Context, values: int, cut_off: bool, kept: bool
 ) -> None:
     quota = filled(context, values)
@@ -68,7 +70,9 @@ def test_a_shortfall_ends_unless_the_node_is_full_or_cut_off(
 
 
 @pytest.mark.parametrize("complete", [False, True])
-def test_only_a_complete_store_restores_its_shortfall(context: Context, complete: bool) -> None:
+def test_missing_entries_flag_is_restored_only_if_caught_up(
+    context: Context, complete: bool
+) -> None:
     context.remember(shortfall=True, complete=complete)
     quota = filled(context, 0)
     quota.start()
@@ -76,12 +80,14 @@ def test_only_a_complete_store_restores_its_shortfall(context: Context, complete
 
 
 @pytest.mark.parametrize(("values", "tombstones"), [(800, 0), (100, 1100)])
-def test_health_warns_from_four_fifths(context: Context, values: int, tombstones: int) -> None:
+def test_health_warns_at_80_percent_of_quota(
+    context: Context, values: int, tombstones: int
+) -> None:
     assert not list(filled(context, values - 1, tombstones).reasons())
     assert "80%" in next(filled(context, values, tombstones).reasons())
 
 
-def test_an_equal_peer_ends_a_shortfall_that_was_restored(context: Context) -> None:
+def test_peer_with_equal_data_clears_restored_missing_entries_flag(context: Context) -> None:
     context.remember(shortfall=True, complete=True)
     quota = filled(context, 0)
     quota.start()
@@ -89,7 +95,7 @@ def test_an_equal_peer_ends_a_shortfall_that_was_restored(context: Context) -> N
     assert not quota.has_shortfall
 
 
-def test_an_equal_peer_counts_once_the_refused_entry_is_no_longer_offered(context: Context) -> None:
+def test_equal_peer_clears_missing_flag_once_entry_is_no_longer_offered(context: Context) -> None:
     quota = filled(context, 1500)
     quota.try_admit(ENTRY, 1)
     for seconds, lacks in (119.0, True), (120.0, False):
@@ -99,11 +105,11 @@ def test_an_equal_peer_counts_once_the_refused_entry_is_no_longer_offered(contex
         assert quota.has_shortfall == lacks
 
 
-def test_old_tombstones_may_take_a_quarter(context: Context) -> None:
+def test_old_tombstones_may_use_quarter_of_quota(context: Context) -> None:
     assert filled(context, 0).for_old_tombstones == 250
 
 
-def test_a_default_quota_rises_above_the_inherited_state_only_once() -> None:
+def test_default_quota_is_raised_only_once_for_data_from_older_release() -> None:
     context = Context(config(max_state_is_default=True), Random(0))
     for values in (2000, 2900):
         quota = filled(context, values)

@@ -50,7 +50,7 @@ DAYS = 3 * 86_400_000
 
 
 @pytest.mark.parametrize("value", [b"2", None])
-def test_an_entry_from_the_future_is_shown_and_replaced_like_any_other(value: bytes | None) -> None:
+def test_entry_with_future_version_is_readable_and_can_be_overwritten(value: bytes | None) -> None:
     subject = mesh()
     effects = subject.receive(1, sync("a", entry("k", WALL + DAYS)))
     assert (subject.value("k"), pushed(effects, 2)) == (b"1", ["k"])
@@ -59,7 +59,7 @@ def test_an_entry_from_the_future_is_shown_and_replaced_like_any_other(value: by
     assert subject.value("k") == value
 
 
-def test_only_a_version_beyond_every_clock_is_refused() -> None:
+def test_version_is_rejected_only_beyond_maximum_future_offset() -> None:
     subject = mesh()
     last = subject.wall + MOST_AHEAD
     effects = subject.receive(1, sync("a", entry("last", last), entry("beyond", last + 1)))
@@ -67,7 +67,7 @@ def test_only_a_version_beyond_every_clock_is_refused() -> None:
 
 
 @pytest.mark.parametrize("skew", [-DAYS, DAYS])
-def test_no_clock_makes_a_node_rewrite_a_version(skew: int) -> None:
+def test_clock_jump_does_not_change_stored_versions(skew: int) -> None:
     subject = Subject()
     subject.write("k", b"1")
     subject.write("gone", None)
@@ -77,7 +77,7 @@ def test_no_clock_makes_a_node_rewrite_a_version(skew: int) -> None:
     assert list(subject.node.entries()) == before
 
 
-def test_health_names_values_from_the_future_until_they_are_deleted() -> None:
+def test_health_reports_keys_with_future_versions_until_deleted() -> None:
     subject = mesh()
     subject.receive(1, sync("a", entry("k", WALL + DAYS), entry("near", WALL + 60_000)))
     [reason] = subject.reasons()
@@ -95,7 +95,7 @@ def damaged() -> Subject:
     return subject
 
 
-def test_a_damaged_key_is_neither_absent_nor_deleted_and_the_node_serves() -> None:
+def test_damaged_key_is_reported_as_damaged_while_other_keys_are_served() -> None:
     subject = damaged()
     assert (subject.node.unsure("k"), subject.node.unsure("other")) == ("damaged", None)
     assert not subject.node.catching_up
@@ -131,7 +131,7 @@ def test_a_write_is_pushed_once_on_every_link() -> None:
         assert hops(effects, link) == [0]
 
 
-def test_writes_of_the_same_moment_share_a_frame() -> None:
+def test_simultaneous_writes_share_one_frame() -> None:
     subject = mesh(1)
     assert pushed(subject.write("first", b"1")) == ["first"]
     for key in ("a", "b", "a", "c"):
@@ -141,7 +141,7 @@ def test_writes_of_the_same_moment_share_a_frame() -> None:
     assert pushed(effects) == ["b", "a", "c"]
 
 
-def test_a_long_burst_to_many_peers_travels_in_few_frames_and_a_later_write_at_once() -> None:
+def test_write_burst_is_batched_and_later_write_is_pushed_immediately() -> None:
     subject = Subject()
     for link in range(1, 20):
         subject.joined(link, f"peer-{link}")
@@ -155,7 +155,7 @@ def test_a_long_burst_to_many_peers_travels_in_few_frames_and_a_later_write_at_o
     assert pushed(subject.wait(0.05) + subject.write("later", b"1"), 1) == ["later"]
 
 
-def test_a_node_that_lacks_a_link_to_a_member_pushes_with_hops() -> None:
+def test_write_has_forwarding_hops_while_member_is_not_connected() -> None:
     subject = mesh(3)
     subject.lose(3)
     effects = subject.write("k", b"1")
@@ -165,34 +165,34 @@ def test_a_node_that_lacks_a_link_to_a_member_pushes_with_hops() -> None:
     assert hops(subject.write("l", b"1"), 1) == [0]
 
 
-def test_a_member_that_left_requires_no_hops() -> None:
+def test_write_has_zero_hops_if_only_unconnected_member_has_left() -> None:
     subject = mesh(2)
     deliver_rows(subject, row(later("b", left=WALL + GONE)), link=2)
     subject.lose(2)
     assert hops(subject.write("k", b"1"), 1) == [0]
 
 
-def test_an_entry_is_passed_on_with_one_hop_less_but_not_to_its_sender() -> None:
+def test_entry_is_forwarded_with_one_less_hop_except_to_sender() -> None:
     subject = mesh(3)
     effects = subject.receive(1, sync("a", entry(), hops=3))
     assert pushed(effects, 1) == []
     assert hops(effects, 2) == hops(effects, 3) == [2]
 
 
-def test_an_entry_without_hops_left_is_not_passed_on() -> None:
+def test_entry_with_zero_hops_is_not_forwarded() -> None:
     subject = mesh(3)
     assert pushed(subject.receive(1, sync("a", entry(), hops=0))) == []
 
 
 @pytest.mark.parametrize("invalid", [None, 256, -1, True, "3", 1.5])
-def test_an_entry_without_valid_hops_is_passed_on_like_a_new_write(invalid: object) -> None:
+def test_entry_with_invalid_hops_is_forwarded_like_new_write(invalid: object) -> None:
     subject = mesh(3)
     effects = subject.receive(1, sync("a", entry(), hops=invalid))
     assert pushed(effects, 1) == []
     assert hops(effects, 2) == hops(effects, 3) == [0]
 
 
-def test_only_new_entries_are_passed_on() -> None:
+def test_only_new_entries_are_forwarded() -> None:
     subject = mesh(2)
     subject.hold(entry("known", 2))
     effects = subject.receive(1, sync("a", entry("known", 1), entry("known", 2), entry("new")))
@@ -200,7 +200,7 @@ def test_only_new_entries_are_passed_on() -> None:
     assert pushed(subject.receive(2, sync("b", entry("new"), hops=3)), 1) == []
 
 
-def test_an_entry_of_a_legacy_node_goes_to_all_peers_but_that_node() -> None:
+def test_entry_from_legacy_node_is_forwarded_to_all_other_peers() -> None:
     subject = mesh(1)
     subject.legacy(2, "p")
     subject.legacy(3, "q")
@@ -214,7 +214,7 @@ def test_an_entry_of_a_legacy_node_goes_to_all_peers_but_that_node() -> None:
 # Blocked links
 
 
-def test_a_blocked_link_gets_no_data_until_it_drains() -> None:
+def test_blocked_connection_receives_no_data_until_writable() -> None:
     subject = mesh(2)
     subject.handle(LinkBlocked(LinkId(1)))
     effects = subject.write("k", b"1") + subject.wait(0.1)
@@ -247,7 +247,7 @@ def test_a_link_that_stays_blocked_is_closed() -> None:
 # Legacy nodes
 
 
-def test_one_write_is_a_gossip_but_a_legacy_node_gets_a_sync_first() -> None:
+def test_single_write_is_pushed_as_gossip_to_native_and_as_sync_to_legacy_peer() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.legacy(2, "p")
@@ -267,11 +267,11 @@ def test_a_legacy_node_that_joins_gets_the_whole_state_in_pages() -> None:
     assert hops(effects, 1) == ["fresh"] * 3
 
 
-def test_rounds_send_every_entry_to_a_legacy_node_in_turn() -> None:
+def test_rounds_cycle_through_all_entries_for_legacy_node() -> None:
     subject = Subject()
     keys = [f"{number:02}" for number in range(50)]
     subject.hold(*map(entry, keys))
-    # The whole state, which it gets when it joins, comes first.
+    # The legacy node first receives all the data when it joins.
     assert pushed(subject.legacy(1, "p"), 1) == keys
     seen: list[str] = []
     for _ in range(8):
@@ -297,11 +297,12 @@ def test_a_page_with_the_largest_entry_fits_a_frame() -> None:
     together = []
     for filler in (PAGE - 200, PAGE - 100, PAGE, PAGE + 500):
         subject = Subject(limits=limits, node_id=name)
-        # This key comes before the other one.
+        # The key "3" sorts before the largest entry's key in hash order.
         subject.hold(Entry("3", 1, b'"%b"' % (b"x" * filler)), largest)
         subject.joined(1, "a")
         everything = exchange("a", "page-req", ranges=parts())
         [page] = sent(subject.receive(1, everything), 1)
         together.append(len(page["data"]["entries"]) == 2)
-    # `Subject` checks the length of the frames on both sides of the limit.
+    # `Subject` asserts that every frame fits. Make sure that the cases cover both sides of the page
+    # limit.
     assert together == [True, True, False, False]

@@ -1,4 +1,4 @@
-"""The estimate of an entry's memory, beside the truth and beside that of release 0.2."""
+"""Compares an entry's estimated size with its real memory use and with release 0.2's estimate."""
 
 import subprocess
 import sys
@@ -14,7 +14,7 @@ from gossip.core.replica.state import size_of
 from tests.support.process import ROOT
 from tests.support.system import needs_proc
 
-# A new process has no free memory that would hide the growth.
+# Measure in a new process, which has no freed memory that could be reused and hide the growth.
 FILL = """
 import os, sys
 from gossip.core.limits import Limits
@@ -39,13 +39,13 @@ print((resident() - before) / state.size)
 @pytest.mark.parametrize(
     ("count", "length"), [(22_000, 10), (10_000, 1_000), (3_000, 10_000), (400, 130_000)]
 )
-def test_the_estimate_is_a_little_above_the_resident_memory(count: int, length: int) -> None:
+def test_size_estimate_is_slightly_above_resident_memory(count: int, length: int) -> None:
     command = [sys.executable, "-c", FILL, str(count), str(length)]
     assert 0.7 < float(subprocess.check_output(command, cwd=ROOT)) <= 1
 
 
 @pytest.mark.parametrize("length", [0, 1, 1_600, Limits().value])
-def test_this_release_and_the_last_take_from_each_other_what_fits_the_quota(length: int) -> None:
+def test_size_estimate_is_within_25_percent_of_release_0_2_estimate(length: int) -> None:
     ours, theirs = size_of(Entry("k", 1, b"1" * length or None)), 600 + 1 + length
     assert max(ours / theirs, theirs / ours) < 1.25
 
@@ -53,7 +53,7 @@ def test_this_release_and_the_last_take_from_each_other_what_fits_the_quota(leng
 @pytest.mark.parametrize(
     "value", ["x" * 100_000, ["x" * 100_000], [1.0, "x" * 100_000]], ids=["text", "list", "changed"]
 )
-def test_a_value_keeps_no_spare_room_of_an_encoder(value: object) -> None:
+def test_normalised_value_retains_no_spare_buffer_capacity(value: object) -> None:
     tracemalloc.start()
     try:
         kept = [normalise(msgspec.json.encode(value), Limits()) for _ in range(100)]

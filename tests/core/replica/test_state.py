@@ -1,4 +1,4 @@
-"""The replicated map, versions for local writes, and deferred entries."""
+"""Tests for `StateMap`: iteration, the root hash and the size estimate."""
 
 import pytest
 
@@ -27,7 +27,7 @@ def test_entries_come_in_the_order_of_keys() -> None:
     assert [each.key for each in state.entries()] == ["a", "ab", "b", "\uffff", "\U00010000"]
 
 
-def test_a_snapshot_survives_writes() -> None:
+def test_entry_iterator_survives_concurrent_writes() -> None:
     state = holding(entry("a"), entry("b"))
     entries = state.entries()
     assert next(entries).key == "a"
@@ -37,8 +37,8 @@ def test_a_snapshot_survives_writes() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 5_000])
-def test_the_root_counts_all_changes(size: int) -> None:
-    """Whether they wait until somebody asks, or are hashed before since there are many."""
+def test_root_hash_reflects_all_merges_and_removals(size: int) -> None:
+    """The root hash is correct whether changes are hashed on demand or because many accumulated."""
     state = holding(*(Entry(f"{number}", 1, b'"%b"' % (b"x" * size)) for number in range(700)))
     assert state.root == recomputed(state)
     state.merge(entry("0", 2))
@@ -48,13 +48,13 @@ def test_the_root_counts_all_changes(size: int) -> None:
     assert state.root.n == 699
 
 
-def test_changes_do_not_pile_up_until_somebody_asks_for_the_root() -> None:
+def test_pending_changes_are_hashed_even_if_root_hash_is_never_read() -> None:
     entries = [Entry(f"{number}", 1, b"1") for number in range(5_000)]
     holding(*entries)
     assert sum(each._hashes is None for each in entries) < 600
 
 
-def test_the_size_follows_what_is_held() -> None:
+def test_size_tracks_replaced_and_removed_entries() -> None:
     state = holding(entry("k", 1, b"1" * 5_000))
     large = state.size
     tombstone = entry("k", 2, None)

@@ -1,4 +1,4 @@
-"""The sorted keys, and cursors over them."""
+"""Tests for the sorted key index and its iterators."""
 
 from itertools import islice
 
@@ -19,12 +19,14 @@ def holding(keys: list[str]) -> KeyIndex:
 
 
 @given(st.lists(texts.filter(bool), unique=True), texts, texts)
-def test_a_range_has_the_keys_that_a_scan_finds(keys: list[str], prefix: str, after: str) -> None:
+def test_prefix_and_after_filters_match_linear_scan(
+    keys: list[str], prefix: str, after: str
+) -> None:
     wanted = [key for key in sorted(keys) if key.startswith(prefix) and key > after]
     assert list(holding(keys).keys(prefix, after)) == wanted
 
 
-def test_a_cursor_survives_changes_and_ends_although_keys_are_appended() -> None:
+def test_iterator_survives_changes_and_ends_despite_appended_keys() -> None:
     keys = [f"k{number:05}" for number in range(5 * PAGE)]
     index = holding([*keys, "z"])
     seen = []
@@ -35,7 +37,7 @@ def test_a_cursor_survives_changes_and_ends_although_keys_are_appended() -> None
     assert seen == keys
 
 
-def test_a_late_range_compares_few_keys() -> None:
+def test_prefix_lookup_near_end_of_index_needs_few_comparisons() -> None:
     compared = 0
 
     class Counted(str):

@@ -1,4 +1,4 @@
-"""Hashes answer as the tombstones would have, within their bound."""
+"""Tests that the hashes of discarded tombstones reject the same values as the tombstones did."""
 
 from hashlib import sha256
 
@@ -18,7 +18,7 @@ VERSIONS = st.integers(1, 5) | st.just(2**53 - 1)
     most=st.integers(0, 8),
     offered=st.builds(Entry, KEYS, VERSIONS, st.just(b"1")),
 )
-def test_a_hash_beats_exactly_what_one_of_the_latest_tombstones_beats(dropped, most, offered):
+def test_hashes_reject_same_values_as_most_recent_tombstones(dropped, most, offered):
     added, restored = TombstoneHashes(most), TombstoneHashes(most)
     for tombstone in dropped:
         added.add(tombstone)
@@ -29,14 +29,14 @@ def test_a_hash_beats_exactly_what_one_of_the_latest_tombstones_beats(dropped, m
     assert added.covering(offered) == restored.covering(offered) == expected
 
 
-def test_a_match_across_two_records_is_none() -> None:
+def test_hash_bytes_spanning_two_records_do_not_match() -> None:
     wanted = sha256(b"innocent").digest()[:12]
     hashes = TombstoneHashes(10)
     hashes.restore(wanted[:2] + wanted + bytes(6) + wanted[:2] + b"\xff" * 18, ())
     assert hashes.get("innocent") is None
 
 
-def test_the_greatest_tombstone_of_a_key_stays_whole_if_it_is_signed() -> None:
+def test_newest_signed_tombstone_is_kept_with_signature() -> None:
     hashes = TombstoneHashes(100)
     hashes.restore(b"", [Entry("k", it, None, None, 7, "me", SIGNATURE) for it in (5, 4)])
     hashes.add(Entry("k", 5, None))
@@ -46,7 +46,7 @@ def test_the_greatest_tombstone_of_a_key_stays_whole_if_it_is_signed() -> None:
     assert hashes.get("k") == Entry("k", 6, None)
 
 
-def test_signed_tombstones_have_a_bound_of_their_own() -> None:
+def test_signed_tombstones_have_separate_size_limit() -> None:
     hashes = TombstoneHashes(1_100 // COST)
     hashes.add(Entry("plain", 1, None))
     for version, key in enumerate("abac", 1):

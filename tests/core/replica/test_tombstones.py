@@ -45,7 +45,7 @@ def dropped(effects: Iterable[Effect]) -> set[str]:
     return {effect.tombstone.key for effect in effects if isinstance(effect, ForgetEntry)}
 
 
-def test_beyond_the_limit_the_oldest_tombstones_leave_memory_and_store() -> None:
+def test_oldest_tombstones_over_limit_are_removed_from_memory_and_database() -> None:
     subject = holding(*map(deleted, range(13)), Entry("live", 1, b"1"))
     effects = subject.wait(2.0)
     assert dropped(effects) == {f"key {number:03}" for number in range(4)}
@@ -64,15 +64,16 @@ def test_within_the_grace_period_all_tombstones_are_kept() -> None:
     assert len(held(subject)) == 30
 
 
-def test_the_age_of_a_tombstone_is_its_timestamp_and_not_its_version() -> None:
-    # Legacy nodes write the versions 1, 2, 3; a delete of today must not be forgotten today.
+def test_tombstone_with_low_version_and_recent_timestamp_is_kept() -> None:
+    # Legacy nodes use versions such as 1, 2 and 3, which look like times in 1970. A tombstone that
+    # was written today must be kept despite such a version.
     young = Entry("young", 3, None, None, WALL)
     subject = holding(*map(deleted, range(13)), young)
     subject.wait(2.0)
     assert "young" in held(subject)
 
 
-def test_the_root_omits_dropped_tombstones_and_names_the_floor() -> None:
+def test_root_hash_omits_discarded_tombstones_and_includes_watermark() -> None:
     subject = holding(*map(deleted, range(13)))
     subject.wait(2.0)
     [answer] = [
@@ -103,7 +104,7 @@ def agreeing(*entries: Entry) -> Subject:
     return subject
 
 
-def test_a_node_adopts_the_higher_floor_of_a_peer() -> None:
+def test_node_adopts_higher_watermark_from_peer() -> None:
     subject = agreeing(*map(deleted, range(8)))
     theirs = root(0) | {"floor": deleted(2).version}
     subject.receive(1, exchange("a", "round", root=theirs))
@@ -111,7 +112,7 @@ def test_a_node_adopts_the_higher_floor_of_a_peer() -> None:
     assert held(subject) == [f"key {number:03}" for number in range(3, 8)]
 
 
-def test_the_floor_of_an_incomplete_peer_is_ignored() -> None:
+def test_watermark_from_peer_that_is_catching_up_is_ignored() -> None:
     subject = agreeing(*map(deleted, range(8)))
     theirs = root(0) | {"floor": deleted(2).version, "stage": "fetching"}
     subject.receive(1, exchange("a", "round", root=theirs))
@@ -120,14 +121,14 @@ def test_the_floor_of_an_incomplete_peer_is_ignored() -> None:
 
 
 @pytest.mark.parametrize("floor", [WALL, WALL - DAY // 2, 2**53 - 1, -1, True, "9", None])
-def test_an_invalid_floor_or_one_within_the_grace_period_is_ignored(floor: object) -> None:
+def test_watermark_is_ignored_if_invalid_or_within_grace_period(floor: object) -> None:
     subject = agreeing(*map(deleted, range(8)))
     subject.receive(1, exchange("a", "round", root=root(0) | {"floor": floor}))
     subject.wait(2.0)
     assert len(held(subject)) == 8
 
 
-def test_the_floor_of_a_peer_does_not_drop_young_tombstones() -> None:
+def test_peer_watermark_does_not_discard_tombstones_within_grace_period() -> None:
     subject = agreeing(*(deleted(number, days=0.9) for number in range(8)))
     subject.receive(1, exchange("a", "round", root=root(0) | {"floor": WALL - DAY - 3_600_000}))
     subject.wait(2.0)
@@ -144,7 +145,7 @@ def test_a_dropped_tombstone_is_not_accepted_again() -> None:
     assert subject.refused["floor"] == 1
 
 
-def test_a_tombstone_below_the_floor_still_deletes_a_value() -> None:
+def test_tombstone_older_than_watermark_still_deletes_value() -> None:
     subject = holding(*map(deleted, range(13)))
     subject.wait(2.0)
     old = deleted(0)
@@ -164,7 +165,7 @@ def test_a_key_can_be_written_again_after_its_tombstone_was_dropped() -> None:
 
 
 def test_a_key_written_while_its_tombstone_is_being_dropped_stays() -> None:
-    # More than fit in one slice, so that the write comes between two slices.
+    # Use more tombstones than fit in one time slice, so that the write happens between slices.
     subject = holding(*map(deleted, range(1_500)))
     subject.monotonic += 1.0
     timer = subject.timers.pop("tick")
@@ -179,7 +180,7 @@ def test_a_key_written_while_its_tombstone_is_being_dropped_stays() -> None:
     assert subject.value(kept) == b"1"
 
 
-def test_a_fast_clock_drops_nothing_that_is_young_by_most_clocks() -> None:
+def test_fast_local_clock_does_not_discard_tombstones_early() -> None:
     subject = holding(*(deleted(number, days=0.5) for number in range(30)))
     subject.joined(1, "a")
     subject.joined(2, "b")
@@ -194,14 +195,14 @@ def test_old_tombstones_take_at_most_a_quarter_of_the_quota() -> None:
     assert len(held(subject)) == 17
 
 
-def test_a_node_that_has_not_caught_up_raises_no_floor() -> None:
+def test_node_that_has_not_caught_up_discards_no_tombstones() -> None:
     subject = Subject(started=False, limits=LIMITS, bootstrap=(BOOTSTRAP,))
     subject.hold(*map(deleted, range(13)))
     subject.handle(Started(WALL, sync_status=NEW))
     assert dropped(subject.wait(2.0)) == set()
 
 
-def test_the_floor_is_stored_and_never_falls() -> None:
+def test_watermark_is_saved_and_applied_after_restart() -> None:
     subject = holding(*map(deleted, range(13)))
     [status] = [it.sync_status for it in subject.wait(2.0) if isinstance(it, StoreSyncStatus)]
     assert status.contact > status.floor == deleted(3).version
@@ -215,7 +216,7 @@ def test_the_floor_is_stored_and_never_falls() -> None:
 
 
 def after_dropping(**changes) -> Subject:
-    """A node with the peers `a` and `b`, which has only hashes of the keys 0 to 3."""
+    """Return a node with peers `a` and `b` that has discarded the tombstones of keys 0 to 3."""
     subject = Subject(**({"limits": LIMITS} | changes))
     subject.hold(*map(deleted, range(13)))
     subject.wait(2.0)
@@ -225,7 +226,7 @@ def after_dropping(**changes) -> Subject:
 
 
 def value_of(number: int, later: int = -1, expires_at: int | None = None) -> Entry:
-    """A value of a deleted key, so many milliseconds later than its delete."""
+    """Return a value for a deleted key, with a version `later` ms after that of the tombstone."""
     return Entry(deleted(number).key, deleted(number).version + later, b"1", expires_at)
 
 
@@ -239,7 +240,7 @@ def warnings(effects: Iterable[Effect]) -> list[str]:
 
 
 @pytest.mark.parametrize("later", [-1_000, 0])
-def test_a_value_that_a_hash_covers_is_deleted_again_at_all_peers(later: int) -> None:
+def test_value_matching_tombstone_hash_republishes_tombstone_to_all_peers(later: int) -> None:
     subject = after_dropping()
     effects = offered(subject, value_of(1, later))
     assert (subject.value("key 001"), stored(effects)) == (None, [deleted(1)])
@@ -247,40 +248,40 @@ def test_a_value_that_a_hash_covers_is_deleted_again_at_all_peers(later: int) ->
     assert warnings(effects) == []
 
 
-def test_a_value_that_is_later_than_its_hash_is_taken_and_logged() -> None:
+def test_value_newer_than_discarded_tombstone_is_accepted_and_logged() -> None:
     subject = after_dropping()
     assert warnings(offered(subject, value_of(1, +1))) == ["'key 001'"]
     assert subject.value("key 001") == b"1"
 
 
-def test_a_hash_deletes_no_value_that_the_node_holds() -> None:
+def test_tombstone_hash_does_not_delete_value_already_stored() -> None:
     subject = after_dropping()
     subject.hold(value_of(1))
     assert pushed(offered(subject, value_of(1), value_of(1, -5))) == []
     assert subject.value("key 001") == b"1"
 
 
-def test_a_delete_that_is_published_again_has_a_new_grace() -> None:
+def test_republished_tombstone_gets_new_grace_period() -> None:
     subject = after_dropping()
     offered(subject, value_of(1))
     assert dropped(subject.wait(3_700.0)) == set()
 
 
-def test_the_delete_of_an_expired_value_is_published_again_only_for_a_moment() -> None:
+def test_republished_tombstone_for_expired_value_is_discarded_within_seconds() -> None:
     subject = after_dropping()
     assert pushed(offered(subject, value_of(1, expires_at=WALL - DAY)), 1) == ["key 001"]
     assert dropped(subject.wait(5.0)) == set()
     assert dropped(subject.wait(7.0)) == {"key 001"}
 
 
-def test_a_late_delete_of_a_value_has_a_new_grace_and_a_timely_one_keeps_its_time() -> None:
+def test_tombstone_that_deletes_value_is_renewed_only_if_past_grace_period() -> None:
     subject, timely = after_dropping(), deleted(21, days=0.5)
     subject.hold(value_of(20), value_of(21))
     late, same = stored(offered(subject, deleted(20), timely))
     assert (late.timestamp >= WALL, same.timestamp) == (True, timely.timestamp)
 
 
-def test_a_tombstone_below_the_floor_leaves_one_hash_although_it_is_refused() -> None:
+def test_rejected_tombstone_older_than_watermark_is_hashed_once() -> None:
     subject = after_dropping()
     assert dropped(offered(subject, deleted(-5))) == {deleted(-5).key}
     assert dropped(offered(subject, deleted(-5))) == set()
@@ -288,7 +289,7 @@ def test_a_tombstone_below_the_floor_leaves_one_hash_although_it_is_refused() ->
     assert subject.value(deleted(-5).key) is None
 
 
-def test_the_oldest_hashes_go_first() -> None:
+def test_oldest_tombstone_hashes_are_evicted_first() -> None:
     subject = Subject(limits=Limits(tombstones=0, tombstone_hashes=2))
     newest_first = [Entry(f"key {9 - age}", WALL - (2 + age) * DAY, None) for age in range(3)]
     subject.hold(*newest_first, Entry("zzz", WALL - 9 * DAY, None))
@@ -307,7 +308,7 @@ def test_hashes_take_at_most_a_quarter_of_the_quota() -> None:
     assert (subject.value("key 000"), subject.value("key 001")) == (b"1", None)
 
 
-def test_deletes_that_are_published_again_stay_within_the_quota() -> None:
+def test_republished_tombstones_stay_within_quota() -> None:
     subject = Subject(max_state_bytes=10_000, limits=Limits(tombstones=0))
     subject.hold(*map(deleted, range(100)))
     subject.wait(2.0)
@@ -323,17 +324,17 @@ def test_an_import_of_a_deleted_value_or_a_dropped_tombstone_changes_nothing() -
     assert commits(effects) == [value_of(2, +1)]
 
 
-def test_a_hash_without_the_required_signature_beats_nothing(monkeypatch) -> None:
+def test_unsigned_tombstone_hash_does_not_block_signed_value_of_owned_key(monkeypatch) -> None:
     key = f"@0x{'a' * 64}/status"
     subject = Subject(limits=Limits(tombstones=0), admission=rules(Admission.REQUIRE, KEY))
     subject.hold(Entry(key, WALL - 2 * DAY, None))
     subject.wait(2.0)
-    # Stands for the owner's signature of the value.
+    # Pretend that every value has a valid signature from its owner, and that no tombstone does.
     monkeypatch.setattr("gossip.core.replica.owned_keys._is_signed_by", lambda _, it, __: it.value)
     assert commits(subject.begin_batch(Entry(key, 1, b"1"))[1])
 
 
-def test_only_an_old_value_of_a_key_that_the_node_lacked_is_logged() -> None:
+def test_old_keys_warning_lists_only_old_live_values_of_previously_missing_keys() -> None:
     subject = after_dropping()
     subject.hold(Entry("held", 1, b"1"))
     quiet = Entry("held", 2, b"2"), Entry("young", WALL, b"1"), Entry("expired", 1, b"1", 2)
@@ -343,7 +344,7 @@ def test_only_an_old_value_of_a_key_that_the_node_lacked_is_logged() -> None:
     assert (len(lines), warnings(subject.wait(2.0))) == (2, [])
 
 
-def test_a_damaged_key_is_repaired_by_a_dropped_tombstone_or_without_a_warning() -> None:
+def test_old_tombstone_or_value_repairs_damaged_key_without_warning() -> None:
     subject = Subject(started=False)
     status = SyncStatus(floor=deleted(5).version)
     subject.handle(Started(WALL, sync_status=status, damaged=("key 001", "key 002")))
@@ -352,7 +353,7 @@ def test_a_damaged_key_is_repaired_by_a_dropped_tombstone_or_without_a_warning()
     assert (subject.node.unsure("key 001"), subject.value("key 002")) == (None, b"1")
 
 
-def test_keys_that_were_withheld_spread_and_are_logged_once() -> None:
+def test_keys_withheld_by_older_release_are_kept_and_logged_once() -> None:
     subject = Subject(started=False)
     subject.hold(value_of(1))
     status = SyncStatus(floor=deleted(5).version, withheld=("key 001",))
@@ -361,18 +362,18 @@ def test_keys_that_were_withheld_spread_and_are_logged_once() -> None:
     assert [it.sync_status for it in effects if isinstance(it, StoreSyncStatus)][-1].withheld == ()
 
 
-def test_a_tombstone_that_is_refused_for_another_reason_leaves_no_hash() -> None:
+def test_tombstone_rejected_for_future_version_leaves_no_hash() -> None:
     assert dropped(offered(after_dropping(), Entry("far", WALL + 2 * MOST_AHEAD, None))) == set()
 
 
-def test_an_entry_that_would_not_be_taken_does_not_count_as_lacking() -> None:
+def test_oversized_outdated_or_future_entry_does_not_mark_node_stale() -> None:
     subject, large = after_dropping(max_state_bytes=40_000), b'"%b"' % (b"x" * 90_000)
     subject.hold(Entry("held", WALL, b"1"))
     offered(subject, Entry("held", 1, large), Entry("far", WALL + 2 * MOST_AHEAD, large))
     assert subject.node.stale is None
 
 
-def test_a_stop_logs_the_old_keys_of_its_last_second() -> None:
+def test_shutdown_logs_pending_old_keys_warning() -> None:
     subject = after_dropping()
     subject.receive(1, sync("a", Entry("old", 1, b"1")))
     assert warnings(subject.handle(StopRequested())) == ["'old'"]

@@ -1,11 +1,12 @@
-"""Compatibility with legacy nodes: the deployed TypeScript nodes, and those of version 0.1.
+"""Compatibility with legacy nodes: the earlier TypeScript implementation, and early 0.1 nodes.
 
-They do not sign their records. All other nodes are *native*.
+Legacy nodes don't sign their member descriptors. All other nodes are called *native*. Start reading
+at `LegacyNodes` in `membership`.
 
-    membership   `LegacyNodes`, the entry point: joins, heartbeats and peer lists
-    state_sync   pushes our state to them, and fetches theirs over HTTP
-    relay        forwards the updates and heartbeats of other nodes to them
-    bridges      which native nodes are linked to which legacy node
-    holdings     which keys a legacy node may get if the state is too large for it
-    names        placeholder ids for legacy nodes that have no identity yet
+    membership   handles the joins, heartbeats and peer lists of legacy nodes
+    state_sync   pushes our data to legacy nodes, and downloads their data over HTTP
+    relay        forwards other nodes' updates and heartbeats to legacy nodes
+    bridges      tracks which native nodes are connected to each legacy node
+    holdings     decides which keys a legacy node may receive when the data is too large for it
+    names        creates placeholder IDs for legacy nodes that don't have an ID yet
 """

@@ -1,9 +1,9 @@
-"""Which native nodes are linked to which legacy node: its *bridges*.
+"""Tracks the *bridges* of each legacy node: the native nodes that are connected to it.
 
-Each native node lists its legacy peers in its record, by short hashes of their ids. So all bridges
-of a legacy node know each other, and can agree without further messages which of them forwards
-what. They learn of a change a moment late: until then a new bridge causes duplicates, and never a
-loss.
+Each native node lists short hashes of its legacy peers' IDs in its member descriptor. All bridges
+of a legacy node therefore know each other, and can agree on which of them forwards what without
+exchanging more messages. It takes a moment for the others to learn of a new bridge. Until they do,
+the legacy node may receive duplicates, but nothing is lost.
 """
 
 from collections.abc import Iterator
@@ -17,7 +17,7 @@ from gossip.core.members.record import LEGACY_DIGITS, MOST_LEGACY, PeerRecord
 
 
 def digest(node_id: str) -> str:
-    """The short hash that stands for a legacy node in a record."""
+    """Return the short hash that represents a legacy node's ID in a member descriptor."""
     return sha256(node_id.encode()).hexdigest()[:LEGACY_DIGITS]
 
 
@@ -27,16 +27,21 @@ def _listed(record: PeerRecord) -> Iterator[str]:
 
 
 class Bridges:
-    """Publishes our legacy peers, and reads those of the other native nodes."""
+    """Publishes the list of our legacy peers, and reads the lists of the other native nodes.
+
+    A *bridge* of a legacy node is a native node that is connected to that legacy node.
+    """
 
     def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._table = table
         self.others: dict[str, list[PeerRecord]] = {}
-        """By `digest`: the active bridges besides this node. Empty if it has no legacy peer."""
+        """Maps the `digest` of each legacy node's ID to its active bridges, excluding this node.
+        Empty if this node has no legacy peers.
+        """
 
     def tick(self) -> None:
-        """Bring our record and `others` up to date. Called once a second."""
+        """Update `others` and the list of legacy peers in our descriptor. Called once a second."""
         context = self._context
         ours = sorted(digest(link.peer or "") for link in context.links.legacy())
         if (listed := "".join(ours[:MOST_LEGACY])) != context.me.legacy:
@@ -48,5 +53,5 @@ class Bridges:
                 self.others.setdefault(each, []).append(member.record)
 
     def of(self, node_id: str) -> list[PeerRecord]:
-        """The bridges of one of our legacy peers, this node included."""
+        """Return the native nodes that are connected to this legacy peer, including this node."""
         return [self._context.me, *self.others.get(digest(node_id), ())]

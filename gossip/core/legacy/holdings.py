@@ -1,8 +1,8 @@
-"""Which keys a legacy node may get.
+"""Decides which keys may be sent to a legacy node.
 
-Theory of operation. A legacy node has no quota, and dies of a state that is too large. So while our
-state is beyond `legacy_state_bytes`, it gets only the keys that it holds already: those that went
-to it before, and those that came from it.
+A legacy node has no quota, and crashes if its data grows too large. So while our data exceeds
+`legacy_state_bytes`, a legacy node receives updates only for the keys that it already holds. These
+are the keys that were sent to it earlier, and the keys that it sent to us.
 
 A tombstone counts towards that size only if a legacy node holds its key. Clients can delete any
 number of keys that never existed, and those tombstones must not keep new values from legacy nodes.
@@ -10,8 +10,9 @@ So tombstones have an allowance in addition to the limit. Once it is used up, a 
 a tombstone only for a key that it is known to hold. If it turns out to have a value for another
 deleted key, `state_sync` sends it the tombstone after reading its state.
 
-Each listed legacy node has one bit, and each key of our state at most one mask of these. So the
-memory grows with our state, which has a quota, and not with what legacy nodes say.
+Each legacy member is assigned one bit, and each of our keys has at most one mask of those bits.
+Memory use therefore grows with our own data, which has a quota, and not with what legacy nodes
+send.
 """
 
 from collections.abc import Iterator
@@ -25,11 +26,11 @@ _TOMBSTONE_ALLOWANCE = 0.25
 """The size of the tombstones that legacy nodes may hold in addition to `legacy_state_bytes`, as a
 fraction of that limit. It is small because it adds to the memory that a legacy node needs."""
 _CLEARED = 10_000
-"""Keys whose masks are cleared in one slice, which takes a few milliseconds."""
+"""The number of keys whose masks are updated in one time slice, which takes a few milliseconds."""
 
 
 class Holdings:
-    """Knows which legacy peer holds which of our keys."""
+    """Tracks which of our keys each legacy peer holds, and decides whether it may receive more."""
 
     def __init__(self, context: Context, state: StateMap) -> None:
         self._context = context
@@ -37,13 +38,13 @@ class Holdings:
         self._bits: dict[str, int] = {}
         """The bit that stands for each legacy peer in a mask."""
         self._used = 0
-        """The bits that some mask may have."""
+        """The bits that may still be set in some mask, and so can't be assigned to a new peer."""
         self._masks: dict[str, int] = {}
-        """By key: the bits of the peers that hold it."""
+        """Maps each key to a bit mask of the legacy peers that hold that key."""
         self._tombstones: dict[str, int] = {}
         """The size in bytes of each tombstone whose key is held by a legacy peer."""
         self._tombstone_size = 0
-        """The sum of those sizes."""
+        """The sum of the sizes in `_tombstones`."""
         self._allowance = int(context.config.legacy_state_bytes * _TOMBSTONE_ALLOWANCE)
         self.lacking: set[str] = set()
         """The peers that have not been sent some key, because the state was too large for them."""
@@ -57,13 +58,14 @@ class Holdings:
 
     @property
     def restricted(self) -> bool:
-        """Whether legacy nodes get no new keys now."""
-        # While we fetch the state of native nodes, we do not know how large it is.
+        """Whether legacy nodes currently receive only the keys that they already hold."""
+        # Also hold back new keys while we are catching up from native nodes, because we don't know
+        # yet how large the data is.
         context = self._context
         return self._too_large or (context.phase.catching_up and bool(context.links.native()))
 
     def peers(self) -> list[str]:
-        """The peers that hold or lack a key."""
+        """Return the IDs of the legacy peers that hold a key, or from which a key was withheld."""
         return sorted(self._bits.keys() | self.lacking)
 
     def holds(self, peer: str, key: str) -> bool:
@@ -71,7 +73,7 @@ class Holdings:
         return bool(self._masks.get(key, 0) & self._bits.get(peer, 0))
 
     def grant(self, peer: str, key: str) -> bool:
-        """Whether this peer may get the key. If so, it counts as a holder from now on."""
+        """Return whether the key may be sent to this peer. If so, record that the peer holds it."""
         if not self.holds(peer, key):
             if self.restricted:
                 self.lacking.add(peer)
@@ -100,16 +102,18 @@ class Holdings:
             self._tombstones[key] = size
 
     def note(self, peer: str, key: str) -> None:
-        """Note that a linked peer holds a key of our state."""
+        """Record that a connected legacy peer holds one of our keys."""
         if peer not in self._bits:
-            # The lowest free bit.
+            # Assign the lowest bit that isn't in use.
             self._bits[peer] = ~self._used & (self._used + 1)
             self._used |= self._bits[peer]
         self._masks[key] = self._masks.get(key, 0) | self._bits[peer]
         self._count_tombstone(key, self._size_if_deleted(key))
 
     def forget(self, peer: str) -> None:
-        """Forget what a peer holds: it is gone, or has restarted."""
+        """Forget which keys a legacy peer holds, because it has restarted or is no longer a
+        member.
+        """
         self.lacking.discard(peer)
         bit = self._bits.pop(peer, 0)
         if bit and self._bits:
@@ -134,7 +138,7 @@ class Holdings:
         self._count_tombstone(key, 0)
 
     def reasons(self) -> Iterator[str]:
-        """The health reason about legacy peers that get no new keys."""
+        """Yield a health warning if our data is too large to send new keys to legacy peers."""
         peers = [link.peer for link in self._context.links.legacy()]
         if peers and self._too_large:
             yield Problem.LEGACY_STATE.reason(

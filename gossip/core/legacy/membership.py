@@ -1,12 +1,12 @@
 """Membership of legacy nodes: their joins, heartbeats and peer lists.
 
-Theory of operation. A legacy node is a member only for the native nodes that are linked to it. Each
-of them lists it by what it sees itself, and sends the others its address. Legacy nodes get what
-they expect: a `join`, heartbeats, and lists of nodes (`peer_discovery`). `state_sync` handles their
-data, and `relay` forwards updates and heartbeats.
+Only the native nodes that are connected to a legacy node list it as a member. Each of them
+determines its status independently, and sends its address to the other nodes. Legacy nodes receive
+the messages that they expect: a `join`, heartbeats, and peer lists (`peer_discovery`). `state_sync`
+handles their data, and `relay` forwards updates and heartbeats.
 
-A legacy node describes itself in its `join`, which it sends only on links that it dialed. On a link
-that we dialed, we request the same over HTTP.
+A legacy node describes itself in a `join`, but only on connections that it opened. If we opened the
+connection, we request the same information over HTTP.
 
 A TypeScript node sends on only one connection for each endpoint. When a connection that it opened
 closes, it stops sending to that endpoint, even if another connection is open. So we respond to its
@@ -15,10 +15,11 @@ it opened open until it sends `leave`, and we send on the newest. When it does s
 close all connections to it, including our own, because release 1.13 can hang after SIGTERM while
 any connection remains.
 
-A legacy node may *claim* the id of a native member: that is how an upgrade is rolled back. It
-proves nothing, so it gets the id only once the member is silent or has left. The member may have
-failed a moment ago, so a claim waits while we ping or dial it: a legacy node that is refused may
-never dial again.
+A legacy node may *claim* the ID of a native member, which happens when an upgrade is rolled back. A
+legacy node can't authenticate, so it is given the ID only once the member has stopped responding or
+has left. The member may have failed only a moment ago, so the claim waits while we ping the member
+or connect to it. We don't reject the claim immediately, because a rejected legacy node may never
+connect again.
 """
 
 from collections.abc import Iterable, Iterator
@@ -43,18 +44,20 @@ from gossip.core.wire import addresses
 from gossip.core.wire.messages import Entries, Envelope, Heartbeat, Join, Leave, PeerList
 
 CLAIM_TIMEOUT = 15.0
-"""Seconds that a claim waits at most. Two dials to a host without power take ten."""
+"""How many seconds a legacy node may wait for a native member's ID to become free. Two connection
+attempts to a host that is powered off take ten seconds.
+"""
 
 
 class Claim(msgspec.Struct, frozen=True):
-    """The `join` of a legacy node that waits."""
+    """A legacy node's `join` that is on hold because an active native member has the same ID."""
 
     link: Link
     record: PeerRecord
     empty: bool
-    """The node has no data."""
+    """Whether the legacy node reported that it has no data."""
     since: float
-    """Monotonic seconds."""
+    """When the `join` was put on hold, in monotonic seconds."""
 
 
 class Claims:
@@ -67,10 +70,13 @@ class Claims:
         self._waiting: dict[LinkId, Claim] = {}
 
     def hold_back(self, link: Link, record: PeerRecord, *, empty: bool) -> bool:
-        """Let a claim wait if the native member with its id seems alive. Returns whether so."""
+        """Put a legacy node's `join` on hold if an active native member has the same ID.
+
+        Also start to check whether that member is alive. Return True if the `join` is on hold.
+        """
         member = self._living(record.node_id)
         if member is None or (link.dialed is not None and link.dialed == member.url):
-            # Whoever answers at the member's own address has replaced it.
+            # If we reached the legacy node at the member's own address, it has replaced the member.
             return False
         if link.id not in self._waiting:
             self._waiting[link.id] = Claim(link, record, empty, self._context.now.monotonic)
@@ -87,7 +93,10 @@ class Claims:
         )
 
     def settle(self) -> Iterator[Claim]:
-        """Yield the claims whose member has fallen silent. Refuse those whose member responded."""
+        """Yield the waiting claims whose native member is no longer active.
+
+        Reject a claim if the member has responded, or if `CLAIM_TIMEOUT` has passed.
+        """
         now = self._context.now.monotonic
         for claim in list(self._waiting.values()):
             links = self._context.links.to(claim.record.node_id)
@@ -112,7 +121,7 @@ class Claims:
 
 
 class LegacyNodes:
-    """What a native node does for legacy nodes."""
+    """Handles the messages of legacy nodes, and sends them the messages that they expect."""
 
     def __init__(
         self,
@@ -150,13 +159,16 @@ class LegacyNodes:
             case Join(record) if message.sender == record.node_id and not record.native:
                 self._join(link, message, named(record))
             case Join():
-                # A native node would send its row, and only on its own link.
+                # This `join` has a mismatched sender, or claims to be from a native node. A real
+                # native node includes its signed membership entry, and its `join` is never
+                # forwarded.
                 why = "a `join` needs its `nodeId` in `from`; a signed one needs `row` and `ttl` 0"
                 self._context.reject(link, "record", why)
             case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
-                # Only its own `leave` counts: a relayed one proves nothing.
+                # Accept a `leave` only from the peer itself, because a forwarded `leave` can't be
+                # verified.
                 self._table.left(member)
-                # Its process does not end while a connection is open.
+                # Close all connections, because the legacy process doesn't exit while one is open.
                 for each in self._context.links.to(member.record.node_id):
                     self._context.close(each, CloseCode.GOODBYE, "you left")
             case Heartbeat() as beat:
@@ -165,7 +177,8 @@ class LegacyNodes:
                 if own:
                     self._on_heartbeat(link, beat)
                 elif is_unnamed(link.peer) and message.ttl == 1:
-                    # Relayed heartbeats have no hop left, so this is the peer itself.
+                    # A forwarded heartbeat has a `ttl` of 0, so this one is from the peer itself,
+                    # which now has an ID.
                     self._identified(link, message.sender)
             case PeerList() as names:
                 self._on_peer_list(link, names)
@@ -174,12 +187,15 @@ class LegacyNodes:
         if not beat.signed:
             self._table.beat(link, beat.timestamp)
         elif (member := self._table.get(link.peer or "")) is not None:
-            # A slow signer would look like a wrong clock. Nor do we wait for its clock: if all
-            # peers sign, our own clock must decide when deletes are forgotten.
+            # Count a signed heartbeat but ignore its timestamp, because slow signing would look
+            # like a wrong clock. We don't wait to learn this peer's time either. If all peers sign
+            # their heartbeats, our own clock must decide when tombstones are discarded.
             member.heartbeats += 1
 
     def _identified(self, link: Link, node_id: str) -> None:
-        """Close the links to a nameless peer that now has an id, so that it joins again with it."""
+        """Disconnect a peer whose placeholder ID is outdated, so that it rejoins with its real
+        ID.
+        """
         for other in self._context.links.to(link.peer or ""):
             self._context.close(other, CloseCode.GOODBYE, "you have another id now")
         if (member := self._table.get(link.peer or "")) is not None:
@@ -188,18 +204,23 @@ class LegacyNodes:
                 self._dials.hint(member.url, node_id, loopback=member.loopback)
 
     def _forget_unnamed(self, successor: PeerRecord) -> None:
-        """Forget the node without an identity that had the address of a node that joined."""
+        """Remove the disconnected placeholder member, if any, at the address of a node that
+        joined.
+        """
         if successor.gossip_endpoint is not None:
             member = self._table.get(name_at(successor.gossip_endpoint))
             if member is not None and not self._context.links.linked(member.record.node_id):
                 self._table.drop(member)
 
     def _join(self, link: Link, message: Envelope, record: PeerRecord) -> None:
-        """Handle a `join`: of the node at the other end, or of another one that it relays."""
+        """Handle a legacy `join`, which describes either the peer or a node that it forwards
+        for.
+        """
         if link.peer is None:
             if message.ttl is None:
                 self._context.reject(link, "envelope", "the `join` of a peer needs `ttl` 0")
-            # Version 0.1 answers a dialer with its own `join`, and TypeScript nodes never do.
+            # On a connection that we opened, a version 0.1 node responds with its own `join`, but a
+            # TypeScript node never does. So check that the `join` has the address that we used.
             own = message.ttl == 0 and link.dialed in (None, record.gossip_endpoint)
         else:
             own = record.node_id == link.peer
@@ -212,8 +233,9 @@ class LegacyNodes:
             self._admit(link, record, empty=message.updates == 0)
 
     def _admit(self, link: Link, record: PeerRecord, *, empty: bool = False) -> None:
-        """List a legacy node that is at the other end. `empty`: it has no data."""
-        # Only native nodes prove themselves, and each to be one node.
+        """Add the legacy node on this connection as a member. `empty` means that it has no data."""
+        # Reject the node if this connection, or another one with this ID, is authenticated. Only
+        # native nodes authenticate, and each does so under a single ID.
         if link.proven or self._context.links.proven(record.node_id):
             self._context.refuse("admission")
             self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
@@ -222,7 +244,8 @@ class LegacyNodes:
             return
         announced = endpoint = record.gossip_endpoint
         if endpoint is not None and addresses.names_loopback(endpoint) and not link.loopback:
-            # It is alive, but its endpoint would lead us back to this machine.
+            # The node is on another machine but announces a loopback address. Admit the node, but
+            # ignore the address, which would lead back to this machine.
             self._context.refuse("loopback-endpoint")
             endpoint = None
         links = (link, *self._context.links.to(record.node_id))
@@ -238,7 +261,8 @@ class LegacyNodes:
         self._reconnector.joined(link, record.node_id)
         if link.dialed is None:
             self._joining.introduce(link)
-        # Often it only opened another link. It may also have restarted, and lost all data.
+        # Another `join` from a connected node usually just means another connection. But if the
+        # node has no data, it may have restarted, so treat it as new.
         new = empty or len(self._context.links.to(record.node_id)) == 1
         self.introduce(link, record, new)
         self.states.joined(record.node_id, new=new, empty=empty)
@@ -247,7 +271,7 @@ class LegacyNodes:
             self.states.unreadable(record.node_id, why)
 
     def tick(self) -> None:
-        """Settle the claims of legacy nodes to native ids, and update who relays for whom."""
+        """Resolve legacy nodes' claims to native IDs, and update which bridge forwards what."""
         self._claims.revoke()
         for claim in self._claims.settle():
             self._admit(claim.link, claim.record, empty=claim.empty)
@@ -256,10 +280,11 @@ class LegacyNodes:
         self._heartbeats.tick()
 
     def introduce(self, link: Link, record: PeerRecord, new: bool) -> None:
-        """Introduce a node that joined and the other nodes to each other.
+        """Send a node that joined a list of our other peers and, if it is new, tell them about it.
 
-        Legacy nodes learn of all others, native nodes only of legacy ones. We list only responsive
-        nodes: the receiver could not tell that we know the others only by hearsay.
+        Legacy nodes are told about all nodes, and native nodes only about legacy nodes. The list
+        includes only peers that respond to us, because the receiver couldn't tell which members we
+        know only from second-hand information.
         """
         self._forget_unnamed(record)
         peers = (self._table.get(each.peer or "") for each in self._context.links.best())
@@ -273,18 +298,20 @@ class LegacyNodes:
             )
 
     def _send_peer_list(self, links: list[Link], records: Iterable[PeerRecord]) -> None:
-        """Send these peers the addresses of these nodes."""
+        """Send a peer list with the addresses of `records` on each of these connections."""
         context = self._context
         named = [record for record in records if record.gossip_endpoint is not None]
         fatal = sum(not addresses.node_js_takes(record.gossip_endpoint or "") for record in named)
         if fatal and links:
-            # The encoder leaves them out.
+            # Only count the addresses that Node.js would reject. The encoder omits them.
             context.refuse("unsafe-endpoint", fatal)
         for frame in context.encoder.discovery(named):
             context.send(links, frame)
 
     def _on_peer_list(self, link: Link, names: PeerList) -> None:
-        """Handle a peer list. It gives addresses to dial, never evidence that a node is alive."""
+        """Try to connect to the addresses in a peer list. The list never changes a member's
+        status.
+        """
         if names.refused:
             self._context.refuse("peer-record", names.refused)
         for record in map(named, names.records):
@@ -305,12 +332,15 @@ class LegacyNodes:
         self._dials.dial_due()
 
     def fetched(self, event: Fetched) -> None:
-        """Handle an HTTP response: a state, or the record of the node at the end of a link."""
+        """Handle an HTTP response that contains a legacy node's data or its description of
+        itself.
+        """
         identified = self.states.fetched(event)
         if identified is None:
             return
         link, record = identified
-        # A native node introduces itself as soon as it can, and we know our own record.
+        # Ignore the response if it describes a native node, which will send its own `join`, or this
+        # node itself.
         introduces_itself = link.native or record.native or record.node_id == self._config.node_id
         if not introduces_itself and not link.joined:
             self._admit(link, record)
@@ -329,11 +359,12 @@ class LegacyNodes:
     def may_be_silent(self, link: Link) -> bool:
         """Whether this link may be silent although its peer is alive.
 
-        A legacy node sends on only one of its links to us, and on none if it cannot dial us.
+        A legacy node sends on only one of its connections to us. If it can't open a connection to
+        us, it sends nothing at all.
         """
         now = self._context.now.monotonic
         if not link.joined:
-            # It may be a legacy node, which says over HTTP who it is.
+            # The peer may be a legacy node, so allow time to request its ID over HTTP.
             return now - link.opened < 3 * JOIN_TIMEOUT
         if link.native:
             return False

@@ -1,6 +1,7 @@
-"""Placeholder ids for legacy nodes that have no identity yet, and so all use the same id.
+"""Placeholder IDs for legacy nodes that don't have an ID of their own yet.
 
-Several may do so at once. We tell them apart by their endpoints, and give them names of our own.
+All such nodes call themselves `unknown-node`. To tell them apart, we add each node's host and port
+to that name.
 """
 
 from urllib.parse import urlsplit
@@ -20,10 +21,10 @@ def named(record: PeerRecord) -> PeerRecord:
 
 
 def name_at(endpoint: str) -> str:
-    """Our name for a node without an identity that has this endpoint."""
+    """Return the placeholder ID for an unnamed legacy node at this endpoint."""
     return f"{UNNAMED} {urlsplit(endpoint).netloc}"
 
 
 def is_unnamed(node_id: str | None) -> bool:
-    """Whether this is our name for a peer without an identity."""
+    """Whether this is the placeholder ID of a legacy node that has no ID of its own."""
     return node_id is not None and node_id.startswith(UNNAMED)

@@ -1,17 +1,20 @@
 """Relays the updates and heartbeats of other nodes to legacy nodes.
 
-Updates. Each should arrive once. A writer sends its update to its own legacy peers. If the writer
-is no bridge of a legacy node, the bridge with the smallest id forwards it. A bridge may fail, or
-lose its link, some time before the others know. So when one is gone, the first of the rest sends
-the latest updates again. Rounds deliver what is still missing (`state_sync`).
+Each update should reach a legacy node once. The node that accepts a write sends it to its own
+legacy peers. For any other legacy node, the bridge with the smallest ID forwards the update. (A
+*bridge* is a native node that is connected to the legacy node.) A bridge can fail or lose its
+connection some time before the others notice. So when a bridge disappears, the remaining bridge
+with the smallest ID resends the recent updates. Rounds deliver anything that is still missing (see
+`state_sync`).
 
-Heartbeats. Legacy nodes that cannot reach each other stay on each other's lists only by forwarded
-heartbeats. These may be signed, so nothing but `ttl` changes.
+Legacy nodes that can't reach each other need forwarded heartbeats to keep each other in their
+member lists. Heartbeats may be signed, so we change nothing in them except `ttl`.
 
-All native nodes together count as one hop. A bridge of the sender gives the heartbeat to its other
-legacy peers, with `ttl` less one. For a legacy node that shares no bridge with the sender, it gives
-the frame as it is to a bridge of that node. What comes from a native node goes only to legacy
-nodes, and `frames` drops a repeated id: so there is no loop.
+All native nodes together count as one hop. A bridge of the sender forwards the heartbeat to its
+other legacy peers, with `ttl` reduced by one. To reach a legacy node that shares no bridge with the
+sender, it passes the unchanged frame to one of that node's bridges. Heartbeats can't loop, because
+a heartbeat from a native node is forwarded only to legacy nodes, and `frames` drops repeated
+message IDs.
 """
 
 from collections import Counter, deque
@@ -34,28 +37,30 @@ from gossip.core.wire.fields import to_json
 from gossip.core.wire.messages import Heartbeat
 
 RECENT = 10_000
-"""Updates that a node remembers, to send them again if another bridge is gone."""
+"""How many recent updates a node remembers, so that it can resend them if another bridge fails."""
 
 COPIES = 3
 """How many bridges forward the same heartbeat to a node. One is not enough, because the legacy
 sender may not send it to every bridge."""
 MOST_BYTES = 8_192
-"""Bytes of a heartbeat that is forwarded. One without a signature has about 300."""
+"""The size in bytes of the largest heartbeat that is forwarded. An unsigned one has about 300."""
 MOST_A_SECOND = 10
-"""Heartbeats that are forwarded for one legacy peer. It sends one in ten seconds."""
+"""The maximum number of heartbeats to forward per second from one legacy peer. A legacy node
+normally sends one every ten seconds.
+"""
 
 _fields = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class _Senders(NamedTuple):
-    """The ids of the bridges of one legacy node, and the smallest of them."""
+    """The IDs of the native nodes that are connected to one legacy node, and the smallest ID."""
 
     ids: frozenset[str]
     first: str
 
 
 class UpdateRelay:
-    """Decides which updates of others this node sends to its legacy peers."""
+    """Decides which updates from other nodes this node forwards to its legacy peers."""
 
     def __init__(
         self, context: Context, broadcaster: Broadcaster, bridges: Bridges, states: LegacyStates
@@ -67,18 +72,20 @@ class UpdateRelay:
         self._me = me = context.config.node_id
         self._alone = _Senders(frozenset([me]), me)
         self._senders: dict[str, _Senders] = {}
-        """By the id of a legacy peer."""
+        """Maps the ID of each legacy peer to the IDs of its bridges."""
         self._recent: deque[tuple[float, str]] = deque(maxlen=RECENT)
-        """Recent updates that we expected another bridge to forward: the monotonic time and the
-        key."""
+        """The monotonic time and the key of each recently received update, in case the bridge that
+        should have forwarded it has failed.
+        """
 
     def forward(self, entry: Entry, source: Link) -> None:
-        """Send a new entry of a peer to the legacy nodes that get it from us."""
+        """Forward a peer's new entry to the legacy nodes for which this node is responsible."""
         links = self._context.links.legacy()
         if not links:
             return
         self._recent.append((self._context.now.monotonic, entry.key))
-        # Call `grant` for all of them: a node also holds what another bridge sends it.
+        # Call `grant` even for the legacy peers that another bridge sends to, so that we record
+        # that they hold the key.
         links = [link for link in links if link.peer != source.peer and self.grant(entry, link)]
         ours = [link for link in links if self._sends(entry, link)]
         self._context.stats.forwarded += self._states.push(entry, ours)
@@ -89,13 +96,18 @@ class UpdateRelay:
 
     def _sends(self, entry: Entry, link: Link) -> bool:
         ids, first = self._senders.get(link.peer or "", self._alone)
-        # An entry with our origin is new to us if another node raised its version or imported it.
+        # The entry's origin sends it if the origin is a bridge, and otherwise the first bridge
+        # does. We can be the origin of a received entry if another node raised its version or
+        # imported it.
         return self._me == (entry.origin if entry.origin in ids else first)
 
     def tick(self) -> None:
-        """Note the present bridges, and take over from those that are gone."""
+        """Update the bridges of each legacy peer, and resend recent updates if one has
+        disappeared.
+        """
         context = self._context
-        # A bridge needs up to `suspicion_timeout` to find that its link is dead.
+        # Keep updates for long enough. A bridge can take up to `suspicion_timeout` to notice that
+        # its connection is dead.
         oldest = context.now.monotonic - 2 * context.config.suspicion_timeout
         while self._recent and self._recent[0][0] < oldest:
             self._recent.popleft()
@@ -119,7 +131,7 @@ class UpdateRelay:
 
 
 class HeartbeatRelay:
-    """Forwards heartbeats that have hops left."""
+    """Forwards heartbeats between legacy nodes, as long as their `ttl` is above 0."""
 
     def __init__(self, context: Context, bridges: Bridges) -> None:
         self._context = context
@@ -127,10 +139,10 @@ class HeartbeatRelay:
         self._taken = Counter[str | None]()
         """How many heartbeats each peer has sent us in this second."""
         self.named = BoundedDict[str, PeerRecord](context.config.limits.peer_list)
-        """Legacy nodes that native peers have named, by id."""
+        """The legacy nodes in the peer lists that native peers have sent us, by ID."""
 
     def tick(self) -> None:
-        """Begin the next second."""
+        """Reset the rate limit on forwarded heartbeats. Called once a second."""
         self._taken.clear()
 
     def forward(self, source: Link, sender: str, ttl: int, beat: Heartbeat, frame: bytes) -> None:
@@ -138,7 +150,8 @@ class HeartbeatRelay:
         context = self._context
         self._taken[source.peer] += 1
         most = MOST_LEGACY if source.native else MOST_A_SECOND
-        # The next bridge would mistake one in our name for ours, and its time for our clock.
+        # Never forward a heartbeat that has our ID as its sender. The next bridge would treat it as
+        # ours, and use its timestamp as the time on our clock.
         forged = sender == context.config.node_id
         if forged or self._taken[source.peer] > most or not self._is_harmless(beat, frame):
             context.refuse("heartbeat")
@@ -151,14 +164,19 @@ class HeartbeatRelay:
             ]
             self._send(self._further(receivers), frame)
         elif sender in self.named:
-            # They ignore the heartbeat of an unknown node, and a peer list that has a known one.
+            # Send a peer list with the sender first, because legacy nodes ignore heartbeats from
+            # unknown nodes. If they already know the sender, they ignore the list.
             for names in context.encoder.discovery([self.named[sender]]):
                 self._send(legacy, names)
         left = min(ttl, max(1, context.config.max_ttl)) - 1
         self._send(legacy, to_json({**_fields(frame), "ttl": left}))
 
     def _is_harmless(self, beat: Heartbeat, frame: bytes) -> bool:
-        """Whether it is short, valid text, with no address or nesting that kills a legacy node."""
+        """Return whether a heartbeat is safe to forward.
+
+        It must be short, valid JSON, without an address or deep nesting that could crash a legacy
+        node.
+        """
         if beat.bad_address or len(frame) > MOST_BYTES:
             return False
         try:
@@ -168,18 +186,28 @@ class HeartbeatRelay:
         return True
 
     def _receivers(self, source: Link) -> set[str]:
-        """Return the ids of the bridges that this peer can dial: only they get its heartbeats."""
+        """Return the IDs of the bridges that receive this legacy peer's heartbeats directly.
+
+        These are this node, and the other bridges that accept connections.
+        """
         bridges = self._bridges.of(source.peer or "")
         dialable = {each.node_id for each in bridges if each.gossip_endpoint is not None}
         return dialable | {self._context.config.node_id}
 
     def _sends(self, receivers: set[str], bridges: Iterable[PeerRecord]) -> bool:
-        """Whether it falls to this node to forward the heartbeat, as one of the first bridges."""
+        """Whether this node is among the first `COPIES` bridges, by ID, that could forward it.
+
+        `bridges` are the bridges of the destination, and `receivers` are the IDs of the bridges
+        that received the heartbeat.
+        """
         able = sorted(each.node_id for each in bridges if each.node_id in receivers)
         return self._context.config.node_id in able[:COPIES]
 
     def _further(self, receivers: set[str]) -> list[Link]:
-        """Return links by which the heartbeat reaches legacy nodes that its receivers do not."""
+        """Return the connections to other bridges that need this heartbeat from us.
+
+        There is at most one for each legacy node that none of the `receivers` is connected to.
+        """
         links = self._context.links
         if self._context.config.node_id not in sorted(receivers)[:COPIES]:
             return []
@@ -192,5 +220,5 @@ class HeartbeatRelay:
         return [link for link in links.native() if link.peer in chosen]
 
     def _send(self, links: list[Link], frame: bytes) -> None:
-        # A heartbeat that waits is of no use: the next one follows.
+        # Skip blocked connections. A delayed heartbeat is useless, and another will follow soon.
         self._context.send([link for link in links if link.blocked_since is None], frame)

@@ -1,15 +1,17 @@
 """State sync with legacy nodes: we push our data to them, and fetch theirs over HTTP.
 
-Theory of operation. These nodes are deployed, and we cannot change them. They spread one random key
-an interval, ignore an equal version, and lose everything when they restart. So a legacy node gets
-the whole state when it joins, each write at once (`relay`), and a few entries in each round, in
-case it missed some. Of a large state it gets only the keys that it holds (`holdings`).
+Legacy nodes are already deployed, so we can't change how they work. They gossip one random key per
+interval, ignore an entry whose version they already have, and lose all data when they restart. So
+we send a legacy node all the data when it joins, each write immediately (`relay`), and a few
+entries in each round in case it missed some. If the data is large, a legacy node receives only the
+keys that it already holds (`holdings`).
 
-We read its state over HTTP. Native nodes do so in turns, which they take by the clock and in the
-order of their ids. So a legacy node is read every twelve seconds, however many native nodes there
-are, and another one reads it if the first cannot. It says with every frame how many updates it has
-applied. A node that has read it since the last one skips its turn. A response costs a
-legacy node several times its size in memory, so the turns for a large state are longer.
+We download a legacy node's data over HTTP. Native nodes take turns, based on the clock and the
+order of their IDs. A legacy node is therefore polled every twelve seconds regardless of the number
+of native nodes, and if one native node fails, the next takes over. Each frame from a legacy node
+includes the number of updates that it has applied. A native node skips its turn if that number
+hasn't changed since its last download. Building a response costs a legacy node several times the
+response's size in memory, so turns are longer if the data is large.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -42,24 +44,29 @@ from gossip.core.wire.json_split import elements, entry_of, read_apart
 from gossip.core.wire.messages import Entries
 
 TURN = 12
-"""Seconds for which it is the turn of one native node. Deployed nodes need minutes to spread a few
-keys, and their whole state is read each time that it changed."""
+"""The length in seconds of each native node's turn to poll a legacy node. Polling is needed because
+legacy nodes take minutes to gossip a few keys, but each poll downloads all of their data.
+"""
 LARGE = 1_048_576
-"""Bytes of a response beyond which a state counts as large."""
+"""A legacy node is polled less often if its response is larger than this many bytes."""
 LONG_TURN = 48
-"""Seconds of a turn if the state is large. A change takes up to ten seconds more to show in a
-heartbeat, so it still reaches us within a minute."""
+"""The length of a turn in seconds if the legacy node's data is large. A change can take another ten
+seconds to show in a heartbeat, so it still reaches us within a minute.
+"""
 JOIN_TIMEOUT = 1.0
-"""Seconds that a node has for its `join` before we ask over HTTP who it is."""
+"""How many seconds to wait for a peer's `join` before requesting its identity over HTTP."""
 ROUND = 20
-"""Entries that a legacy node gets in a round. More would raise the traffic of an idle cluster."""
+"""The number of entries to send a legacy node in each round. More would increase idle traffic."""
 ROUND_BYTES = 16_384
-"""Bytes of entries that it gets in a round, unless the first one alone is larger."""
+"""Stop adding entries to a legacy node's round once they reach this many bytes."""
 _STATE = "/gossip/state"
 OWN_RECORD = "/gossip/peers?tag=legacy-node"
-"""The request by which we learn who a silent peer is. A legacy node ignores the filter, and lists
-itself first. A native node that is only slow to join, as a seed is while hundreds dial it, lists
-nobody: the whole list for each of them would slow it down further."""
+"""The HTTP request that identifies a peer that hasn't sent a `join`.
+
+A legacy node ignores the filter, and lists itself first. A native node applies the filter and
+returns no members. That matters when a bootstrap peer is slow because hundreds of nodes are
+connecting to it, since sending each of them the whole list would slow it down further.
+"""
 
 
 class _State(msgspec.Struct, rename="camel"):
@@ -77,20 +84,20 @@ class _PeersResponse(msgspec.Struct):
 
 
 class ResponseFault(FrameFault):
-    """No response came, or an invalid one."""
+    """An HTTP request to a legacy node failed, or its response was invalid."""
 
 
 _decode_state_response = msgspec.json.Decoder(_StateResponse).decode
 
 
 class LegacySnapshot(msgspec.Struct, frozen=True):
-    """The whole state of a legacy node."""
+    """All of a legacy node's data, as downloaded from `/gossip/state`."""
 
     node_id: str
     count: int
-    """Updates that it has applied."""
+    """The number of updates that the legacy node has applied."""
     entries: Iterable[bytes]
-    """Each still as JSON text, found as the caller iterates. `decode_entry` reads each alone."""
+    """The entries as undecoded JSON, split lazily. Decode each one with `decode_entry`."""
 
 
 def decode_state(response: Fetched, limits: Limits) -> LegacySnapshot:
@@ -113,9 +120,10 @@ def _body(response: Fetched) -> bytes:
 
 
 def decode_own_record(response: Fetched, limits: Limits) -> PeerRecord | None:
-    """Decode the first record of `OWN_RECORD`: the node's own. None: the node is a native one.
+    """Return the descriptor of the node that responded to the `OWN_RECORD` request.
 
-    Raises `ResponseFault`.
+    Return None if the list is empty, which means that the node is native. Raise `ResponseFault` if
+    the request failed or the response is invalid.
     """
     body = _body(response)
     try:
@@ -126,28 +134,30 @@ def decode_own_record(response: Fetched, limits: Limits) -> PeerRecord | None:
 
 
 class _Peer(msgspec.Struct):
-    """A legacy node that we are linked to."""
+    """The progress of the data sync with one connected legacy node."""
 
     entries: Iterator[Entry]
-    """A cursor over our state: the entries that we send it next."""
+    """An iterator over our entries that haven't been sent to this peer yet in the current pass."""
     new: bool = True
-    """It has not got the whole state yet."""
+    """Whether we are still sending this peer a full copy of the data."""
     gossiped: Entry | None = None
-    """The latest entry that a round has gossiped to it."""
+    """The last entry that a round sent to this peer in a `gossip` frame."""
     read_at: float = -inf
-    """Monotonic seconds when we last requested its state in our turn."""
+    """When we last used our turn to request this peer's data, in monotonic seconds."""
     applied: int = 0
-    """Updates that it has applied, as its last frame says."""
+    """The number of updates that the peer has applied, according to its last frame."""
     read: int = -1
-    """Updates that it had applied when we last read its state."""
+    """The number of updates that the peer had applied when we last downloaded its data."""
     large: bool = False
-    """Its last response was large, or failed while our own state was."""
+    """Whether the peer's last response exceeded `LARGE`. After a failed request, the size of our
+    own data is used as an estimate.
+    """
     failure: str = ""
-    """Why we could not read its state."""
+    """Why we couldn't download the peer's data, or an empty string."""
 
     @property
     def turn(self) -> int:
-        """Seconds of a turn to read it."""
+        """The length in seconds of each native node's turn to poll this peer."""
         return LONG_TURN if self.large else TURN
 
 
@@ -166,36 +176,44 @@ class LegacyStates:
         self._fetching: dict[str, LinkId] = {}
         """The URLs that are being fetched, each with the link to the node there."""
         self._callbacks: dict[str, Callable[[bool], None]] = {}
-        """For some of these URLs: what to call once the state is merged, or the fetch fails."""
+        """The callbacks passed to `read_now`, by URL. Each runs after the merge, or on failure."""
         self._identifying: set[LinkId] = set()
-        """Links on which we asked who the other end is."""
+        """The connections whose peer we have asked over HTTP to identify itself."""
 
     # Sending our state
 
     def joined(self, node_id: str, *, new: bool, empty: bool) -> None:
-        """Send the whole state to a new legacy node. `empty`: it says that it has no data."""
+        """Send all our data to a legacy node that has just joined.
+
+        `new` is False if the node only opened another connection. `empty` is True if the node
+        reported that it has no data.
+        """
         if empty:
             self.holdings.forget(node_id)
         if new or node_id not in self._peers:
             peer = self._peers.setdefault(node_id, _Peer(iter(())))
             self.start_over(node_id)
             if self.holdings.restricted:
-                # It gets no whole state, and may hold keys that we do not know of.
+                # We can't send all our data now. Download the peer's data instead, because it may
+                # already hold some keys that we should keep up to date.
                 peer.new, peer.read = False, -1
                 self.holdings.lacking.add(node_id)
         self.send_rest(node_id)
 
     def start_over(self, node_id: str) -> None:
-        """Let the next `send_rest` begin with the first entry."""
+        """Restart the full transfer to this peer, so that `send_rest` begins with the first
+        entry.
+        """
         if (peer := self._peers.get(node_id)) is not None:
             peer.entries, peer.new = self._broadcaster.state.entries(), True
 
     def send_rest(self, node_id: str) -> None:
-        """Send the rest of the state to a new legacy node, until its links are blocked."""
+        """Continue the full transfer to a legacy node, until all of its connections are blocked."""
         self._context.work(self._send_pages(node_id))
 
     def _send_pages(self, node_id: str) -> Iterator[None]:
-        # Look the peer up each time: it may have joined anew, or got the rest meanwhile.
+        # Look up the peer again for each page. Between pages, it may have rejoined, or another task
+        # may have finished the transfer.
         while (peer := self._peers.get(node_id)) is not None and peer.new:
             links = self._context.links.to(node_id)
             writable = [link for link in links if link.usable and link.blocked_since is None]
@@ -211,7 +229,10 @@ class LegacyStates:
     def page(
         self, node_id: str, entries: Iterator[Entry], most: int, room: int = PAGE
     ) -> list[bytes] | None:
-        """Of the next `most` entries, encode those that this peer may get. None: none is left."""
+        """Encode those of the next `most` entries that this peer may receive.
+
+        Return None if the iterator is exhausted.
+        """
         if (first := next(entries, None)) is None:
             return None
         following = islice(chain([first], entries), most)
@@ -219,12 +240,15 @@ class LegacyStates:
         return self._broadcaster.page(granted, most, room)
 
     def push(self, entry: Entry, links: list[Link]) -> int:
-        """Queue an entry for legacy peers. Returns for how many it was queued."""
+        """Queue an entry for legacy peers, and return the number of peers that it was queued
+        for.
+        """
         ready = []
         for link in links:
             if self._broadcaster.is_backed_up(link):
-                # We fetch faster than it reads, and must not close a link that it dialed. It gets
-                # the whole state instead, at its own pace.
+                # This peer can't keep up. If its send queue overflowed, we would have to close the
+                # connection, which we must not do if the peer opened it. Skip this update and
+                # schedule a full resync, which sends data only as fast as the peer reads it.
                 self.start_over(link.peer or "")
             else:
                 ready.append(link)
@@ -253,17 +277,17 @@ class LegacyStates:
             self._broadcaster.send([link], page)
 
     def _gossip_latest(self, link: Link, peer: _Peer) -> None:
-        """Send the latest update once as `gossip`, which deployed nodes expect of a round."""
+        """Send the latest update once in a `gossip` frame, which legacy nodes expect in a round."""
         latest = self._broadcaster.latest
         if latest is None or latest is peer.gossiped:
             return
         peer.gossiped = latest
-        # It may have expired or been replaced since its push.
+        # Use the key's current entry, because the pushed one may have expired or been replaced.
         entry = self._broadcaster.state.get(latest.key)
         if entry is not None and self.holdings.grant(link.peer or "", entry.key):
             self._context.send([link], self._context.encoder.gossip(encode_entry(entry), None))
 
-    # Reading theirs
+    # Downloading the data of legacy nodes
 
     def note_version(self, node_id: str, applied: int | None) -> None:
         """Note how many updates a legacy node has applied."""
@@ -280,7 +304,9 @@ class LegacyStates:
                 self._fetch(link, OWN_RECORD)
         if not self._context.busy:
             self._read_due()
-        # A broken link alone proves no restart, and some peers cannot be read again.
+        # Forget which keys a peer holds only once it is no longer a member. A broken connection
+        # doesn't mean that the peer restarted, and we can't download every peer's data to find out
+        # again.
         for node_id in self.holdings.peers():
             if self._table.get(node_id) is None:
                 self.holdings.forget(node_id)
@@ -290,7 +316,8 @@ class LegacyStates:
 
     def _read_due(self) -> None:
         now = self._context.now.monotonic
-        # If nobody can dial us, legacy nodes send us nothing, not even how many updates they have.
+        # If we accept no connections, legacy nodes send us no frames, so we never learn their
+        # update counts. In that case, poll on every turn.
         undialable = self._context.config.gossip_endpoint is None
         for link in self._context.links.legacy():
             peer = self._peers.get(link.peer or "")
@@ -301,9 +328,9 @@ class LegacyStates:
                 self._fetch(link, _STATE)
 
     def _is_unidentified(self, link: Link) -> bool:
-        """Whether we dialed this link, and do not know who is there.
+        """Return whether we opened this connection and may need to identify its peer over HTTP.
 
-        A legacy node sends its `join` only on links that it dialed.
+        A legacy node sends its `join` only on connections that it opened.
         """
         strict = self._context.rules.mode is Admission.REQUIRE
         return not (strict or link.dialed is None or link.joined)
@@ -311,7 +338,8 @@ class LegacyStates:
     def _has_turn(self, node_id: str, peer: _Peer) -> bool:
         """Whether it is this node's turn to read this peer."""
         if peer.large:
-            # No long turn may go to a node that is not linked to it.
+            # Share long turns only among the nodes that are connected to this peer, so that no turn
+            # is wasted.
             records = self._bridges.of(node_id)
         else:
             records = [self._context.me, *(member.record for member in self._table.native())]
@@ -320,7 +348,7 @@ class LegacyStates:
         return ids[turn % len(ids)] == self._context.config.node_id
 
     def read_now(self, link: Link, callback: Callable[[bool], None]) -> None:
-        """Read a state out of turn, and call `callback` with whether we have merged it."""
+        """Download a legacy node's data now, and call `callback` with whether it was merged."""
         if (url := self._fetch(link, _STATE)) is None:
             callback(False)
         else:
@@ -355,7 +383,7 @@ class LegacyStates:
         return None
 
     def unreadable(self, node_id: str, why: str) -> None:
-        """Say in health why we cannot read the state of a peer, and once in the log."""
+        """Report in the health check why a peer's data can't be downloaded. Log each new reason."""
         peer = self._peers.get(node_id)
         if peer is not None and peer.failure != why:
             peer.failure = why
@@ -366,7 +394,8 @@ class LegacyStates:
             self._broadcaster.state.size if event.body is None else len(event.body)
         ) > LARGE
         state = decode_state(event, self._context.config.limits)
-        # A node that got its identity while it ran keeps the old id here until it restarts.
+        # Accept `unknown-node` too. A legacy node that obtained its ID while running still reports
+        # the old ID in this response until it restarts.
         if state.node_id not in (link.peer, UNNAMED) and not is_unnamed(link.peer):
             raise ResponseFault("plain-state", f"{state.node_id} answers there")
         peer.read, peer.failure = state.count, ""
@@ -379,7 +408,7 @@ class LegacyStates:
         callback(True)
 
     def take(self, link: Link, entries: Entries) -> Iterator[None]:
-        """Merge entries of a legacy node in slices, and note that it holds their keys."""
+        """Merge a legacy node's entries in time slices, and record that it holds their keys."""
         valid: list[Entry] = []
         for _ in self._broadcaster.take(link, entries, valid):
             self._note_held(link, valid)
@@ -395,14 +424,19 @@ class LegacyStates:
         for theirs in entries:
             if (ours := self._broadcaster.state.get(theirs.key)) is None:
                 continue
-            # A bridge keeps back updates while it does not know that the peer has the key.
+            # We may have withheld updates to this key while we didn't know that the peer holds it.
+            # If so, and our entry is newer, send our entry now.
             kept = peer in holdings.lacking or not holdings.holds(peer, ours.key)
             holdings.note(peer, ours.key)
             if kept and ours.version > theirs.version:
                 self.push(ours, newest)
 
     def reasons(self) -> Iterator[str]:
-        """Health reasons about states that we cannot read, or do not send."""
+        """Yield health warnings about syncing with legacy nodes.
+
+        There is one warning if our data is too large to send them new keys, and one for each peer
+        (up to three) whose data we failed to download.
+        """
         yield from self.holdings.reasons()
         failed = ((node_id, peer.failure) for node_id, peer in self._peers.items() if peer.failure)
         for node_id, why in islice(failed, 3):

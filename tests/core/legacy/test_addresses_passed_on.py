@@ -1,4 +1,4 @@
-"""A legacy node gets no address that Node.js does not take."""
+"""Tests that legacy nodes are never sent an address that Node.js would reject."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def text(effects: list[Effect], link: int) -> str:
     return b"".join(each.frame for each in sends).decode()
 
 
-def test_a_member_with_such_an_endpoint_stays_one_but_is_not_named() -> None:
+def test_member_with_invalid_endpoint_stays_active_but_is_omitted_from_peer_lists() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     effects = subject.joined(2, "native", gossip_endpoint=URL)
@@ -29,7 +29,7 @@ def test_a_member_with_such_an_endpoint_stays_one_but_is_not_named() -> None:
     assert subject.refused["unsafe-endpoint"]
 
 
-def test_a_member_is_named_without_such_an_api_endpoint() -> None:
+def test_invalid_api_endpoint_is_omitted_from_peer_list() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     forwarded = text(subject.joined(2, "a", api_endpoint=f"http://{FATAL}"), 1)
@@ -38,7 +38,7 @@ def test_a_member_is_named_without_such_an_api_endpoint() -> None:
 
 
 @pytest.mark.parametrize(("url", "forwarded"), [(URL, False), ("ws://q.example/ws", True)])
-def test_a_heartbeat_with_such_an_endpoint_is_not_forwarded(url: str, forwarded: bool) -> None:
+def test_heartbeat_with_invalid_endpoint_is_not_forwarded(url: str, forwarded: bool) -> None:
     subject = Subject()
     subject.legacy(1, "p")
     subject.legacy(2, "q")
@@ -46,7 +46,7 @@ def test_a_heartbeat_with_such_an_endpoint_is_not_forwarded(url: str, forwarded:
     assert (url in text(effects, 1)) == forwarded
 
 
-def test_the_sender_of_a_forwarded_heartbeat_is_not_named_with_such_an_endpoint() -> None:
+def test_heartbeat_is_forwarded_without_announcing_invalid_sender_endpoint() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     subject.joined(2, "a")

@@ -1,4 +1,4 @@
-"""When the state of a legacy node is read, and which native node does it."""
+"""Tests for when a legacy node's data is downloaded, and which native node downloads it."""
 
 from itertools import pairwise
 
@@ -15,11 +15,11 @@ from tests.support.frames import WALL, legacy_join
 from tests.support.legacy import STATE, alive, answer, counting, fetches, keys, known, state
 
 NEIGHBOUR = "0xother"
-"""The id of a native peer, which follows ours."""
+"""The ID of a native peer. It sorts after the ID of the node under test."""
 
 
 def with_native_peer(*, turn: str) -> Subject:
-    """A node with a legacy and a native peer, at the beginning of a turn of one native node."""
+    """Return a node with a legacy and a native peer, at the start of node `turn`'s polling turn."""
     subject = Subject()
     number = WALL // (1000 * TURN) + 1
     number += number % 2 != [ME, NEIGHBOUR].index(turn)
@@ -29,16 +29,16 @@ def with_native_peer(*, turn: str) -> Subject:
     return subject
 
 
-# When it is read
+# When the data is downloaded
 
 
-def test_the_state_of_a_legacy_node_is_read_when_it_joins() -> None:
+def test_legacy_node_data_is_fetched_on_join() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     assert fetches(subject.wait(1.0)) == [STATE]
 
 
-def test_a_state_is_read_again_a_turn_after_an_update() -> None:
+def test_data_is_refetched_only_after_update_and_at_most_once_per_turn() -> None:
     subject = known(count=1)
     assert fetches(alive(subject, 600, 1)) == []
     assert fetches(alive(subject, 5, 2)) == [STATE]
@@ -47,14 +47,14 @@ def test_a_state_is_read_again_a_turn_after_an_update() -> None:
     assert fetches(alive(subject, 5, 3)) == [STATE]
 
 
-def test_a_relayed_frame_does_not_say_how_many_updates_the_peer_has_applied() -> None:
+def test_update_count_in_forwarded_frame_does_not_trigger_fetch() -> None:
     subject = known(count=1)
     subject.receive(1, counting(9, "q"))
     assert fetches(alive(subject, 60, 1)) == []
 
 
 @pytest.mark.parametrize("endpoint", [None, "ws://localhost:3001/ws"])
-def test_nothing_is_read_from_a_dialing_peer_without_a_usable_endpoint(
+def test_inbound_peer_without_usable_endpoint_is_not_fetched(
     endpoint: str | None,
 ) -> None:
     subject = Subject()
@@ -64,7 +64,7 @@ def test_nothing_is_read_from_a_dialing_peer_without_a_usable_endpoint(
     assert fetches(alive(subject, 60, 1)) == []
 
 
-def test_nothing_is_read_from_native_peers() -> None:
+def test_native_peers_are_not_fetched_over_http() -> None:
     subject = Subject()
     subject.joined(1, "a")
     assert fetches(subject.hear(60, a=1)) == []
@@ -80,7 +80,7 @@ def test_only_one_request_runs_at_a_time_for_each_peer() -> None:
     assert fetches(alive(subject, 60, 10, link=2)) == [STATE]
 
 
-def test_an_answer_is_ignored_if_the_link_closed_meanwhile() -> None:
+def test_fetch_response_is_ignored_if_connection_has_closed() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     subject.wait(2.0)
@@ -101,7 +101,7 @@ def test_a_failed_request_is_reported_once_although_the_peer_opens_another_link(
     assert notices(subject.handle(failure)) == []
 
 
-def test_a_long_state_is_not_read_again_while_it_is_applied() -> None:
+def test_no_new_fetch_while_previous_response_is_being_merged() -> None:
     subject = known(count=1, limits=Limits(slice_entries=10))
     assert fetches(alive(subject, 60, 2)) == [STATE]
     subject.step(Fetched(STATE, state(*keys(1_000), count=2)))
@@ -113,7 +113,7 @@ def test_a_long_state_is_not_read_again_while_it_is_applied() -> None:
     assert 0 < len(list(subject.node.entries())) < 1_000
 
 
-def test_a_state_is_read_although_many_entries_expire_in_each_second() -> None:
+def test_fetch_is_not_starved_by_continuous_expiries() -> None:
     subject = known(count=1, limits=Limits(slice_entries=10))
     moments = range(subject.wall, subject.wall + 60_000, 50)
     subject.hold(*(Entry(str(moment), 1, b"1", moment, origin=ME) for moment in moments))
@@ -121,7 +121,7 @@ def test_a_state_is_read_although_many_entries_expire_in_each_second() -> None:
 
 
 @pytest.mark.parametrize("unlinked", [0, 1], ids=["alone", "beside a node that is no bridge"])
-def test_a_large_state_is_read_less_often_but_once_a_minute(unlinked: int) -> None:
+def test_large_data_is_fetched_less_often_but_at_least_once_per_minute(unlinked: int) -> None:
     subject = with_native_peer(turn=ME) if unlinked else known()
     times = []
     for count in range(2, 62):
@@ -135,7 +135,7 @@ def test_a_large_state_is_read_less_often_but_once_a_minute(unlinked: int) -> No
 # Merging the state
 
 
-def test_a_state_is_merged_and_pushed_to_other_peers() -> None:
+def test_fetched_data_is_merged_and_pushed_to_other_peers() -> None:
     subject = with_native_peer(turn=ME)
     assert fetches(_both(subject, 5)) == [STATE]
     effects = answer(subject, state(Entry("k", 5, b"1"), Entry("gone", 6, None), count=2))
@@ -149,19 +149,19 @@ def test_a_state_is_merged_and_pushed_to_other_peers() -> None:
 # Native nodes take turns
 
 
-def test_a_node_reads_in_its_turn() -> None:
+def test_node_fetches_during_own_polling_turn() -> None:
     subject = with_native_peer(turn=ME)
     assert fetches(_both(subject, 5)) == [STATE]
 
 
-def test_a_node_leaves_reading_to_the_one_whose_turn_it_is() -> None:
+def test_node_does_not_fetch_during_polling_turn_of_another_node() -> None:
     subject = with_native_peer(turn=NEIGHBOUR)
     assert fetches(_both(subject, TURN - 5)) == []
     assert fetches(_both(subject, 10)) == [STATE]
 
 
 def _both(subject: Subject, seconds: int, count: int = 1) -> list[Effect]:
-    """Let time pass in which the legacy node on link 1 and the native one on link 2 speak."""
+    """Advance time while the legacy peer (connection 1) and the native peer (2) stay active."""
     effects: list[Effect] = []
     for _ in range(0, seconds, 5):
         effects += subject.receive(1, counting(count))
@@ -172,7 +172,7 @@ def _both(subject: Subject, seconds: int, count: int = 1) -> list[Effect]:
 # Behind NAT
 
 
-def test_a_node_that_nobody_can_dial_reads_without_being_told_of_updates() -> None:
+def test_node_behind_nat_fetches_every_turn_without_update_counts() -> None:
     subject = bootstrapped(gossip_endpoint=None)
     subject.legacy(1, "p")
     for number in range(1, 11):

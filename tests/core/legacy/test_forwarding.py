@@ -14,7 +14,7 @@ from tests.support.frames import Frame, entry, heartbeat, message, names, row, s
 from tests.support.members import deliver_rows, later, quiet, suspicion, table
 
 P, Q, FIRST_NATIVE = 1, 2, 3
-"""Links: to the legacy nodes "p" and "q", and to the first native peer."""
+"""The IDs of the connections to the legacy nodes "p" and "q", and to the first native peer."""
 BEFORE, AFTER = "0xa", "0xz"
 """Ids of native nodes that sort before and after ours."""
 
@@ -24,7 +24,10 @@ def listing(*node_ids: str) -> str:
 
 
 def bridge(natives: dict[str, str] | None = None, **changes: Any) -> Subject:
-    """A node with the legacy peers "p" and "q", and native peers with theirs, a letter for each."""
+    """Return a node that is connected to the legacy nodes "p" and "q", and to `natives`.
+
+    `natives` maps the ID of each native peer to its own legacy peers, one letter for each.
+    """
     subject = quiet(interval=1e6, heartbeat_interval=1e6)
     subject.legacy(P, "p")
     subject.legacy(Q, "q")
@@ -38,10 +41,10 @@ def links(effects: list[Effect]) -> list[int]:
     return sorted(link for each in effects if isinstance(each, Send) for link in each.links)
 
 
-# The record
+# The member descriptor
 
 
-def test_the_record_lists_the_present_legacy_peers() -> None:
+def test_descriptor_lists_currently_connected_legacy_peers() -> None:
     subject = bridge({AFTER: ""})
     assert listing("p", "q") in table(subject, FIRST_NATIVE)[ME]["value"]
     subject.lose(Q)
@@ -49,7 +52,7 @@ def test_the_record_lists_the_present_legacy_peers() -> None:
     assert f'"{listing("p")}"' in table(subject, FIRST_NATIVE)[ME]["value"]
 
 
-def test_the_record_lists_64_legacy_peers_at_most() -> None:
+def test_descriptor_lists_at_most_64_legacy_peers() -> None:
     subject = quiet()
     for link in range(65):
         subject.legacy(link, f"p{link}")
@@ -70,20 +73,20 @@ def test_the_record_lists_64_legacy_peers_at_most() -> None:
         pytest.param({AFTER: "pq"}, None, [P, Q], id="a legacy node wrote it"),
     ],
 )
-def test_one_bridge_sends_a_write(
+def test_exactly_one_native_node_sends_write_to_each_legacy_node(
     natives: dict[str, str], origin: str | None, gets: list[int]
 ) -> None:
     write = sync(next(iter(natives)), entry(origin=origin), hops=0)
     assert links(bridge(natives).receive(FIRST_NATIVE, write)) == gets
 
 
-def test_an_update_of_a_legacy_node_goes_to_all_native_peers_and_so_to_the_first_bridge() -> None:
+def test_update_from_legacy_node_is_forwarded_to_all_native_peers() -> None:
     subject = bridge({BEFORE: "q"} | dict.fromkeys("stuvwxy", ""))
     assert links(subject.receive(P, sync("p", entry()))) == list(range(3, 11))
 
 
 @pytest.mark.parametrize("failure", ["crash", "link"])
-def test_the_next_bridge_sends_what_the_first_may_have_missed(failure: str) -> None:
+def test_next_bridge_resends_recent_updates_when_first_bridge_fails(failure: str) -> None:
     subject = bridge({"w": "", BEFORE: "p"})
     assert pushed(subject.receive(FIRST_NATIVE, sync("w", entry(origin="w"), hops=0)), P) == []
     assert pushed(subject.wait(3.0), P) == []
@@ -95,7 +98,7 @@ def test_the_next_bridge_sends_what_the_first_may_have_missed(failure: str) -> N
     assert (pushed(effects, P), pushed(effects, Q)) == (["k"], [])
 
 
-def test_a_slow_legacy_node_keeps_its_link_and_gets_all_of_a_flood_later() -> None:
+def test_slow_legacy_node_stays_connected_and_later_receives_whole_burst() -> None:
     subject = quiet(interval=1e6, heartbeat_interval=1e6, limits=Limits(outbox_entries=10))
     subject.legacy(P, "p")
     subject.joined(FIRST_NATIVE, "w")
@@ -123,39 +126,39 @@ def test_a_heartbeat_is_forwarded_once_and_unchanged_but_for_its_ttl() -> None:
     assert subject.receive(P, SIGNED % 1) == subject.receive(Q, SIGNED % 1) == []
 
 
-def test_a_forwarded_copy_that_comes_first_does_not_hide_the_heartbeat() -> None:
+def test_heartbeat_is_forwarded_even_if_relayed_duplicate_arrived_first() -> None:
     subject = bridge()
     assert subject.receive(Q, SIGNED % 0) == []
     assert links(subject.receive(P, SIGNED % 1)) == [Q]
 
 
-def test_a_heartbeat_gets_no_more_hops_than_any_other_frame() -> None:
+def test_forwarded_heartbeat_ttl_is_capped_at_hop_limit() -> None:
     [frame] = sent(bridge().receive(P, SIGNED % 255))
     assert frame["ttl"] == 4
 
 
-def test_a_heartbeat_crosses_one_link_of_native_nodes_to_a_node_that_needs_that() -> None:
+def test_heartbeat_reaches_distant_legacy_node_through_one_other_bridge() -> None:
     effects = bridge({BEFORE: "r", AFTER: "r"}).receive(P, SIGNED % 1)
     assert effects == [Send((LinkId(FIRST_NATIVE),), SIGNED % 1), Send((LinkId(Q),), SIGNED % 0)]
     other_end = bridge({BEFORE: "", AFTER: "r"})
     assert other_end.receive(FIRST_NATIVE, SIGNED % 1) == [Send((LinkId(Q),), SIGNED % 0)]
 
 
-def test_a_heartbeat_from_another_bridge_follows_the_name_of_its_sender() -> None:
+def test_heartbeat_from_another_bridge_is_preceded_by_peer_list_with_sender() -> None:
     subject = bridge({AFTER: "r"})
     subject.receive(FIRST_NATIVE, names(AFTER, ["r"]))
     name, beat = sent(subject.receive(FIRST_NATIVE, heartbeat("r", ttl=1)), P)
     assert name["data"]["peers"][0]["id"] == beat["from"] == "r"
 
 
-def test_a_bridge_gets_a_heartbeat_from_us_only_if_the_sender_cannot_dial_it() -> None:
+def test_heartbeat_is_passed_to_other_bridge_only_if_sender_cannot_reach_it() -> None:
     assert links(bridge({AFTER: "pr"}).receive(P, SIGNED % 1)) == [Q]
     hidden = bridge({AFTER: "pr"}, gossip_endpoint=None)
     assert links(hidden.receive(P, SIGNED % 1)) == [Q, FIRST_NATIVE]
 
 
 @pytest.mark.parametrize(("third", "gets"), [("pq", []), ("p", [Q]), ("q", [Q])])
-def test_three_bridges_of_both_nodes_forward_a_heartbeat(third: str, gets: list[int]) -> None:
+def test_only_first_three_shared_bridges_forward_heartbeat(third: str, gets: list[int]) -> None:
     subject = bridge({"0xa": "pq", "0xb": "pq", "0xc": third})
     assert links(subject.receive(P, SIGNED % 1)) == gets
 
@@ -165,21 +168,21 @@ def test_three_bridges_of_both_nodes_forward_a_heartbeat(third: str, gets: list[
     [b'"%b"' % (b"x" * 8_192), b"[" * 33 + b"]" * 33, b'"\xff"'],
     ids=["long", "deep", "text"],
 )
-def test_a_heartbeat_that_could_do_harm_is_not_forwarded(auth: bytes) -> None:
+def test_oversized_deeply_nested_or_invalid_heartbeat_is_not_forwarded(auth: bytes) -> None:
     subject = bridge()
     frame = to_json(heartbeat("p", ttl=1, auth="here")).replace(b'"here"', auth)
     assert subject.receive(P, frame) == []
     assert subject.refused.total() == 1
 
 
-def test_a_heartbeat_in_our_name_is_not_forwarded() -> None:
-    # The next bridge would take it for ours, and its `timestamp` for our clock.
+def test_heartbeat_with_own_node_id_is_not_forwarded() -> None:
+    # The next bridge would treat this heartbeat as ours, and its `timestamp` as our clock.
     subject = bridge({AFTER: "r"})
     assert subject.receive(P, heartbeat(ME, ttl=1)) == []
     assert subject.refused == {"heartbeat": 1}
 
 
-def test_ten_heartbeats_a_second_are_forwarded_for_one_peer() -> None:
+def test_at_most_ten_heartbeats_per_second_are_forwarded_per_peer() -> None:
     subject = bridge()
     for _ in range(2):
         floods = [subject.receive(P, heartbeat(f"x{number}", ttl=1)) for number in range(11)]
@@ -187,7 +190,7 @@ def test_ten_heartbeats_a_second_are_forwarded_for_one_peer() -> None:
         subject.wait(1.0)
 
 
-def test_no_heartbeat_comes_from_a_stranger_or_waits_for_a_blocked_link() -> None:
+def test_heartbeat_is_not_forwarded_from_unjoined_peer_or_to_blocked_connection() -> None:
     subject = bridge()
     subject.accept(9)
     assert subject.receive(9, heartbeat("x", ttl=1)) == []
@@ -208,13 +211,13 @@ def test_no_heartbeat_comes_from_a_stranger_or_waits_for_a_blocked_link() -> Non
     ],
     ids=lambda frame: frame["type"],
 )
-def test_other_frames_of_signers_are_no_faults(frame: Frame) -> None:
+def test_cosign_relayed_leave_and_empty_sync_frames_are_ignored_without_error(frame: Frame) -> None:
     subject = bridge()
     assert subject.receive(P, frame) == []
     assert subject.refused == {}
 
 
-def test_a_forwarded_leave_that_comes_first_does_not_hide_the_real_one() -> None:
+def test_direct_leave_is_applied_even_if_relayed_duplicate_arrived_first() -> None:
     subject, leave = bridge(), message("leave", "p", {"reason": "shutdown"}, 5)
     subject.receive(Q, leave | {"ttl": 4})
     subject.receive(P, leave)

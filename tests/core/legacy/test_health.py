@@ -1,4 +1,4 @@
-"""Legacy nodes that send little or restart, and what health says of failed fetches."""
+"""Tests for legacy nodes that restart or have no ID, and for reporting failed downloads."""
 
 from collections.abc import Callable
 
@@ -40,14 +40,14 @@ def half_sent() -> Subject:
     return subject
 
 
-def test_a_legacy_node_that_connects_anew_gets_the_state_once() -> None:
+def test_legacy_node_reconnecting_during_transfer_receives_all_data_once() -> None:
     subject = half_sent()
     subject.step(LinkClosed(LinkId(1), None))
     effects = subject.legacy(2, "p")
     assert pushed(effects, 2) == [entry.key for entry in keys(10)]
 
 
-def test_a_round_after_the_last_page_does_not_begin_the_state_again() -> None:
+def test_round_after_last_page_does_not_restart_full_transfer() -> None:
     subject = half_sent()
     assert len(pushed(subject.step(Resumed()), 1)) == 5
     timer = subject.timers["round"]
@@ -110,7 +110,7 @@ def test_health_drops_a_failed_fetch_when_the_peer_is_gone() -> None:
     assert _reasons(subject) == []
 
 
-# Without an identity
+# Legacy nodes that have no ID yet
 
 
 def test_legacy_nodes_with_the_default_id_are_told_apart_by_their_address() -> None:
@@ -133,7 +133,7 @@ def nameless() -> Subject:
     return subject
 
 
-def test_a_legacy_node_that_gets_an_id_is_listed_and_read_only_under_that() -> None:
+def test_legacy_node_that_gains_id_is_listed_and_fetched_under_new_id() -> None:
     subject = nameless()
     subject.receive(1, heartbeat("p", ttl=1))
     assert subject.statuses() == {}
@@ -146,7 +146,7 @@ def test_a_legacy_node_that_gets_an_id_is_listed_and_read_only_under_that() -> N
 
 
 @pytest.mark.parametrize("join", [Subject.legacy, Subject.joined])
-def test_a_node_with_an_id_replaces_the_nameless_one_at_its_address(
+def test_joining_node_replaces_unnamed_member_at_same_address(
     join: Callable[[Subject, int, str], object],
 ) -> None:
     subject = nameless()
@@ -155,12 +155,12 @@ def test_a_node_with_an_id_replaces_the_nameless_one_at_its_address(
     assert subject.statuses() == {"p": "active"}
 
 
-# With the default address on another machine
+# Legacy nodes on another machine that announce the default localhost address
 
 LOCALHOST = "ws://localhost:3000/ws"
 
 
-def test_health_and_log_name_a_legacy_node_that_announces_localhost() -> None:
+def test_remote_legacy_node_announcing_localhost_is_reported_in_health_and_log() -> None:
     subject = Subject()
     assert (NoticeKind.FETCH_FAILED, "p") in notices(
         subject.legacy(1, "p", gossipEndpoint=LOCALHOST)
@@ -171,19 +171,19 @@ def test_health_and_log_name_a_legacy_node_that_announces_localhost() -> None:
     assert notices(subject.legacy(2, "p", gossipEndpoint=LOCALHOST)) == []
 
 
-def test_such_a_node_is_read_at_the_address_that_we_dialed() -> None:
+def test_legacy_node_announcing_localhost_is_fetched_at_dialed_address() -> None:
     subject = Subject()
     subject.reach(1, endpoint("p"))
     [url] = fetches(subject.wait(2.0))
     listed = {"peers": [{"nodeId": "p", "gossipEndpoint": LOCALHOST}]}
     subject.handle(Fetched(url, to_json(listed)))
-    # It dials back, and announces its default again.
+    # The legacy node opens its own connection, and announces its localhost address again.
     subject.legacy(2, "p", gossipEndpoint=LOCALHOST)
     assert fetches(subject.wait(1.0)) == [STATE]
     assert _reasons(subject) == []
 
 
-def test_an_empty_state_is_no_fault() -> None:
+def test_empty_legacy_data_is_not_reported_as_error() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     assert fetches(subject.wait(1.0)) == [STATE]

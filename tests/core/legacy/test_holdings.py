@@ -1,4 +1,4 @@
-"""Beyond a bound on the state, a legacy node gets only the keys that it holds."""
+"""Tests that a legacy node receives only keys that it already has once the data is too large."""
 
 import pytest
 
@@ -16,7 +16,7 @@ NATIVE = 9
 
 
 def outgrown() -> Subject:
-    """A node that sent k0 and k1 to "p" on link 1, and whose state then passed the bound."""
+    """Return a node that sent k0 and k1 to legacy node "p", and whose data then exceeded BOUND."""
     subject = Subject(legacy_state_bytes=BOUND)
     subject.hold(*keys(2))
     assert pushed(subject.legacy(1, "p"), 1) == ["k0", "k1"]
@@ -26,7 +26,9 @@ def outgrown() -> Subject:
 
 
 def passed_on(subject: Subject, *entries: Entry, link: int = 1) -> list[str]:
-    """The keys that go to a legacy node when these entries come from the native peer."""
+    """Receive these entries from the native peer, and return the keys forwarded to a legacy
+    node.
+    """
     return pushed(subject.receive(NATIVE, sync("a", *entries)) + subject.wait(0.1), link)
 
 
@@ -34,26 +36,26 @@ def named(subject: Subject) -> list[str]:
     return [each.split(": ")[1] for each in subject.reasons() if each.startswith("legacy-state")]
 
 
-def test_the_bound_itself_is_allowed() -> None:
+def test_data_exactly_at_size_limit_is_sent_to_legacy_node() -> None:
     for room, expected in (0, ["k0"]), (-1, []):
         subject = Subject(legacy_state_bytes=503 + room)
         subject.hold(*keys(1))
         assert pushed(subject.legacy(1, "p"), 1) == expected
 
 
-def test_updates_and_deletes_go_on_but_no_new_keys() -> None:
+def test_over_size_limit_updates_and_deletes_are_forwarded_but_new_keys_are_not() -> None:
     changes = Entry("k0", 2, b"2"), Entry("k1", 2, None), Entry("new", 1, b"1")
     assert passed_on(outgrown(), *changes) == ["k0", "k1"]
 
 
-def test_so_it_is_with_local_writes() -> None:
+def test_over_size_limit_local_updates_and_deletes_are_sent_but_new_keys_are_not() -> None:
     subject = outgrown()
     effects = subject.write("k0", b"2") + subject.write("k1", None) + subject.write("new", b"1")
     effects += subject.wait(0.1)
     assert (pushed(effects, 1), pushed(effects, NATIVE)) == (["k0", "k1"], ["k0", "k1", "new"])
 
 
-def test_a_key_that_was_written_here_below_the_bound_counts_as_held() -> None:
+def test_key_sent_before_size_limit_was_exceeded_still_receives_deletes() -> None:
     subject = Subject(legacy_state_bytes=BOUND)
     subject.legacy(1, "p")
     effects = subject.write("k", b"1") + subject.write("large", LARGE.value) + subject.wait(0.1)
@@ -61,18 +63,18 @@ def test_a_key_that_was_written_here_below_the_bound_counts_as_held() -> None:
     assert pushed(subject.write("k", None) + subject.wait(0.1), 1) == ["k"]
 
 
-def test_rounds_bring_no_new_keys() -> None:
+def test_over_size_limit_rounds_send_no_new_keys() -> None:
     assert set(pushed(alive(outgrown(), 25, 1), 1)) == {"k0", "k1"}
 
 
-def test_health_names_the_legacy_nodes_while_there_are_any() -> None:
+def test_health_lists_restricted_legacy_nodes_only_while_connected() -> None:
     subject = outgrown()
     assert named(subject) == ["'p'"]
     subject.lose(1)
     assert named(subject) == []
 
 
-def test_a_newcomer_gets_nothing_that_another_holds_or_held() -> None:
+def test_new_legacy_node_does_not_inherit_keys_held_by_other_legacy_nodes() -> None:
     subject = outgrown()
     subject.legacy(2, "q")
     subject.receive(2, sync("q", Entry("of q", 1, b"1")))
@@ -83,21 +85,21 @@ def test_a_newcomer_gets_nothing_that_another_holds_or_held() -> None:
     assert passed_on(subject, *changes, link=3) == ["of r"]
 
 
-def test_a_node_that_restarted_holds_nothing() -> None:
+def test_over_size_limit_restarted_legacy_node_receives_no_former_keys() -> None:
     subject = outgrown()
     subject.accept(2)
     assert pushed(subject.receive(2, legacy_join("p") | {"version": 0}), 2) == []
     assert passed_on(subject, Entry("k0", 2, b"2"), link=2) == []
 
 
-def test_a_node_gets_what_it_missed_of_the_keys_in_its_state() -> None:
+def test_over_size_limit_legacy_node_receives_updates_for_keys_found_by_fetch() -> None:
     subject = Subject(legacy_state_bytes=BOUND)
     subject.hold(LARGE, Entry("k0", 1, b"1"), Entry("k1", 2, b"2"), Entry("k2", 2, None))
     assert pushed(subject.legacy(1, "p") + subject.wait(2.0), 1) == []
     assert pushed(answer(subject, state(*keys(3))) + subject.wait(0.1), 1) == ["k1", "k2"]
 
 
-def test_a_node_gets_the_keys_that_it_lacks_once_the_state_is_small_again() -> None:
+def test_withheld_keys_are_sent_once_data_is_below_size_limit() -> None:
     subject = outgrown()
     passed_on(subject, Entry("new", 1, b"1"))
     effects = subject.receive(NATIVE, sync("a", Entry("large", 2, None)))
@@ -106,7 +108,7 @@ def test_a_node_gets_the_keys_that_it_lacks_once_the_state_is_small_again() -> N
     assert named(subject) == []
 
 
-def test_a_node_that_catches_up_sends_no_part_of_a_state_of_unknown_size() -> None:
+def test_node_sends_no_new_keys_to_legacy_peer_while_catching_up() -> None:
     subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
     subject.handle(Started(WALL, sync_status=NEW))
     subject.reach(NATIVE, BOOTSTRAP)
@@ -118,7 +120,7 @@ def test_a_node_that_catches_up_sends_no_part_of_a_state_of_unknown_size() -> No
     assert (subject.node.catching_up, subject.value("k1")) == (True, b"1")
 
 
-def test_a_node_that_cannot_be_read_keeps_its_updates_over_a_new_link() -> None:
+def test_reconnected_legacy_node_still_receives_updates_for_held_keys() -> None:
     subject = outgrown()
     subject.lose(1)
     subject.accept(2)

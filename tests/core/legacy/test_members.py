@@ -30,7 +30,7 @@ def with_legacy_peer() -> Subject:
 
 
 def named(effects: list[Effect], link: int) -> list[str]:
-    """The ids that a peer is told in peer lists and announcements."""
+    """Return the node IDs in the peer lists and announcements sent on this connection."""
     found = []
     for frame in sent(effects, link):
         data = frame["data"]
@@ -46,7 +46,7 @@ def test_a_node_lists_the_legacy_nodes_that_it_is_linked_to() -> None:
     subject = with_legacy_peer()
     assert subject.statuses() == {"p": "active", "teller": "active"}
     assert not subject.record("p").native
-    # Nobody signed a row for it.
+    # A legacy node has no signed entry in the replicated membership set.
     assert "p" not in table(subject)
 
 
@@ -78,7 +78,7 @@ def test_native_nodes_are_announced_to_a_legacy_node() -> None:
     assert sorted(named(subject.legacy(4, "q"), 4)) == ["newcomer", "p", "teller"]
 
 
-def test_a_node_that_claims_to_be_native_without_a_row_is_refused() -> None:
+def test_join_with_native_capability_but_no_membership_entry_is_rejected() -> None:
     subject = listening()
     subject.legacy(2, "p", capabilities=["gx2"])
     assert subject.statuses() == {"teller": "active"}
@@ -125,7 +125,7 @@ def test_a_legacy_node_that_sends_a_leave_is_inactive_for_a_minute() -> None:
 
 
 def test_all_links_to_a_legacy_node_close_at_its_leave() -> None:
-    """Its process does not end while one is open."""
+    """A legacy node's process doesn't exit while any connection to it is open."""
     subject = Subject()
     for link, peer in enumerate("ppq", 1):
         subject.legacy(link, peer)
@@ -134,7 +134,7 @@ def test_all_links_to_a_legacy_node_close_at_its_leave() -> None:
     assert subject.statuses() == {"p": "inactive", "q": "active"}
 
 
-def test_a_legacy_node_that_leaves_has_time_to_end_before_it_is_dialed_again() -> None:
+def test_reconnect_to_legacy_node_is_delayed_after_leave() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     subject.receive(1, message("leave", "p", {"reason": "shutdown"}, 5))
@@ -164,7 +164,7 @@ def test_a_legacy_node_cannot_send_a_heartbeat_for_another() -> None:
     assert silent[2] == CloseCode.SILENT
 
 
-def test_the_list_of_a_legacy_node_gives_addresses_to_dial_but_changes_no_member() -> None:
+def test_legacy_peer_list_triggers_connections_but_changes_no_member() -> None:
     subject = with_legacy_peer()
     subject.joined(3, "x")
     deliver_rows(subject, row("y"), row("z"))
@@ -181,14 +181,14 @@ def test_the_list_of_a_legacy_node_gives_addresses_to_dial_but_changes_no_member
         assert subject.record(node_id).gossip_endpoint == endpoint(node_id)
 
 
-def test_the_addresses_in_a_long_list_are_dialed_two_a_second() -> None:
+def test_addresses_in_long_peer_list_are_dialed_at_two_per_second() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     listed = names("p", (f"n{number}" for number in range(60)))
     assert len(dials(subject.receive(1, listed))) == 20
     effects = subject.wait(10.0)
     assert len(dials(effects)) == 20
-    # An idle process pays for each time that it wakes up.
+    # Few timers may be set, because each wakeup costs an idle process CPU time.
     assert sum(isinstance(effect, SetTimer) for effect in effects) < 100
 
 
@@ -203,11 +203,11 @@ def test_an_operator_may_forget_a_lost_legacy_node() -> None:
     assert subject.statuses() == {"teller": "active"}
 
 
-# An id that changes its kind
+# A node ID that switches between legacy and native
 
 
 def fail(subject: Subject, link: int) -> None:
-    """End the native node `x`: its link breaks, and its address refuses the next dial."""
+    """Simulate a crash of native node `x`: break its connection, and refuse the reconnect."""
     subject.lose(link)
     subject.wait(0.1)
     subject.handle(DialFailed(endpoint("x"), refused=True))
@@ -220,11 +220,11 @@ def test_a_native_node_that_returns_as_a_legacy_node_is_listed_as_one() -> None:
     effects = subject.legacy(3, "x") + subject.wait(0.1)
     assert subject.statuses()["x"] == "active"
     assert not subject.record("x").native
-    # Others learn that the native node with this id is gone, and where the legacy one is.
+    # The other nodes are told that the native node with this ID is gone.
     assert verdict(pushed_rows(effects, SENDER_LINK)["x"]) == (WALL, FORGOTTEN)
 
 
-def test_old_rows_do_not_make_a_legacy_node_native_again() -> None:
+def test_outdated_membership_entries_do_not_make_legacy_node_native() -> None:
     subject = listening()
     subject.legacy(2, "x")
     for old in (row("x"), suspicion("x"), death("x")):
@@ -244,7 +244,7 @@ def test_a_legacy_node_that_returns_as_a_native_node_is_listed_as_one() -> None:
 
 @pytest.mark.parametrize("linked", [True, False])
 def test_an_id_may_alternate_between_legacy_and_native(linked: bool) -> None:
-    """This happens when nodes are upgraded and an upgrade is taken back."""
+    """This happens when a node is upgraded and the upgrade is then rolled back."""
     subject = quiet()
     incarnation = WALL
     for link in range(1, 9, 2):
@@ -260,7 +260,7 @@ def test_an_id_may_alternate_between_legacy_and_native(linked: bool) -> None:
         fail(subject, link + 1)
 
 
-def test_the_old_row_of_a_node_that_became_a_legacy_one_is_forgotten() -> None:
+def test_membership_entry_is_marked_forgotten_after_downgrade_to_legacy() -> None:
     subject = listening()
     subject.joined(2, "x")
     fail(subject, 2)
@@ -281,7 +281,7 @@ def test_heartbeat_ttl_is_one_for_legacy_peers_and_zero_for_native_peers() -> No
     assert subject.receive(1, join("a")) == []
 
 
-def test_a_restarted_node_beside_signers_alone_ends_expired_keys() -> None:
+def test_restarted_node_deletes_expired_keys_when_all_peers_sign_heartbeats() -> None:
     first = Subject()
     stored = [it.peer for it in first.legacy(1, "p") if isinstance(it, StorePeer)]
     subject = Subject(started=False)

@@ -30,7 +30,7 @@ def linked() -> Subject:
 
 
 @pytest.mark.parametrize("address", [endpoint("x"), MOVED])
-def test_the_id_of_a_member_that_answers_is_refused(address: str) -> None:
+def test_legacy_join_with_id_of_responsive_native_member_is_rejected(address: str) -> None:
     subject = linked()
     effects = subject.legacy(CLAIMANT, "x", gossipEndpoint=address)
     assert kinds(effects, MEMBER) == ["ping"]
@@ -43,7 +43,7 @@ def test_the_id_of_a_member_that_answers_is_refused(address: str) -> None:
     assert subject.record("x").native
 
 
-def test_a_member_without_a_link_is_dialed_and_keeps_its_id() -> None:
+def test_unconnected_native_member_is_dialed_and_keeps_claimed_id() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     assert dials(subject.legacy(CLAIMANT, "x")) == [endpoint("x")]
@@ -53,14 +53,14 @@ def test_a_member_without_a_link_is_dialed_and_keeps_its_id() -> None:
     assert closed(subject.wait(1.0)) == REFUSED
 
 
-def test_a_claim_is_refused_if_nothing_shows_that_the_member_failed() -> None:
+def test_legacy_id_claim_is_rejected_after_timeout_if_member_stays_active() -> None:
     subject = linked()
     subject.legacy(CLAIMANT, "x")
     assert closed(subject.wait(14.0)) == {}
     assert closed(subject.wait(2.0)) == REFUSED
 
 
-def test_a_legacy_node_that_joins_before_the_failure_is_noticed_need_not_dial_again() -> None:
+def test_waiting_legacy_join_is_admitted_once_native_member_fails() -> None:
     subject = linked()
     subject.legacy(CLAIMANT, "x", gossipEndpoint=MOVED)
     subject.lose(MEMBER)
@@ -70,13 +70,13 @@ def test_a_legacy_node_that_joins_before_the_failure_is_noticed_need_not_dial_ag
     assert (subject.statuses()["x"], subject.record("x").gossip_endpoint) == ("active", MOVED)
 
 
-def test_the_id_of_a_member_that_left_is_free_at_once() -> None:
+def test_legacy_node_immediately_gets_id_of_member_that_left() -> None:
     subject = linked()
     deliver_rows(subject, row(later("x", left=WALL + GONE)))
     assert "join" in kinds(subject.legacy(CLAIMANT, "x"), CLAIMANT)
 
 
-def test_a_legacy_node_at_the_address_of_the_member_has_replaced_it() -> None:
+def test_legacy_node_at_native_member_address_replaces_member() -> None:
     subject = linked()
     subject.lose(MEMBER)
     subject.wait(0.1)
@@ -87,7 +87,7 @@ def test_a_legacy_node_at_the_address_of_the_member_has_replaced_it() -> None:
     assert not subject.record("x").native
 
 
-def test_a_member_that_was_only_suspected_takes_its_id_back() -> None:
+def test_suspected_native_member_reclaims_id_from_legacy_node_by_refuting() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x"))
     subject.legacy(CLAIMANT, "x", gossipEndpoint=MOVED)

@@ -24,7 +24,7 @@ def mesh(**changes: Any) -> Subject:
 # Duplicates
 
 
-def test_a_message_counts_once_on_whichever_links_it_arrives() -> None:
+def test_duplicate_message_is_processed_once_across_connections() -> None:
     subject = mesh()
     frame = heartbeat("a")
     subject.receive(1, frame)
@@ -34,7 +34,7 @@ def test_a_message_counts_once_on_whichever_links_it_arrives() -> None:
     assert subject.node.stats.duplicates >= 1
 
 
-def test_only_the_id_of_a_valid_message_enters_the_history() -> None:
+def test_invalid_message_id_is_not_recorded_for_deduplication() -> None:
     subject = mesh()
     frame = sync("a", Entry("k", 1, b"1"))
     subject.receive(1, frame | {"data": "no array"})
@@ -44,7 +44,7 @@ def test_only_the_id_of_a_valid_message_enters_the_history() -> None:
     assert subject.value("k") == b"1"
 
 
-def test_new_ids_replace_the_oldest_in_the_history() -> None:
+def test_full_deduplication_history_evicts_oldest_message_id() -> None:
     subject = mesh(max_message_history=10)
     first = sync("a")
     subject.receive(1, first)

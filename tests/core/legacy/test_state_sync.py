@@ -24,7 +24,7 @@ NAMES = "http://boot.example:3001/gossip/peers?tag=legacy-node"
         ("wss://p.example/behind/ws", "https://p.example/behind/gossip/state"),
     ],
 )
-def test_a_state_is_read_beside_the_gossip_endpoint(endpoint: str, url: str) -> None:
+def test_state_url_is_derived_from_gossip_endpoint(endpoint: str, url: str) -> None:
     subject = Subject()
     subject.accept(1)
     subject.receive(1, legacy_join("p", gossipEndpoint=endpoint))
@@ -59,7 +59,7 @@ def test_a_fetch_may_use_loopback_only_for_a_loopback_peer(loopback: bool) -> No
     ],
     ids=["none", "empty", "binary", "array", "data", "deep", "other", "no id", "long id"],
 )
-def test_a_bad_answer_is_counted_and_the_state_is_read_again_a_turn_later(
+def test_invalid_response_is_counted_and_fetch_is_retried_next_turn(
     body: bytes | None, reason: str
 ) -> None:
     subject = Subject()
@@ -72,7 +72,7 @@ def test_a_bad_answer_is_counted_and_the_state_is_read_again_a_turn_later(
     assert fetches(alive(subject, 5, 1)) == [STATE]
 
 
-def test_an_answer_without_a_request_is_ignored() -> None:
+def test_unrequested_http_response_is_ignored() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     assert answer(subject, state(*keys(1))) == []
@@ -82,7 +82,7 @@ def test_an_answer_without_a_request_is_ignored() -> None:
 # The whole state
 
 
-def test_a_legacy_node_gets_the_state_as_fast_as_its_link_drains() -> None:
+def test_full_transfer_to_legacy_node_waits_until_connection_is_writable() -> None:
     subject = Subject(limits=Limits(slice_entries=10))
     subject.hold(*keys(25))
     subject.accept(1)
@@ -93,7 +93,7 @@ def test_a_legacy_node_gets_the_state_as_fast_as_its_link_drains() -> None:
     assert [len(frame["data"]) for frame in sent(effects, 1)] == [10, 10, 5]
 
 
-def test_a_legacy_node_gets_the_rest_of_the_state_on_another_link() -> None:
+def test_blocked_full_transfer_continues_on_second_connection() -> None:
     subject = Subject()
     subject.hold(*keys(3))
     subject.accept(1)
@@ -118,7 +118,7 @@ def test_a_restarted_legacy_node_gets_the_state_and_its_own_is_fetched() -> None
 
 
 def names(*node_ids: object) -> bytes:
-    """The answer to `GET /gossip/peers`."""
+    """Return a response body for `GET /gossip/peers` that lists these node IDs."""
     peers = [{"nodeId": node_id, "status": "active"} for node_id in node_ids]
     return json.dumps({"success": True, "peers": peers}).encode()
 
@@ -134,7 +134,7 @@ def test_a_silent_dialed_peer_is_asked_for_its_id_over_http() -> None:
     assert member.record.gossip_endpoint == BOOTSTRAP
 
 
-def test_a_peer_that_has_named_itself_is_not_asked_for_its_id() -> None:
+def test_peer_that_sent_join_is_not_asked_for_id_over_http() -> None:
     subject = Subject()
     subject.reach(2, "ws://a.example:3001/ws")
     subject.receive(2, join("a"))
@@ -152,7 +152,9 @@ def test_a_peer_that_has_named_itself_is_not_asked_for_its_id() -> None:
         (names("p" * 257), "plain-peers"),
     ],
 )
-def test_an_answer_without_a_valid_id_is_counted(body: bytes | None, reason: str) -> None:
+def test_peers_response_without_valid_id_is_counted_as_error(
+    body: bytes | None, reason: str
+) -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     subject.wait(2.0)
@@ -161,7 +163,7 @@ def test_an_answer_without_a_valid_id_is_counted(body: bytes | None, reason: str
     assert subject.refused[reason] == 1
 
 
-def test_the_empty_list_of_a_slow_native_node_is_no_fault() -> None:
+def test_empty_peers_response_from_slow_native_node_is_not_error() -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     subject.wait(2.0)
@@ -180,7 +182,7 @@ def test_a_peer_that_answers_with_our_own_id_is_not_listed() -> None:
 
 
 def test_a_native_node_that_joins_late_is_not_taken_for_a_legacy_one() -> None:
-    """On a slow network its list over HTTP may arrive before its `join`."""
+    """On a slow network, a native node's HTTP peer list may arrive before its `join`."""
     subject = bootstrapped()
     subject.joined(9, "a")
     subject.reach(1, BOOTSTRAP)
@@ -195,11 +197,11 @@ def test_a_native_node_that_joins_late_is_not_taken_for_a_legacy_one() -> None:
     assert pushed(subject.write("k", b"1"), 1) == ["k"]
 
 
-def test_an_announcement_does_not_identify_the_peer_that_sends_it() -> None:
+def test_peer_announcement_does_not_identify_sending_peer() -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     peer = {"id": "x", "gossipEndpoint": "ws://x.example:3001/ws"}
-    # It has one hop when it starts, and none after it was passed on.
+    # An announcement has a `ttl` of 1 when it is first sent, and 0 after it is forwarded.
     for ttl in (0, 1):
         subject.receive(1, message("join", "q", {"type": "peer_announcement", "peer": peer}, ttl))
     assert subject.statuses() == {}

@@ -1,4 +1,7 @@
-"""Equal versions with different values, which are repaired if there are legacy nodes."""
+"""Tests for ties: entries with the same version but different values.
+
+A tie is republished with a higher version if there are legacy peers.
+"""
 
 from typing import Any
 
@@ -38,7 +41,7 @@ def test_every_node_publishes_the_winner_of_a_tie_one_version_higher(first: Entr
     assert subject.node.get("k") == WINNER.raised_to(8)
 
 
-def test_the_peers_get_the_higher_version_and_not_the_tied_one() -> None:
+def test_peers_receive_republished_version_instead_of_tied_version() -> None:
     subject = linked()
     subject.joined(3, "b")
     subject.receive(1, sync("a", LOSER))
@@ -73,8 +76,8 @@ def test_entries_with_the_same_value_are_no_tie(other: Entry) -> None:
     assert repaired(subject.receive(2, sync("p", other))) == []
 
 
-def test_a_write_outlives_the_expiry_of_a_raised_tie_that_it_follows() -> None:
-    """The raise and the tombstone each add one to the version that the writer held."""
+def test_later_write_survives_expiry_tombstone_of_republished_tie() -> None:
+    """Resolving the tie and expiring the entry each add one to the version that the writer saw."""
     version, ends = WALL + 9_000, WALL + 2_000
     one, other = Entry("k", version, b"1", ends, WALL), Entry("k", version, b"2", ends, WALL)
     raising, writing = linked(), Subject()

@@ -28,8 +28,10 @@ from tests.benchmarks import (
     messaging,
     mixed,
     report,
+    serf,
     three_nodes,
     throughput,
+    versus_serf,
     wsgi_reads,
 )
 from tests.benchmarks.case import Values
@@ -40,6 +42,7 @@ from tests.support.revision import ROOT
 KEPT = ROOT / ".benchmarks.jsonl"
 CASES = {
     **many.CASES,
+    **versus_serf.CASES,
     "three_nodes": three_nodes.CASE,
     "throughput": throughput.CASE,
     "copies": copies.CASE,
@@ -65,6 +68,12 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := set(options.cases) - CASES.keys():
         parser.error(f"no such case: {', '.join(sorted(unknown))}")
+    serf_version = ""
+    if options.write or versus_serf.CASES.keys() & (options.cases or CASES):
+        try:
+            serf_version = f"Serf {serf.version()}; "
+        except FileNotFoundError as error:
+            parser.error(str(error))
     NodeProcess.python = str(options.python.absolute())
     revision = measured_revision()
     if options.write:
@@ -76,7 +85,7 @@ def main() -> None:
             parser.error(str(error))
     # Unwind as at Ctrl-C, so that no node is left behind.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    origin = f"Revision {revision}; {machine.describe()}.\n"
+    origin = f"Revision {revision}; {serf_version}{machine.describe()}.\n"
     print(origin)
     if options.write:
         missing = write(options.write, options.cases, origin)

@@ -1,5 +1,6 @@
 """A case of the benchmarks: one measurement, and the words of its section in the manual."""
 
+import math
 from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import NamedTuple
@@ -17,10 +18,16 @@ class Unit(Enum):
     PER_SECOND = ("per second", 1.0)
     COUNT = ("", 1.0)
     MEGABYTES = ("MB", 1e-6)
+    PERCENT = ("%", 100.0)
 
     def write(self, value: float) -> str:
-        """The value in this unit, with at most two significant digits: runs differ by more."""
+        """Format a value with two significant digits, because runs vary too much for more.
+
+        A percentage is rounded down to one decimal place, so that a small loss isn't shown as 100%.
+        """
         symbol, factor = self.value
+        if self is Unit.PERCENT:
+            return f"{math.floor(round(value * factor * 10, 6)) / 10:g}{symbol}"
         return f"{float(f'{value * factor:.2g}'):,.12g} {symbol}".rstrip()
 
 

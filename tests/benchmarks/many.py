@@ -123,6 +123,7 @@ def started(
     *,
     keyed: bool = False,
     warm: bool = False,
+    rest: float = REST,
 ) -> Iterator[tuple[Cluster, float]]:
     """Yield nodes that have started through one seed and rested, and the seconds of their start.
 
@@ -147,7 +148,7 @@ def started(
                     node.wait_ready(PATIENCE * 2)
             nodes.wait_whole(PATIENCE * 2)
             seconds = time.perf_counter() - began
-            time.sleep(REST)
+            time.sleep(rest)
             yield nodes, seconds
         finally:
             nodes.kill()

@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Protocol
 
 from gossip.core.context import LATE_FOR
 from tests.support.cluster import Cluster
@@ -22,6 +23,13 @@ REST = LATE_FOR + 5
 was late is more patient with its peers."""
 
 _LIBC = ctypes.CDLL(None)
+
+
+class Process(Protocol):
+    """A running process, such as a node or a Serf agent."""
+
+    @property
+    def pid(self) -> int: ...
 
 
 @contextmanager
@@ -71,7 +79,7 @@ def key_count(node: NodeProcess) -> int:
     return count
 
 
-def cpu(node: NodeProcess) -> float:
+def cpu(node: Process) -> float:
     """CPU time of the node, with threads that have ended; more exact than `cpu_seconds`."""
     clock = ctypes.c_int()
     if error := _LIBC.clock_getcpuclockid(node.pid, ctypes.byref(clock)):

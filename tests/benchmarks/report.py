@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from tests.benchmarks import many
+from tests.benchmarks import many, versus_serf
 from tests.benchmarks.case import Case, Figure, Values
 
 BEGIN = "<!-- `make bench` writes from here -->\n"
@@ -26,19 +26,43 @@ def sizes_section(results: Mapping[str, Values]) -> str:
         [figure.what, *(_cell(figure, results[case].get(name)) for case in many.CASES)]
         for name, figure in many.FIGURES.items()
     ]
-    methods = "".join(f"- **{each.what}.** {each.method}\n" for each in many.FIGURES.values())
     return (
         f"## {many.TITLE}\n\n{many.SETUP}\n\n{_table(header, rows)}\n"
-        f"### How the clusters are measured\n\n{many.METHOD}\n\n{methods}"
+        f"### How the clusters are measured\n\n{many.METHOD}\n\n{_methods(many.FIGURES)}"
+    )
+
+
+def serf_section(results: Mapping[str, Values]) -> str:
+    """Return the comparison with Serf, which has a column for each system at each cluster size."""
+    columns = {
+        f"{system}, {case.title}": (results[name], system)
+        for name, case in versus_serf.CASES.items()
+        for system in versus_serf.SYSTEMS
+    }
+    rows = [
+        [
+            figure.what,
+            *(figure.unit.write(values[f"{name} {system}"]) for values, system in columns.values()),
+        ]
+        for name, figure in versus_serf.FIGURES.items()
+    ]
+    return (
+        f"## {versus_serf.TITLE}\n\n{versus_serf.SETUP}\n\n"
+        f"{_table(['Measurement', *columns], rows)}\n"
+        f"### How the comparison is measured\n\n{versus_serf.METHOD}\n\n"
+        f"{_methods(versus_serf.FIGURES)}"
     )
 
 
 def sections(cases: Mapping[str, Case], results: Mapping[str, Values]) -> list[str]:
-    """Return all sections of the page: first the cluster sizes, and then each other case."""
-    others = (
-        section(case, results[name]) for name, case in cases.items() if name not in many.CASES
-    )
-    return [sizes_section(results), *others]
+    """Return all sections of the page: the cluster sizes, Serf, and then each other case."""
+    combined = many.CASES | versus_serf.CASES
+    others = (section(case, results[name]) for name, case in cases.items() if name not in combined)
+    return [sizes_section(results), serf_section(results), *others]
+
+
+def _methods(figures: Mapping[str, Figure]) -> str:
+    return "".join(f"- **{each.what}.** {each.method}\n" for each in figures.values())
 
 
 def _cell(figure: Figure, value: float | None) -> str:

@@ -1,7 +1,10 @@
 """The layout of the tables in docs/benchmarks.md. These tests don't run any benchmark."""
 
-from tests.benchmarks import many, report
-from tests.benchmarks.__main__ import CASES
+import pytest
+
+from tests.benchmarks import many, report, serf, versus_serf
+from tests.benchmarks.__main__ import CASES, main
+from tests.benchmarks.case import Unit
 from tests.support.revision import ROOT
 
 RESULTS = {name: dict.fromkeys(case.figures, 1.0) for name, case in CASES.items()}
@@ -30,6 +33,39 @@ def test_size_methods_are_stated_once() -> None:
     page = "\n".join(report.sections(CASES, RESULTS))
     for method in many.METHOD, *(figure.method for figure in many.FIGURES.values()):
         assert page.count(method) == 1, method
+
+
+def test_serf_table_has_column_per_system_and_size_and_every_row() -> None:
+    results = {
+        "serf_5": RESULTS["serf_5"] | {"memory gossipnode": 1e6, "memory Serf": 2e6},
+        "serf_20": RESULTS["serf_20"] | {"memory gossipnode": 3e6, "memory Serf": 4e6},
+    }
+    lines = report.serf_section(results).splitlines()
+    header, _, *rows = (line[2:-2].split(" | ") for line in lines if line.startswith("|"))
+    assert header[1:] == [
+        "gossipnode, 5 nodes",
+        "Serf, 5 nodes",
+        "gossipnode, 20 nodes",
+        "Serf, 20 nodes",
+    ]
+    cells = {what: rest for what, *rest in rows}
+    assert list(cells) == [figure.what for figure in versus_serf.FIGURES.values()]
+    assert cells["Memory per idle node"] == ["1 MB", "2 MB", "3 MB", "4 MB"]
+
+
+def test_incomplete_delivery_is_not_rounded_up_to_100_percent() -> None:
+    shares = [Unit.PERCENT.write(share) for share in (1.0, 0.9999, 0.57)]
+    assert shares == ["100%", "99.9%", "57%"]
+
+
+def test_missing_serf_stops_benchmarks_with_advice(monkeypatch, tmp_path, capsys) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(serf, "UNPACKED", tmp_path)
+    monkeypatch.setattr("sys.argv", ["benchmarks", "serf_5"])
+    with pytest.raises(SystemExit) as stopped:
+        main()
+    assert stopped.value.code == 2
+    assert "Install Debian's `serf` package" in capsys.readouterr().err
 
 
 def test_published_page_has_generated_headings() -> None:

@@ -63,7 +63,7 @@ CASES = {
 
 
 def main() -> None:
-    """Run the cases of the command line."""
+    """Run the cases that are named on the command line, or all cases."""
     parser = _parser()
     options = parser.parse_args()
     if unknown := set(options.cases) - CASES.keys():
@@ -83,7 +83,7 @@ def main() -> None:
             report.surroundings(options.write)
         except (OSError, ValueError) as error:
             parser.error(str(error))
-    # Unwind as at Ctrl-C, so that no node is left behind.
+    # Handle SIGTERM like Ctrl-C, so that the cleanup code stops every node.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     origin = f"Revision {revision}; {serf_version}{machine.describe()}.\n"
     print(origin)
@@ -98,9 +98,10 @@ def main() -> None:
 
 
 def write(manual: Path, names: list[str], origin: str) -> list[str]:
-    """Measure these cases, or else those without a result; return those that still lack one.
+    """Measure the named cases, and return the names of all cases that still have no result.
 
-    The manual is written only when all cases have a result.
+    Without names, measure the cases that have no result, or start again if all have one. The page
+    is written only when every case has a result.
     """
     record = Record(KEPT)
     if not names and not _missing(record):

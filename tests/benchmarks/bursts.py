@@ -1,4 +1,4 @@
-"""Sends numbered messages as fast as a node takes them, and notes what its listeners get."""
+"""Sends numbered messages as fast as a node accepts them, and records what listeners receive."""
 
 import asyncio
 import time
@@ -14,7 +14,7 @@ from tests.benchmarks.streams import Stream, following, posting
 
 PATH = "/gossip/messages"
 PAUSE = 0.01
-"""Seconds after a refusal: far less than `Retry-After`, as of a sender without manners."""
+"""Seconds to wait after a 429 response. This imitates a client that ignores `Retry-After`."""
 
 
 class _Numbered(msgspec.Struct):
@@ -26,16 +26,16 @@ _decode = msgspec.json.Decoder(_Numbered).decode
 
 @dataclass
 class Heard:
-    """What one listener got."""
+    """The message numbers and other events that one listener received."""
 
     numbers: list[int] = field(default_factory=list)
     others: list[bytes] = field(default_factory=list)
-    """The events `gap` and `end`."""
+    """Events that aren't messages, such as `gap` and `end`."""
 
 
 @dataclass
 class Outcome:
-    """How a flood went."""
+    """The result of a flood: what arrived, the number of 429 responses, and the duration."""
 
     heard: list[Heard]
     refusals: int = 0
@@ -51,9 +51,10 @@ async def flood(
     begun: Callable[[], object] = lambda: None,
     within: float = 60.0,
 ) -> Outcome:
-    """Send `count` messages of `size` bytes at one port, and listen at the others until the last.
+    """Send `count` messages of `size` bytes, and wait until each receiver has the last one.
 
-    `begun` is called once all listeners are there.
+    `sender` and `receivers` are the ports of nodes. `begun` is called when all the listeners are
+    connected, before the first message is sent.
     """
     outcome = Outcome([Heard() for _ in receivers])
     async with asyncio.timeout(within), AsyncExitStack() as stack:
@@ -69,7 +70,7 @@ async def flood(
 
 
 async def _send(port: int, count: int, size: int) -> int:
-    """Return how often the node refused a request."""
+    """Send the messages in batches, and return the number of 429 responses."""
     step = min(LIMITS.batch_keys, LIMITS.batch_bytes // (size + 100))
     filling, refusals = "x" * size, 0
     connection = await Connection.open(port)

@@ -1,4 +1,4 @@
-"""`GossipCache` beside Django's Redis cache on loopback, in a view of a site with a node."""
+"""Compares `GossipCache` with Django's Redis cache, in an ASGI site that runs its own node."""
 
 import statistics
 import tempfile
@@ -14,7 +14,7 @@ CALLS = 2_000
 
 
 def cache_calls() -> Values:
-    """The time of a hit and of a write; the two caches take turns."""
+    """Time cache hits and writes, alternating between the two backends."""
     with valkey() as redis, tempfile.TemporaryDirectory() as directory:
         settings = {"SITE_REDIS": redis.tcp_url}
         with Site(free_port(), Path(directory) / "site", settings=settings) as site:

@@ -1,4 +1,4 @@
-"""A case of the benchmarks: one measurement, and the words of its section in the manual."""
+"""Defines a benchmark case: a function that measures, and the text of its manual section."""
 
 import math
 from collections.abc import Callable, Mapping

@@ -1,4 +1,4 @@
-"""What the start of a large simulated cluster costs its only bootstrap peer."""
+"""Measures the load on the only bootstrap peer while a large simulated cluster starts."""
 
 import gc
 
@@ -7,7 +7,7 @@ from tests.benchmarks.case import Case, Figure, Unit, Values
 
 SIZES = 250, 1_000
 WITHIN, COUNTED = 2, 12
-"""Seconds in which all nodes start, and for which the traffic counts."""
+"""All nodes start within `WITHIN` seconds. Traffic is counted for the first `COUNTED` seconds."""
 
 
 def cold_start(size: int) -> Values:
@@ -28,7 +28,7 @@ def cold_start(size: int) -> Values:
 
 
 def measure() -> Values:
-    # Each collection would scan the tables of all nodes.
+    # Turn off garbage collection, because each pass would scan the data of every simulated node.
     gc.disable()
     try:
         return {f"{name} {size}": it for size in SIZES for name, it in cold_start(size).items()}

@@ -1,10 +1,12 @@
 """Compare this checkout with another: `python -m tests.benchmarks.compare ../release`.
 
-Three nodes of each run at the same time and get the loads of `three_nodes` in turn, so that a busy
-machine slows both alike. Each line gives this checkout's cost as a share of the other's, from the
-medians of the rounds. This interpreter must have the requirements of both checkouts.
+A three-node cluster of each checkout runs at the same time. The workloads of `three_nodes`
+alternate between the clusters, so that a busy machine slows both equally. Each line shows the ratio
+of this checkout's median cost to the other's. The requirements of both checkouts must be installed
+for this interpreter.
 
-With `--nodes`, so many nodes of each rest, change their tags, take writes and crash instead.
+With `--nodes`, the clusters have that many nodes, and the benchmark measures idle time, tag
+changes, writes and crashes instead.
 """
 
 import argparse
@@ -25,10 +27,10 @@ from tests.support.cluster import Cluster
 from tests.support.process import ROOT
 
 SECONDS = 20
-"""For how long nodes rest, or change a tag each second: several periods of their bookkeeping."""
+"""Seconds for which idling and tag changes are each measured, to span several periodic tasks."""
 
 Pair = tuple[Cluster, Cluster]
-"""The nodes of the other checkout, and ours."""
+"""The cluster of the other checkout, followed by the cluster of this checkout."""
 
 
 def compare(other: Path, keys: int, rounds: int) -> None:
@@ -48,7 +50,8 @@ def compare(other: Path, keys: int, rounds: int) -> None:
         _row("a key in batches", Unit.MICROSECONDS, pair, batches, rounds)
         memory = _share(Unit.MEGABYTES, [three_nodes.memory(nodes) for nodes in pair])
         print(f"| memory with {keys:,} keys | {memory} | |", flush=True)
-        # Long loads take most of the time of a run, and short ones scatter most.
+        # Repeat the slow workloads less often to save time. Repeat the quick ones more often,
+        # because their results vary the most.
         few, often = (rounds + 1) // 2, 2 * rounds
         _row("a restart with them", Unit.SECONDS, pair, three_nodes.restart, few)
         _row("an empty node joins", Unit.SECONDS, pair, three_nodes.join, few)
@@ -60,7 +63,7 @@ def compare(other: Path, keys: int, rounds: int) -> None:
 
 
 def compare_spreading(other: Path, size: int, rounds: int) -> None:
-    """Measure what members and writes cost a cluster of each checkout."""
+    """Compare the cost of tag changes, writes and crashes in a cluster of each checkout."""
     with (
         many.started(size, 10, other) as (theirs, _),
         many.started(size, 10, ROOT) as (ours, _),
@@ -91,7 +94,7 @@ def compare_spreading(other: Path, size: int, rounds: int) -> None:
 
 
 def _compare_members(pair: Pair) -> None:
-    """Measure what a node spends in an idle second, and on a change of a member beyond that."""
+    """Measure a node's CPU time per idle second, and the additional time for a tag change."""
 
     def spent(*, changing: bool) -> list[float]:
         before, began = [sum(map(cpu, nodes)) for nodes in pair], time.monotonic()
@@ -117,7 +120,7 @@ def _header(other: Path) -> None:
 def _row(what: str, unit: Unit, pair: Pair, load: Callable[[Cluster], Cost], rounds: int) -> None:
     costs: dict[Cluster, list[Cost]] = {nodes: [] for nodes in pair}
     for number in range(rounds):
-        # Neither is always first, in case the machine gets slower or faster.
+        # Alternate which cluster goes first, in case the machine gets slower or faster.
         for nodes in reversed(pair) if number % 2 else pair:
             costs[nodes].append(load(nodes))
     elapsed = [median(cost.elapsed for cost in each) for each in costs.values()]
@@ -131,7 +134,7 @@ def _share(unit: Unit, values: Sequence[float]) -> str:
 
 
 def main() -> None:
-    """Compare with the checkout of the command line."""
+    """Compare this checkout with the one that is named on the command line."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.compare")
     parser.add_argument("checkout", type=Path)
     size = parser.add_mutually_exclusive_group()
@@ -145,7 +148,7 @@ def main() -> None:
         parser.error("there must be at least one round, and a key for each")
     if options.nodes is not None and options.nodes < 2:
         parser.error("there must be at least two nodes")
-    # Unwind as at Ctrl-C, so that no node is left behind.
+    # Handle SIGTERM like Ctrl-C, so that the cleanup code stops every node.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if options.nodes:
         compare_spreading(options.checkout.resolve(), options.nodes, options.rounds)

@@ -1,7 +1,7 @@
 """Compare single nodes of several checkouts: `python -m tests.benchmarks.compare_servers ../old`.
 
-All nodes run at the same time and get their loads in turn, so that a busy machine slows them alike.
-The figures are medians. This interpreter must have the requirements of every checkout.
+All nodes run at the same time and take turns under load, so that a busy machine slows them equally.
+The figures are medians. The requirements of every checkout must be installed for this interpreter.
 """
 
 import argparse
@@ -27,7 +27,7 @@ REST_SECONDS = 15.0
 
 
 def under_load(node: NodeProcess) -> dict[str, float]:
-    """One round of loads."""
+    """Run each workload once, and return the CPU time per operation and the slowest response."""
     figures = {}
     read = get("/gossip/data/key")
     for name, make, status in ("read µs", lambda _: read, 200), ("write µs", write, 201):
@@ -68,7 +68,7 @@ def compare(nodes: dict[str, NodeProcess], rounds: int) -> None:
 
 
 def main() -> None:
-    """Compare the checkouts of the command line under both servers."""
+    """Compare this checkout with those on the command line, under `rungossip` and Daphne."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.compare_servers")
     parser.add_argument("checkouts", nargs="+", type=Path)
     parser.add_argument("--rounds", type=int, default=5)

@@ -1,4 +1,4 @@
-"""The time of a write that waits for three copies, beside that of a plain one."""
+"""Compares the response time of an ordinary write with one that waits for three copies."""
 
 import asyncio
 import time
@@ -17,7 +17,7 @@ OPTIONS = {"plain": {}, "three": {"copies": 3}}
 
 
 def copies() -> Values:
-    """Write at one of three nodes."""
+    """Send both kinds of write to one node of a three-node cluster, and return the medians."""
     with cluster(3) as nodes:
         return asyncio.run(_medians(nodes.nodes[0].port))
 

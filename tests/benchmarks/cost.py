@@ -1,4 +1,4 @@
-"""Memory and CPU time of an idle node, and its start."""
+"""Measures the memory and CPU time of an idle node, and the time that a restart takes."""
 
 import time
 from statistics import median
@@ -11,7 +11,7 @@ STARTS = 5
 
 
 def cost() -> Values:
-    """Watch five idle nodes; then restart one that is alone on the machine."""
+    """Measure five idle nodes, and then time the restarts of a single node that has no peers."""
     with cluster(5) as nodes:
         for node in nodes:
             settle(node)

@@ -1,4 +1,4 @@
-"""What thousands of members cost one node."""
+"""Measures the CPU time that one node needs to track thousands of members."""
 
 import threading
 import time
@@ -24,15 +24,19 @@ FEW, WATCHED, MANY = 100, 2_000, 10_000
 SERVICES = 50
 CHANGES = 9
 IDLE_SECONDS = 10
-"""The period of the slowest regular work of a node: the snapshot for its other processes."""
+"""Seconds over which idle CPU time is measured.
+
+This is the interval of a node's least frequent periodic task, which writes the snapshot that its
+other processes read.
+"""
 LOST = 6_000
 TICKS = 20
 PAGE = 100
-"""Rows in one frame."""
+"""The number of membership entries in one frame."""
 
 
 def crowd() -> Values:
-    """Let one real node list more and more members; then measure the core alone."""
+    """Measure a real node as its member list grows, and then the protocol core by itself."""
     with single() as node, _only_peer(node) as peer:
         _list(node, peer, range(FEW))
         few = _idle(node)
@@ -45,7 +49,7 @@ def crowd() -> Values:
 
 @contextmanager
 def _only_peer(node: NodeProcess) -> Iterator[Peer]:
-    """The only peer of the node. It responds to probes."""
+    """Connect a fake peer to the node. The fake responds to probes from a background thread."""
 
     def respond() -> None:
         with suppress(ConnectionClosed):
@@ -61,7 +65,10 @@ def _only_peer(node: NodeProcess) -> Iterator[Peer]:
 
 
 def _member(number: int, revision: int = 0) -> Entry:
-    """The row of a member that offers one service. It has no address, so nobody dials it."""
+    """Return the membership entry of a fake member that offers one service.
+
+    The member has no address, so the node doesn't try to connect to it.
+    """
     tags = {f"service{number % SERVICES}": f"host{number}.example:{8000 + revision}"}
     return row(record(f"m{number}", gossip_endpoint=None, tags=tags, incarnation=WALL + revision))
 
@@ -71,10 +78,11 @@ def _send(peer: Peer, *members: Entry) -> None:
 
 
 def _list(node: NodeProcess, peer: Peer, numbers: range) -> None:
-    """Add these members, a page at a time, so that no probe waits behind them."""
+    """Send these members to the node in small batches, so that they don't delay the probes."""
     for start in numbers[::PAGE]:
         _send(peer, *map(_member, range(start, start + PAGE)))
-        # It checks one page while we sign the next.
+        # Wait only for the previous batch, so that the node verifies this batch while we sign the
+        # next one.
         _wait_until_listed(node, start)
     _wait_until_listed(node, numbers.stop)
 
@@ -84,7 +92,7 @@ def _wait_until_listed(node: NodeProcess, count: int) -> None:
 
 
 def _idle(node: NodeProcess) -> float:
-    """CPU time in a second, once the node has made its snapshot of the new members."""
+    """Return the CPU time per idle second, after the node has saved a snapshot of its members."""
     time.sleep(IDLE_SECONDS + 1 if node.client.stats()["totalPeers"] > WATCHED else 1)
     return _spent(node, lambda: time.sleep(IDLE_SECONDS)) / IDLE_SECONDS
 
@@ -110,7 +118,8 @@ def _tag_change(node: NodeProcess, peer: Peer) -> float:
     def change(revision: int) -> None:
         _send(peer, _member(0, revision))
         eventually(lambda: len(responses) >= SERVICES + revision, within=PATIENCE)
-        # The client asks again, and the node reads once more before it waits.
+        # Include the work for the client's next request. The node reads the service's members once
+        # more before it blocks that request.
         time.sleep(0.15)
 
     for service in range(SERVICES):

@@ -1,4 +1,4 @@
-"""The CPU time of the cipher. At a running node, it is less than the noise between two runs."""
+"""Measures the cipher by itself, because on a running node its cost is lost in the noise."""
 
 import os
 import time

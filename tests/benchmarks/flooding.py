@@ -1,4 +1,4 @@
-"""The longest response to an HTTP request while one link floods a node, and while eight do."""
+"""Measures the slowest HTTP response while one peer, or eight, flood a node with updates."""
 
 import asyncio
 import statistics
@@ -15,12 +15,12 @@ from tests.benchmarks.nodes import TICK, settle, single
 from tests.support.process import NodeProcess
 
 FRAMES = 20_000
-"""Frames of all links together, so that both floods last equally long."""
+"""The total number of frames from all peers, so that both kinds of flood are the same size."""
 ROUNDS = 5
 
 
 def flooding() -> Values:
-    """Seconds of the longest response during a flood: the median of some floods of each kind."""
+    """Return the slowest response time with one peer and with eight, as medians of the rounds."""
     longest: dict[int, list[float]] = {1: [], 8: []}
     with single() as node:
         for _ in range(ROUNDS):
@@ -33,7 +33,7 @@ def flooding() -> Values:
 
 
 async def longest_answer(node: NodeProcess, streams: list[bytes]) -> float:
-    """Send the streams from another process; return the longest response time meanwhile."""
+    """Flood the node from another process, and return the slowest HTTP response time meanwhile."""
     connection = await Connection.open(node.port)
     request = get("/gossip/health")
     longest = 0.0
@@ -48,7 +48,8 @@ async def longest_answer(node: NodeProcess, streams: list[bytes]) -> float:
 
 def _while_running(work: Callable[[], None]) -> Iterator[None]:
     """Run this work in another process, and yield until it ends."""
-    # Not a fork, which would inherit the threads and the event loop of this process.
+    # Spawn the process, because a fork would inherit this process's event loop and the state of its
+    # threads.
     with ProcessPoolExecutor(1, get_context("spawn")) as other:
         future: Future[None] = other.submit(work)
         while not future.done():

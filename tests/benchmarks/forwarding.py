@@ -1,4 +1,7 @@
-"""What a write costs each node of a large simulated cluster, and whether pushes alone reach all."""
+"""Measures how writes replicate in a large simulated cluster.
+
+It counts how often each node receives a write, and how many nodes no push reaches.
+"""
 
 import gc
 from statistics import median
@@ -12,7 +15,7 @@ PAUSE = 0.3
 
 
 def settled(size: int, **options) -> Cluster:
-    """Return a cluster whose nodes have listed each other for a while."""
+    """Return a simulated cluster in which every node has known all the others for 20 seconds."""
     cluster = Cluster(1, size, keep_notices=(), **options)
     cluster.world.trace.enabled = False
     cluster.start(apart=0.02)
@@ -24,7 +27,7 @@ def settled(size: int, **options) -> Cluster:
 
 
 def spread(cluster: Cluster) -> Values:
-    """Write at some nodes in turn, and count the pushes that arrive at the others."""
+    """Write to one node after another, and count the pushed frames that the others receive."""
     receivers: list[str] = []
 
     def arrived(end, frame: bytes) -> None:
@@ -46,7 +49,7 @@ def spread(cluster: Cluster) -> Values:
 
 
 def measure() -> Values:
-    # Each collection would scan the tables of all nodes.
+    # Turn off garbage collection, because each pass would scan the data of every simulated node.
     gc.disable()
     try:
         results = {size: spread(settled(size)) for size in SIZES}

@@ -17,7 +17,7 @@ NODES = 10
 APART = 30
 """Seconds of the partition."""
 ROUNDS = 60
-"""Rounds of writes. In each round each half writes one key of its own and one of both."""
+"""The number of rounds. In each, both halves write their own key and one key that they share."""
 PATIENCE = 120
 
 Half = list[NodeProcess]
@@ -57,7 +57,7 @@ def _behind_proxies() -> Iterator[tuple[Cluster, Network]]:
 
 
 def _write(both: tuple[Half, Half], ledger: Ledger) -> None:
-    """Write at the nodes of each half in turn, evenly spaced over the whole partition."""
+    """Write to the nodes of each half in turn, at even intervals throughout the partition."""
     began = time.monotonic()
     for number in range(ROUNDS):
         for half in both:

@@ -1,4 +1,4 @@
-"""What the hashes of a million dropped tombstones add to a node."""
+"""Measures the memory and startup time that the hashes of a million deleted keys add."""
 
 import os
 import sqlite3
@@ -19,7 +19,7 @@ STARTS = 3
 
 
 def hashes() -> Values:
-    """Restart one node without hashes, and then with them."""
+    """Restart a node before and after adding the hashes, and return the differences."""
     with single() as node:
         before = _restarts(node)
         blocks = (os.urandom(BLOCK * RECORD_BYTES) for _ in range(HASHES // BLOCK))

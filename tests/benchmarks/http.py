@@ -1,4 +1,4 @@
-"""A minimal HTTP client, whose own cost must not affect the measurements."""
+"""A minimal HTTP client, which uses too little CPU time to affect the measurements."""
 
 import asyncio
 from typing import NamedTuple, Self
@@ -7,7 +7,7 @@ import msgspec
 
 
 class Response(NamedTuple):
-    """The parts of an answer that benchmarks need."""
+    """The status code and body of an HTTP response."""
 
     status: int
     body: bytes
@@ -40,7 +40,7 @@ class Connection:
         return cls(*await asyncio.open_connection("127.0.0.1", port))
 
     async def ask(self, request: bytes) -> Response:
-        """Send one request and read the answer, which must state its length."""
+        """Send one request and read the response, which must have a `Content-Length` header."""
         self._writer.write(request)
         head = await self._reader.readuntil(b"\r\n\r\n")
         length = int(head.lower().split(b"content-length:", 1)[1].split(b"\r\n", 1)[0])

@@ -1,4 +1,4 @@
-"""A million keys: listings beside those of a small state, a start, and a node that joins."""
+"""Measures a node with a million keys: restarting it, listing keys and adding a second node."""
 
 import resource
 import tempfile
@@ -22,10 +22,10 @@ from tests.support.waiting import eventually
 KEYS = 1_000_000
 FEW = 10_000
 VALUE = "x" * 198
-"""200 bytes as JSON."""
+"""A value that is 200 bytes long when it is encoded as JSON."""
 ROUNDS = 25
 BLOCK = 512
-"""Bytes of the blocks that getrusage(2) counts."""
+"""The size in bytes of the blocks that getrusage(2) counts."""
 
 
 def large(keys: int = KEYS) -> Values:
@@ -58,7 +58,7 @@ def _fill(node: NodeProcess, keys: int) -> None:
 
 
 def _listings(nodes: dict[str, tuple[NodeProcess, int]]) -> Values:
-    """List at the nodes in turn, so that all meet the same state of the machine."""
+    """Time the listings, alternating between the nodes so that machine load affects all equally."""
     times: dict[str, list[float]] = defaultdict(list)
     for _ in range(ROUNDS):
         for size, (node, keys) in nodes.items():
@@ -68,7 +68,7 @@ def _listings(nodes: dict[str, tuple[NodeProcess, int]]) -> Values:
 
 
 def _list_last(node: NodeProcess, keys: int) -> Iterator[tuple[str, float]]:
-    """Time each kind of listing at the end of the keys, just after a new key was written."""
+    """Time each way of listing the last keys, immediately after writing a new key."""
     ten = _key(keys - 10)[:-1]
 
     def prefix() -> None:
@@ -100,7 +100,8 @@ def _join(newcomer: NodeProcess, full: NodeProcess) -> Values:
         eventually(lambda: key_count(newcomer) == keys, within=PATIENCE)
         seconds = time.perf_counter() - began
         settle(newcomer)
-        # The system adds all that a child wrote to this count when the child has ended.
+        # Linux adds all of a child's disk writes to this counter when the child exits, so read the
+        # counter before and after stopping the node.
         before = resource.getrusage(resource.RUSAGE_CHILDREN).ru_oublock
         newcomer.stop(PATIENCE)
         blocks = resource.getrusage(resource.RUSAGE_CHILDREN).ru_oublock - before

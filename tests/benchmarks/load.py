@@ -1,4 +1,4 @@
-"""Load for a node: requests on many connections, and frames that are encoded in advance."""
+"""Generates load for a node: concurrent HTTP requests, and pre-encoded WebSocket frames."""
 
 import asyncio
 import base64
@@ -20,14 +20,14 @@ _encode = msgspec.json.Encoder().encode
 
 
 class Requests(NamedTuple):
-    """The results of a load of requests."""
+    """The rate and the total number of requests that were answered."""
 
     per_second: float
     answered: int
 
 
 def percentile(values: Sequence[float], part: float) -> float:
-    """The value below which this part of the values lies (nearest rank)."""
+    """Return a percentile by the nearest-rank method. `part` is a fraction, such as 0.99."""
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, int(part * len(ordered)))]
 
@@ -40,9 +40,9 @@ async def requests(
     connections: int,
     seconds: float,
 ) -> Requests:
-    """Send `make(0)`, `make(1)` … on so many connections, each one request at a time.
+    """Send the requests `make(0)`, `make(1)` and so on, for `seconds` seconds.
 
-    The connections are distributed evenly over the ports.
+    The connections are distributed evenly over the ports. Each sends one request at a time.
     """
     numbers = count()
     began = time.perf_counter()
@@ -77,7 +77,10 @@ def flood(port: int, streams: Sequence[bytes]) -> None:
 
 
 def masked(messages: Iterable[bytes]) -> bytes:
-    """WebSocket text frames of a client, with a mask of zeros, which needs no computation."""
+    """Encode messages as a client's WebSocket text frames.
+
+    Clients must mask their frames. A mask of zeros leaves the payload unchanged, which saves time.
+    """
     return b"".join(_header(len(message)) + message for message in messages)
 
 

@@ -1,4 +1,4 @@
-"""The description of the machine, without which benchmark figures mean nothing."""
+"""Describes the machine that runs the benchmarks, so that readers can interpret the results."""
 
 import os
 import platform
@@ -13,7 +13,7 @@ def describe() -> str:
 
 
 def identify() -> str:
-    """Processor, cores, memory, system and Python, which are the same in each run."""
+    """Describe the properties that don't change between runs: the hardware, Linux and Python."""
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1e9
     return (
         f"{_processor()}, {os.cpu_count()} cores, {memory:.0f} GB; Linux {platform.release()};"

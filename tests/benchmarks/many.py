@@ -57,22 +57,22 @@ SIZES = (
     Size(50, at_once=50, skipped={"p99", "false_idle"}),
     # If 100 nodes start together, they overload two cores and suspect each other for minutes.
     Size(100, at_once=10, skipped={"p99", "false_idle"}),
-    # Two cores can run 220 nodes, but only while their shared host is quiet. Consecutive writes
-    # already overload them with 100 nodes.
+    # Two cores can run 220 nodes, but only while other virtual machines on the host are quiet. Skip
+    # the consecutive writes, which overload two cores even with 100 nodes.
     Size(150, at_once=3, skipped={"p99", "row", "cpu"}, keyed=True, warm=True),
 )
 
 
 class Watchers:
-    """An event stream at each node, and when each event came."""
+    """Reads the event stream of each node, and records when each event arrives."""
 
     def __init__(self) -> None:
         self.heard: dict[tuple[str, str], dict[int, float]] = {}
-        """By the kind of the event and its key or member: the time at each port."""
+        """For each event type and its key or member ID, the arrival time at each node's port."""
         self.stopped: set[str] = set()
         """The IDs of the nodes that the benchmark has stopped, frozen or killed."""
         self.lost = 0
-        """How often a watcher was told that any other node was lost."""
+        """The number of times that a node was reported as lost although it wasn't in `stopped`."""
         self._news = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -82,7 +82,7 @@ class Watchers:
         await asyncio.wait_for(begun.wait(), PATIENCE)
 
     async def _read(self, port: int, begun: asyncio.Event) -> None:
-        # The stream ends when its node does.
+        # Reading fails with one of these errors when the benchmark stops the node.
         with suppress(AssertionError, ValueError, OSError, EOFError):
             async with following(port, "/gossip/events") as stream:
                 begun.set()
@@ -96,11 +96,11 @@ class Watchers:
                     self._news.set()
 
     def count(self, kind: str) -> int:
-        """How many pairs of a watcher and a subject have had this kind of event."""
+        """Count the events of this type, once for each watcher and each key or member."""
         return sum(len(at) for (each, _), at in self.heard.items() if each == kind)
 
     async def all_heard(self, kind: str, subject: str, nodes: Collection[NodeProcess]) -> float:
-        """Wait until the event has come at all these nodes; return the time of the last."""
+        """Wait until all these nodes have reported the event, and return the last arrival time."""
         times = self.heard.setdefault((kind, subject), {})
         async with asyncio.timeout(PATIENCE):
             while len(times) < len(nodes) or any(node.port not in times for node in nodes):
@@ -125,9 +125,10 @@ def started(
     warm: bool = False,
     rest: float = REST,
 ) -> Iterator[tuple[Cluster, float]]:
-    """Yield nodes that have started through one seed and rested, and the seconds of their start.
+    """Start a cluster through one bootstrap peer, and let it rest for `rest` seconds.
 
-    `warm`: fork them from a process that has done the imports, which are most of a start.
+    Yields the cluster and the seconds that it took to start. With `warm`, the nodes are forked from
+    a process that has already imported the code, which saves most of their startup time.
     """
     with tempfile.TemporaryDirectory() as directory:
         settings = with_key(Path(directory)) if keyed else {}
@@ -220,7 +221,7 @@ async def _fail(
 
     The node is restarted afterwards, so that the cluster keeps its size.
     """
-    # Without a pause, each failure would begin at the same point of the probes' period.
+    # Vary the pause, so that failures begin at different points of the probe interval.
     await asyncio.sleep(3 + random.random())
     victim_id, others = victim.client.node_id(), [node for node in nodes if node is not victim]
     watchers.stopped.add(victim_id)
@@ -237,14 +238,18 @@ async def _fail(
 
 
 async def crash(watchers: Watchers, nodes: list[NodeProcess], count: int) -> Cost:
-    """Kill and remove so many nodes at once; measure until all watchers suspect them all."""
+    """Kill `count` nodes together, and measure until all other nodes suspect all of them.
+
+    The killed nodes are removed from `nodes`.
+    """
     ids = [each.client.node_id() for each in nodes[-count:]]
     watchers.stopped.update(ids)
     for each in ids:
         watchers.heard.pop(("peer_suspected", each), None)
     victims = [nodes.pop() for _ in ids]
     before, began = sum(map(cpu, nodes)), time.perf_counter()
-    # `kill` waits for the end of its process, which takes long on full cores.
+    # Send the signals directly. `NodeProcess.kill` waits for each process to exit, which is slow
+    # when the cores are busy.
     for each in victims:
         os.kill(each.pid, signal.SIGKILL)
     heard = [await watchers.all_heard("peer_suspected", each, nodes) for each in ids]

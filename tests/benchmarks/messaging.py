@@ -1,6 +1,6 @@
-"""Messages among five nodes: one beside a write, a query to all, and a burst.
+"""Measures messages, writes, queries and bursts of messages in a five-node cluster.
 
-Each time runs from the request until the last of five event streams has the news.
+Each is timed from sending the request until all five clients have received it or replied.
 """
 
 import asyncio
@@ -19,15 +19,18 @@ from tests.benchmarks.streams import Stream, following, opened, posting
 
 ROUNDS = 50
 PAUSE = 0.1
-"""Seconds before each request. Nodes store the write of another one later, which must not fall into
-the next measurement."""
+"""Seconds to wait before each request.
+
+A node stores a replicated write after a short delay, and that work must not overlap with the next
+measurement.
+"""
 BURST = 10_000
 BURSTS = 3
 MESSAGES = "/gossip/messages"
 
 
 def messaging() -> Values:
-    """Take turns with the three kinds, so that all meet the same load of the machine."""
+    """Alternate writes, messages and queries, so that machine load affects them equally."""
     with nodes.cluster(5) as cluster:
         ports = [node.port for node in cluster]
         write, message, query = asyncio.run(_medians(ports))

@@ -1,6 +1,6 @@
-"""Keys between three of our nodes and three doubles of legacy nodes, with default settings.
+"""Measures replication between three gossipnode nodes and three fake legacy nodes.
 
-The doubles are those of `tests.interop`, and run in this process.
+All have their default settings. The fakes come from `tests.interop`, and run in this process.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ ROUNDS = 3
 
 
 def mixed() -> Values:
-    """Write at one of our nodes, then at one double."""
+    """Time writes from a gossipnode node to the fakes, and then from a fake to the real nodes."""
     with cluster(3) as ours:
         return asyncio.run(_with_doubles(ours))
 
@@ -58,7 +58,7 @@ async def _from_double(double: Double, ours: Cluster, turn: int) -> float:
     began = time.perf_counter()
     async with asyncio.timeout(PATIENCE):
         for node in ours:
-            # In a thread, because the doubles need this loop.
+            # Make the blocking request in a thread, because the fakes run on this event loop.
             while await asyncio.to_thread(key_count, node) < wanted:
                 await asyncio.sleep(0.05)
     return time.perf_counter() - began

@@ -1,4 +1,4 @@
-"""Nodes with default settings for one run of a benchmark."""
+"""Starts and observes nodes that have the default settings, for use in benchmarks."""
 
 import ctypes
 import os
@@ -19,8 +19,11 @@ TICK = 0.002
 PATIENCE = 300
 """Seconds after which a case gives up waiting."""
 REST = LATE_FOR + 5
-"""Seconds to wait after many nodes have started. Their start overloads the cores, and a node that
-was late is more patient with its peers."""
+"""Seconds to wait after starting many nodes.
+
+Starting them overloads the cores. A node whose timers ran late waits longer before it suspects a
+peer, which would distort the failure detection times.
+"""
 
 _LIBC = ctypes.CDLL(None)
 
@@ -36,7 +39,7 @@ class Process(Protocol):
 def cluster(
     size: int, launch: Launch = Launch.RUNGOSSIP, checkout: Path | None = None
 ) -> Iterator[Cluster]:
-    """Run so many linked nodes, of this checkout or of another."""
+    """Run a cluster of `size` connected nodes, using the code in `checkout` if one is given."""
     with tempfile.TemporaryDirectory() as directory:
         nodes = Cluster(Path(directory), size, launch=launch)
         for node in nodes:
@@ -61,13 +64,13 @@ def start(node: NodeProcess, pause: float = TICK) -> float:
 
 
 def settle(node: NodeProcess, idle: float = 0.5) -> None:
-    """Wait until the node uses next to no CPU time for a while."""
+    """Wait until the node uses almost no CPU time during `idle` seconds."""
     used = -1.0
 
     def rests() -> bool:
         nonlocal used
         before, used = used, node.cpu_seconds()
-        # An idle node probes its peers, which can take one step of this clock.
+        # Allow one 10 ms tick of the CPU clock, because an idle node still probes its peers.
         return used - before < 0.015
 
     eventually(rests, within=PATIENCE, pause=idle)
@@ -80,7 +83,10 @@ def key_count(node: NodeProcess) -> int:
 
 
 def cpu(node: Process) -> float:
-    """CPU time of the node, with threads that have ended; more exact than `cpu_seconds`."""
+    """Return the CPU time that a process has used, including threads that have exited.
+
+    This is more precise than `NodeProcess.cpu_seconds`, which counts in steps of 10 ms.
+    """
     clock = ctypes.c_int()
     if error := _LIBC.clock_getcpuclockid(node.pid, ctypes.byref(clock)):
         raise OSError(error, os.strerror(error))

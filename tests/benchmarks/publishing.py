@@ -1,8 +1,8 @@
-"""What publishing costs while no consumer listens: `python -m tests.benchmarks.publishing`.
+"""Measures the cost of publishing changes to the channel layer when no consumer is listening.
 
-Nodes that publish, as by default, run beside nodes that do not, or beside those of another
-checkout, and get their loads in turn. The figures are medians of the CPU time of all
-processes of a node, Redis included.
+Run it with `python -m tests.benchmarks.publishing`. Nodes that publish, which is the default, take
+turns under load with nodes that don't, or with the nodes of another checkout. The figures are
+medians of the CPU time of all of a node's processes, including Redis.
 """
 
 import argparse
@@ -25,11 +25,11 @@ from tests.support.scaled import ScaledNode
 
 SINGLE_WRITES = 20
 APART = 0.04
-"""Seconds between single writes, so that each gets a message of its own."""
+"""Seconds between single writes, so that each write is published in a separate message."""
 
 
 def under_load(node: NodeProcess | ScaledNode) -> dict[str, float]:
-    """One round of loads: microseconds for each write or frame."""
+    """Run each workload once, and return the CPU time per write or frame in microseconds."""
     scaled = isinstance(node, ScaledNode)
     web, engine = (node.web[0], node.workers[0]) if scaled else (node, node)
 
@@ -70,7 +70,7 @@ def under_load(node: NodeProcess | ScaledNode) -> dict[str, float]:
 
 
 def main() -> None:
-    """Measure, and print one line for each layer and load."""
+    """Run the benchmark, and print one line for each channel layer and workload."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.publishing")
     parser.add_argument("checkout", nargs="?", type=Path)
     parser.add_argument("--rounds", type=int, default=9)
@@ -93,7 +93,7 @@ def main() -> None:
                     figures[name][figure].append(value)
     for layer in ("in memory", "Redis"):
         for load, before in figures[f"{layer}, without"].items():
-            # Round by round, because the speed of a machine drifts.
+            # Compare results from the same round, because a machine's speed changes over time.
             pairs = zip(figures[f"{layer}, with"][load], before, strict=True)
             more = median(ours / theirs for ours, theirs in pairs) - 1
             print(f"{layer}, {load}: {median(before):.0f} µs, with publishing {more:+.0%}")

@@ -1,4 +1,4 @@
-"""A record of finished cases, with which a failed or interrupted run goes on."""
+"""Saves the results of finished cases, so that a failed or interrupted run can resume."""
 
 from pathlib import Path
 
@@ -21,12 +21,15 @@ class Run(msgspec.Struct, frozen=True):
 
 
 def measured_revision() -> str:
-    """The revision of the product. Mending one case leaves the results of the others valid."""
+    """Return the Git revision of the code that is being measured.
+
+    Changes to the benchmarks don't count, so fixing one case keeps the other cases' results valid.
+    """
     return revision("gossip", "gossipnode", "requirements.txt")
 
 
 class Record:
-    """A file of results. Only those of this revision, machine and installation count."""
+    """A file of results. Results from another revision, machine or interpreter are ignored."""
 
     def __init__(self, file: Path) -> None:
         self._file = file

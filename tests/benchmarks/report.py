@@ -75,7 +75,10 @@ def _table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 
 def surroundings(manual: Path) -> tuple[str, str]:
-    """The text before and after the figures. Raises `ValueError` if a mark is missing."""
+    """Return the page's text before and after the generated part.
+
+    Raises `ValueError` if the `BEGIN` or `END` marker is missing.
+    """
     before, _, rest = manual.read_text().partition(BEGIN)
     _, end, after = rest.partition(END)
     if not end:

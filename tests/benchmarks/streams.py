@@ -1,4 +1,4 @@
-"""Server-sent events of real nodes, on plain sockets that cost their client next to nothing."""
+"""Reads server-sent events from nodes, using plain sockets to keep the client's CPU time low."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -10,7 +10,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 def posting(path: str, body: object) -> bytes:
-    """The bytes of a `POST`."""
+    """Return the bytes of a `POST` request that has a JSON body."""
     text = _encode(body)
     head = (
         f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
@@ -20,7 +20,7 @@ def posting(path: str, body: object) -> bytes:
 
 
 class Stream:
-    """The body of an answer in chunks."""
+    """Parses server-sent events from a chunked HTTP response."""
 
     def __init__(self, reader: asyncio.StreamReader) -> None:
         self._reader = reader
@@ -40,7 +40,7 @@ class Stream:
 
 @asynccontextmanager
 async def opened(port: int, request: bytes) -> AsyncIterator[Stream]:
-    """Send a request on a new connection, and wait for the head of its answer."""
+    """Send a request on a new connection, read the response headers, and yield the stream."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=1_048_576)
     try:
         writer.write(request)
@@ -53,7 +53,7 @@ async def opened(port: int, request: bytes) -> AsyncIterator[Stream]:
 
 @asynccontextmanager
 async def following(port: int, path: str) -> AsyncIterator[Stream]:
-    """Open the stream at this path, and wait for its `hello`."""
+    """Open the event stream at this path, and wait for its initial `hello` event."""
     async with opened(port, f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()) as stream:
         [(kind, _)] = await stream.events()
         assert kind == b"hello"

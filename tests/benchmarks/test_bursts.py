@@ -1,4 +1,4 @@
-"""Floods of messages on real nodes slow their sender, and harm nobody."""
+"""A flood of messages slows down its sender, without losing messages or closing connections."""
 
 import asyncio
 from collections.abc import Iterator
@@ -17,10 +17,12 @@ MEMORY = 64 * 1_048_576
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    # A busy machine may need seconds to fill the buffers in front of a paused node.
+    # Probe less often, so that the paused node isn't suspected. A busy machine may need several
+    # seconds to fill the socket buffers that lead to that node.
     settings = {"GOSSIP_PROBE_INTERVAL": "4000"}
     cluster = Cluster(tmp_path_factory.mktemp("flood"), 2, settings=settings)
-    # If both dialed, a duplicate link might close during a test.
+    # Let only one node connect to the other. Otherwise, a duplicate connection might be closed
+    # during a test, which would count as a failure.
     del cluster.nodes[1].settings["GOSSIP_BOOTSTRAP_PEERS"]
     with cluster:
         yield cluster
@@ -32,7 +34,7 @@ def troubles(cluster: Cluster) -> list[tuple[int, int, int]]:
 
 
 @pytest.mark.parametrize(("count", "size"), [(20_000, 1_000), (200, 100_000)])
-def test_a_flood_waits_for_a_paused_receiver_and_arrives_whole(
+def test_message_flood_blocks_while_receiver_is_paused_and_loses_nothing(
     cluster: Cluster, count: int, size: int
 ) -> None:
     sender, receiver = cluster

@@ -1,6 +1,6 @@
-"""Three nodes as a key-value store: reads, writes, watchers, batches, a restart and a join.
+"""Measures three nodes as a key-value store: reads, writes, watchers, restarts and joins.
 
-Each load is a function of its own, so that `compare` can give it to several clusters in turn.
+Each workload is a separate function, so that `compare` can run it on several clusters in turn.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ from tests.support.waiting import eventually
 
 KEYS = 200_000
 VALUE = "x" * 98
-"""100 bytes as JSON."""
+"""A value that is 100 bytes long when it is encoded as JSON."""
 SINGLE_KEYS = 300
 WATCHERS = 1_000
 CHANGES = 10
@@ -34,17 +34,17 @@ ROUNDS = 3
 
 _FIRST_KEY = "batch/0"
 _POLL = 0.05
-"""Seconds between two questions to a busy node, each of which takes its time."""
+"""Seconds between polls of a busy node. Polling more often would slow the node down."""
 _PAUSE = 0.05
-"""Seconds between two changes, so that each reaches the watchers alone."""
+"""Seconds between two changes, so that the watchers receive each change separately."""
 
 
 class Cost(NamedTuple):
-    """Seconds for one operation."""
+    """The elapsed time and the CPU time of one operation, in seconds."""
 
     elapsed: float
     processor: float
-    """Of all processes under test together, without the client that loads them."""
+    """The total CPU time of the measured processes, excluding the client that generates load."""
 
 
 def three_nodes(keys: int = KEYS) -> Values:
@@ -65,7 +65,7 @@ def three_nodes(keys: int = KEYS) -> Values:
 
 
 def batches(nodes: Cluster, numbers: range) -> Cost:
-    """Write the keys with these numbers, and wait until all nodes have them. The cost of a key."""
+    """Write the numbered keys, wait until all nodes have them, and return the cost per key."""
     wanted = key_count(nodes.nodes[0]) + len(numbers)
     with _client(nodes) as client, _processor_time(nodes) as used:
         began = time.perf_counter()
@@ -78,7 +78,7 @@ def batches(nodes: Cluster, numbers: range) -> Cost:
 
 
 def memory(nodes: Cluster) -> float:
-    """Resident bytes of the median node."""
+    """Return the median resident memory of the nodes, in bytes."""
     return median(node.resident() for node in nodes)
 
 
@@ -130,17 +130,17 @@ def single_writes(nodes: Cluster) -> Cost:
 
 
 def watchers(nodes: Cluster) -> Cost:
-    """Change a key that many streams watch. The cost of a change."""
+    """Change a key that many clients are watching, and return the cost per change."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     cost = asyncio.run(_changes(nodes))
-    # The node must have closed these streams before it takes the next thousand.
+    # Wait until the node has closed these streams, before the next run opens another thousand.
     settle(nodes.nodes[0], 0.2)
     return cost
 
 
 def command(nodes: Cluster, checkout: Path = ROOT) -> Cost:
-    """Run `gossipnode get` of this checkout."""
+    """Time the `gossipnode get` command, using the code in `checkout`."""
     line = [NodeProcess.python, "-m", "gossipnode", "get", _FIRST_KEY, "--url", _url(nodes)]
     used, began = _children_seconds(), time.perf_counter()
     printed = subprocess.check_output(line, cwd=checkout, env=clean_environment(), text=True)
@@ -177,7 +177,10 @@ def _requests(nodes: Cluster, make: Callable[[int], bytes], status: int) -> Cost
 
 @contextmanager
 def _processor_time(nodes: Cluster) -> Iterator[list[float]]:
-    """Yield a list that gets the seconds of each node, with the work that it does afterwards."""
+    """Yield a list that is filled with each node's CPU time when the block exits.
+
+    The time includes any work that the nodes still do afterwards, until they are idle.
+    """
     before, used = [cpu(node) for node in nodes], list[float]()
     yield used
     for node in nodes:

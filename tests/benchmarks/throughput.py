@@ -1,4 +1,4 @@
-"""Reads and writes a second of one node, under its own server and under Daphne."""
+"""Measures one node's reads and writes per second, under `rungossip` and under Daphne."""
 
 import asyncio
 from collections import defaultdict
@@ -28,7 +28,7 @@ _EDIT = {
 
 
 def throughput() -> Values:
-    """Load the servers in turn, so that all meet the same state of the machine."""
+    """Alternate between the servers, so that other load on the machine affects them equally."""
     rates: dict[str, list[float]] = defaultdict(list)
     loads = ("reads", lambda _: _READ, 200), ("writes", write, 201)
     with (

@@ -1,4 +1,7 @@
-"""`GossipCache` beside Django's Redis cache, in a process of gunicorn beside `rungossip`."""
+"""Compares `GossipCache` with Django's Redis cache in a Gunicorn worker.
+
+The node runs in a separate `rungossip` process.
+"""
 
 import statistics
 import sys
@@ -18,7 +21,7 @@ CALLS = 2_000
 
 
 class _Gunicorn(Site):
-    """One synchronous worker. The node's own routes are of no use here."""
+    """Runs the site in one synchronous Gunicorn worker. The node's own routes aren't used."""
 
     def command(self) -> list[str]:
         options = ["-b", f"127.0.0.1:{self.port}", "--no-control-socket", "--timeout", "120"]
@@ -33,7 +36,7 @@ class _Gunicorn(Site):
         eventually(serves, within=within)
 
     def kill(self) -> None:
-        """Stop in order, since a killed master would leave its worker."""
+        """Stop Gunicorn gracefully, because killing the master would leave its worker running."""
         self.stop(30)
 
 
@@ -43,7 +46,7 @@ class _Node(Site):
 
 
 def wsgi_reads() -> Values:
-    """The time of a hit and of a miss; the two caches take turns."""
+    """Time cache hits and misses, alternating between the two backends."""
     with valkey() as redis, tempfile.TemporaryDirectory() as directory:
         ours, theirs = free_ports(2)
         data_dir = Path(directory, "node")

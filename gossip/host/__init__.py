@@ -1,4 +1,6 @@
-"""Runs a node in a process, under any server. Begin with `runner`.
+"""Starts and stops a node inside a process, under any server or management command.
+
+Start with `runner`, which describes the steps of startup and shutdown.
 
 | module | content |
 |---|---|
@@ -6,12 +8,12 @@
 | `builder` | builds the engine from the core, the store and the transport |
 | `preparation` | migrates the tables and checks the databases before the engine is built |
 | `election` | elects the process that runs the engine |
-| `same_node` | decides whether the winner of the election belongs to our node |
-| `connect` | connects all other processes to that one, through `gossip.rpc` |
+| `same_node` | checks that the elected process belongs to the same node as this process |
+| `connect` | connects the other processes to the elected process, through `gossip.rpc` |
 | `redis` | everything that only a node with Redis needs |
 | `application` | the ASGI application of a standalone node |
 | `embedded`, `wsgi` | `gossip.embed` for the ASGI or WSGI application of a host project |
-| `development` | the node that a write starts on a laptop |
+| `development` | starts a node automatically at the first write during development |
 | `django_project` | adds the node's settings and database to a Django project |
 | `site_settings` | builds the settings of a site's node |
 | `checkout` | finds mistakes in the settings of the standalone project |

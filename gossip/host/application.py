@@ -1,4 +1,4 @@
-"""A standalone node as an ASGI application: its requests, its links and its lifespan."""
+"""The ASGI application of a standalone node, which handles HTTP, WebSockets and the lifespan."""
 
 import asyncio
 import dataclasses
@@ -32,23 +32,24 @@ _log = get_logger()
 
 
 class NodeApplication:
-    """The node for any ASGI server.
+    """The ASGI application that runs a standalone node under any ASGI server.
 
-    A server without lifespan that does not start the node itself serves the node that another
-    process runs. If there is none, requests get 503 and an explanation.
+    If the server neither supports the ASGI lifespan nor starts the node in another way, requests
+    use the node that another process runs. If no process runs the node, requests fail with 503 and
+    an explanation.
     """
 
     def __init__(self, http: Application, websocket: Application | None = None) -> None:
-        """`websocket` gets the WebSockets that are not links of peers."""
+        """Wrap the applications. `websocket` handles the WebSockets that aren't from peers."""
         self._http = http
         self._websocket = websocket_application(websocket, standalone=True)
         self._starting: asyncio.Event | None = None
         self._listener = process.Listener()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Serve one connection, or the lifespan."""
+        """Handle one HTTP request, one WebSocket, or the lifespan events."""
         if self._starting is not None:
-            # Daphne listens before the node has started.
+            # Daphne accepts connections before the node has started, so make requests wait.
             await self._starting.wait()
         scope = _with_path(scope)
         if scope["type"] == "lifespan":
@@ -73,17 +74,19 @@ class NodeApplication:
             await runner.started.wait()
             self._starting = None
             node = settings.GOSSIP
-            # On a Unix socket or another endpoint, only the operator knows the URL.
+            # If Daphne listens on a Unix socket or a custom endpoint, we can't derive the URL from
+            # the address, so log the configured public URL.
             is_tcp = bool(launch().address)
             url = f"http://{in_header(node.host)}:{node.port}" if is_tcp else node.public_url
             _log.info("listening", url=url, data_dir=str(node.data_dir))
 
-        # The reactor ends first if Daphne cannot listen.
+        # Stop the node if Twisted's reactor stops first, which happens if Daphne can't listen.
         ended = asyncio.create_task(ending.wait())
         ended.add_done_callback(lambda _: runner.stop())
         admitting = asyncio.create_task(admit_requests())
         try:
-            # This takes the signals from Twisted, so that the node leaves before sockets close.
+            # `run_command` replaces Twisted's signal handlers, so that the node can leave the
+            # cluster before Daphne closes the sockets.
             return await run_command(runner)
         finally:
             await cancel(ended, admitting)
@@ -108,7 +111,8 @@ async def _lifespan(receive: Receive, send: Send, listener: process.Listener) ->
     await asyncio.wait((running, starting), return_when=asyncio.FIRST_COMPLETED)
     if not runner.started.is_set():
         starting.cancel()
-        # Also after a bug: without this message, a server might go on without the node.
+        # Report every failure, including unexpected exceptions. Without this message, the server
+        # might keep running without a node.
         await send({"type": "lifespan.startup.failed", "message": _failure(running)})
         return
     await send({"type": "lifespan.startup.complete"})
@@ -122,16 +126,18 @@ async def _stop_before_the_server(
     shutdown: asyncio.Future[Message],
     listener: process.Listener,
 ) -> None:
-    """Stop the node at a signal, and then the server. Return at `lifespan.shutdown`.
+    """On a stop signal, stop the node first and then the server. Return at `lifespan.shutdown`.
 
-    Servers close every connection before the lifespan ends, so no peer would get our `leave`.
+    Servers close every connection before they send `lifespan.shutdown`. If the node stopped only
+    then, its peers wouldn't receive its `leave` message.
     """
     caught = signal.SIGTERM
 
     def stop(number: signal.Signals) -> None:
         nonlocal caught
         caught = number
-        # gunicorn sees the signal too and closes its socket, but the links must carry `leave`.
+        # Stop watching the listening socket. gunicorn also sees the signal and closes that socket,
+        # but the connections to peers must stay open until the node has sent `leave`.
         recycling.cancel()
         runner.stop(drain=True)
 
@@ -149,7 +155,7 @@ async def _stop_before_the_server(
 
 
 def _failure(running: asyncio.Task[None]) -> str:
-    """Return the line for the operator about a runner that has ended; empty if it was stopped."""
+    """Return the error message for a finished runner task, or "" if it stopped normally."""
     if (error := running.exception()) is None:
         return ""
     if not isinstance(error, GossipError):
@@ -158,9 +164,10 @@ def _failure(running: asyncio.Task[None]) -> str:
 
 
 def _with_path(scope: Scope) -> Scope:
-    """Take path and host from an absolute-form request target, as clients send it to a proxy.
+    """If the request target is a full URL, split it into the path and the `Host` header.
 
-    Every server must understand it (RFC 9112, 3.2.2); stock servers leave that to applications.
+    Clients normally send this absolute form only to proxies. Every server must accept it (RFC 9112,
+    section 3.2.2), but ASGI servers leave that to the application.
     """
     scheme, is_url, rest = scope.get("path", "").partition("://")
     if not is_url or scheme.lower() not in {"http", "https", "ws", "wss"}:

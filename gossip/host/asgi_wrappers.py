@@ -10,9 +10,9 @@ from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 
 class Lazy:
-    """An application that is loaded at its first request. `load` runs in a thread, once.
+    """An ASGI application that is loaded on its first request, by calling `load` in a thread.
 
-    If it raises, all requests that wait for it fail, and the next one tries again.
+    If `load` raises an exception, all waiting requests fail, and the next request tries again.
     """
 
     def __init__(self, load: Callable[[], Application]) -> None:
@@ -23,7 +23,7 @@ class Lazy:
         """Serve one request."""
         if self._loading is None or _failed(self._loading):
             self._loading = asyncio.create_task(asyncio.to_thread(self._load))
-        # Shielded, because other requests wait for the same task.
+        # Shield the task from cancellation, because other requests may be waiting for it too.
         application = await asyncio.shield(self._loading)
         await application(scope, receive, send)
 
@@ -33,9 +33,10 @@ def _failed(loading: asyncio.Task[Application]) -> bool:
 
 
 def is_refused_as_remote(scope: Scope) -> bool:
-    """Whether `GOSSIP_HTTP_ACCESS=local` applies, and the request comes from another machine.
+    """Return True if `GOSSIP_HTTP_ACCESS=local` applies and the request is from another machine.
 
-    Pass such a request to the API, which serves the health probes and refuses all else.
+    The caller should pass such a request to the API, which serves the health probes and rejects
+    everything else.
     """
     if not settings.GOSSIP.local_http:
         return False

@@ -1,4 +1,7 @@
-"""Builds the engine: the only module that knows the core, the store and the transport at once."""
+"""Builds the engine by connecting the protocol core, the database and the network transport.
+
+No other module depends on all three.
+"""
 
 import os
 import threading
@@ -35,17 +38,20 @@ from gossip.transport.tls import PeerTls
 from gossip.utils.log import get_logger
 
 TAKEOVER_TIMEOUT: Final = 60.0
-"""Seconds that a worker waits at a takeover for a database that another worker has locked."""
+"""Seconds that a worker waits during a takeover if another worker has locked the database."""
 _RETRY_INTERVAL: Final = 0.25
 
 _log = get_logger()
 
 
 class EngineBuilder:
-    """Builds the engine of these settings. Both steps block, and raise `ConfigurationError`."""
+    """Builds the engine from the node's settings.
+
+    The constructor and `build` both block, and can raise `ConfigurationError`.
+    """
 
     def __init__(self, settings: NodeSettings) -> None:
-        """Read the files that the settings name. Any process may do this."""
+        """Read the admission and TLS files. This doesn't require winning the election."""
         self._settings = settings
         self._files = AdmissionFiles(settings)
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
@@ -60,7 +66,7 @@ class EngineBuilder:
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
         if fixed := "; ".join(fixed_limits(settings)):
             _log.info("fixed_limits", detail=fixed)
-        # The files may have changed while this process stood by.
+        # Reload the admission files, which may have changed while this process was a standby.
         files.latest()
         for warning in startup_warnings(settings, identity, files.rules):
             _log.warning("admission", detail=warning)
@@ -74,7 +80,8 @@ class EngineBuilder:
         resolver = Resolver(allow=settings.dial_allow, deny=settings.dial_deny)
         components = EngineComponents(
             config=config,
-            # Secure randomness, because the challenges for peers must be new and unpredictable.
+            # Use secure random numbers, because authentication challenges must be unique and
+            # unpredictable.
             node=Node(config, SystemRandom()),
             load=database.load,
             journal=database.journal,
@@ -91,8 +98,9 @@ class EngineBuilder:
 class DatabaseState:
     """The node's database during one start of the engine.
 
-    It takes the database over by beginning a new epoch, loads the stored data, and then creates
-    the journal that writes in that epoch.
+    This class takes the database over by beginning a new epoch, loads the stored data, and then
+    creates the journal that writes in that epoch. The *epoch* is a counter in the database that
+    increases at each start. A worker with an older epoch can no longer write.
 
     Args:
         config: The configuration of the node.
@@ -109,7 +117,7 @@ class DatabaseState:
         self._lock_timeout = lock_timeout
         self._given_up = threading.Event()
         self.epoch = after_epoch
-        """The latest known epoch. After the first step of `load`, it is that of this start."""
+        """The latest known epoch. Once `load` has begun a new epoch, this is the new one."""
 
     def load(self) -> Iterator[Restored | Loaded]:
         """Begin a new epoch, and then yield the stored data as `EngineComponents.load` describes.
@@ -126,10 +134,10 @@ class DatabaseState:
         yield Loaded(started, load_history(alias=alias))
 
     def _begin_epoch(self) -> Epoch:
-        """Take the node over, once no other process is in the middle of a transaction.
+        """Take the database over by beginning a new epoch, retrying until `lock_timeout` expires.
 
-        A process that was paused there keeps SQLite locked until it continues or is killed. We do
-        not kill it: its process id may belong to another process by now.
+        A process that was paused during a transaction keeps SQLite locked until it resumes or is
+        killed. We don't kill that process, because its process ID may have been reused by now.
         """
         deadline, wall = monotonic() + self._lock_timeout, instant().wall
         node_id, cluster = self._config.node_id, self._config.admission.cluster
@@ -149,7 +157,7 @@ class DatabaseState:
         self._given_up.set()
 
     def journal(self, committed: Committed, failed: Failed) -> DatabaseJournal:
-        """Return the journal of this start."""
+        """Return a journal that writes to the database in the epoch that `load` began."""
         return DatabaseJournal(
             committed, failed, epoch=self.epoch, alias=self._alias, node_id=self._config.node_id
         )

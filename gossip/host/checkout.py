@@ -1,4 +1,4 @@
-"""Finds the changes that an owner has made to the standalone project, and mistakes in them."""
+"""Detects added apps and configuration mistakes in a customized standalone project."""
 
 import os
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ from gossip.stores.location import SHIPPED_APPS
 
 
 def has_added_app() -> bool:
-    """Whether the owner has added an app to a standalone project."""
+    """Return True if the standalone project has an added app that may have database tables."""
     tableless = {"channels", "drf_spectacular_sidecar", "messages", "rest_framework", "staticfiles"}
     return any(app.label not in SHIPPED_APPS | tableless for app in apps.get_app_configs())
 
@@ -50,13 +50,13 @@ def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
 
 
 def _set_in_vain(settings: Any, node: NodeSettings) -> Iterator[str]:
-    """Yield a warning for each variable that a standalone project sets where no node reads it."""
+    """Yield a warning for each variable that is set too late, or set as a Django setting."""
     remedy = (
         "set it as an environment variable before `GOSSIP = load(...)` in gossipnode/settings.py"
     )
     for name in unread(os.environ, node):
         yield f"{name} was set too late for the node: {remedy}"
-    # Projects often use these names for settings of their own.
+    # Skip generic names, which projects often use for their own Django settings.
     names = NAMES - STANDALONE_ONLY - {"HOST", "PORT"}
     for name in unread({name: getattr(settings, name, None) for name in names}, node):
         yield f"{name} is a Django setting, which the node does not read: {remedy}"

@@ -1,4 +1,4 @@
-"""Connects a process to the node that another one runs.
+"""Connects this process to a node that runs in another process.
 
 A web process connects in its event loop. A program that serves nothing, such as a shell, a command
 or a WSGI process, connects in a thread when it first uses `gossip.services`. `gossip.lookup`
@@ -29,33 +29,39 @@ from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
 T = TypeVar("T")
 
 FIND_WITHIN: Final = 5.0
-"""Seconds to find the node, which another process may be taking over."""
+"""Seconds to wait for the node by default, since a takeover may be in progress."""
 
 _connections: Final[dict[int, "_Connection"]] = {}
 _connecting: Final[dict[int, threading.Lock]] = {}
-"""Both by process id: no thread survives a fork, and uWSGI forks without Python's hooks."""
+"""Both dictionaries are keyed by process ID, so that a forked child opens its own connection.
+
+Threads don't survive a fork, and uWSGI forks without calling Python's fork hooks.
+"""
 
 
 def startup_timeout(settings: NodeSettings) -> float:
-    """Return the seconds that a web process waits for the node before it takes requests.
+    """Return how many seconds a web process waits for the node before it accepts requests.
 
-    Without Redis, the lock's holder certainly exists, and may be loading a million entries. With
-    Redis, no worker may be running at all, so the wait is short.
+    Without Redis, the process that holds the lock is certainly running, and may be loading a
+    million entries. With Redis, there may be no worker at all, so the wait is short.
     """
     return 10.0 if settings.redis_url is None else 2.0
 
 
 async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNode:
-    """Return the node of these settings, whichever process runs it, now or later.
+    """Return a client for the node, which connects to whichever process runs it, now or later.
 
-    Returns after the first attempt to connect. Call `RemoteNode.close` at the end. `foreign`: it is
-    not the project's node, so the project's database has other data.
+    This returns after the first connection attempt. Call `RemoteNode.close` when you are done.
+
+    Pass `foreign=True` if the settings describe a node other than the project's own. The client
+    then doesn't read the project's database, which has different data.
     """
     alias = None if foreign else settings.database_alias
-    # A site's log avoids the name "worker", which there means a web or task queue worker.
+    # Don't use the name "worker" in a site's log, where it suggests a web or task queue worker.
     name = "node_connection" if settings.embedded else "worker"
     if django_settings.DEBUG:
-        # Log no outages: in development, nodes come and go with shells and reloads.
+        # An empty name turns off outage logging. In development, nodes start and stop all the time,
+        # along with shells and code reloads.
         name = ""
 
     async def find() -> Address | None:
@@ -74,7 +80,7 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
 
 
 async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: str) -> RemoteNode:
-    # Imported here, because other nodes need no client of Redis.
+    # Imported here, so that nodes without Redis don't need the Redis client library.
     from gossip.host.redis import announcements
     from gossip.host.redis.client import RedisUnavailable, open_redis
     from gossip.host.redis.lease import is_vacant, worker_address
@@ -85,13 +91,15 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
         nonlocal last
         try:
             found = await worker_address(redis, settings.redis_prefix)
-            # The lease of a live worker expires in a Redis that takes no writes. But a worker that
-            # has the lease is about to publish its address, and a change of address aborts calls.
+            # If Redis rejects writes, the lease expires even though the worker is alive, so try the
+            # worker's local socket. Don't do so while a worker holds the lease: that worker is
+            # about to publish its address, and switching addresses would abort calls.
             if found is None and await is_vacant(redis, settings.redis_prefix):
                 last = None
                 return local_address(settings.data_dir)
         except RedisUnavailable:
-            # No standby takes over without Redis, so the worker is where it was.
+            # No standby can take over while Redis is down, so the last known address is still
+            # valid.
             if address := last or local_address(settings.data_dir):
                 return address
             raise
@@ -103,7 +111,8 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
 
     async def find() -> Address | None:
         address = await locate()
-        # A Unix socket is in our own data directory, so its worker needs no check.
+        # Check that the worker uses our database. Skip this for a Unix socket, which is in our own
+        # data directory.
         if alias and address and not address.path:
             await check.verify(address.store)
         return address
@@ -172,13 +181,13 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
 
 
 def _identity(settings: NodeSettings) -> tuple[object, ...]:
-    """Return what decides which node these settings lead to."""
+    """Return the settings that identify a node: its data directory, Redis URL and Redis prefix."""
     redis = settings.redis_url and (settings.redis_url, settings.redis_prefix)
     return settings.data_dir.resolve(), redis
 
 
 class _Connection:
-    """A thread that is connected to the node, even to one that starts later."""
+    """A connection to the node that runs in a background thread. The node may start later."""
 
     def __init__(self, settings: NodeSettings, *, foreign: bool = False) -> None:
         if not can_have_threads():
@@ -203,12 +212,12 @@ class _Connection:
 
 
 def shared_node() -> RemoteNode:
-    """Return the project's node through a connection that has a thread of its own."""
+    """Return a client for the project's node, whose connection runs in a background thread."""
     return _shared_connection().node
 
 
 def _shared_connection() -> _Connection:
-    """Return the one connection of this process to the node."""
+    """Return this process's shared connection to the node, and create it on first use."""
     pid = os.getpid()
     with _connecting.setdefault(pid, threading.Lock()):
         if pid not in _connections:

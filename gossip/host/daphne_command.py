@@ -1,9 +1,10 @@
-"""The `daphne` command as a full node, with our subclass of its server.
+"""Runs a standalone node inside the `daphne` command, using our subclass of Daphne's server.
 
 The command parses its arguments, imports the application, and then creates its server. During the
-import we put its address into the settings, install the server of `daphne_server`, and schedule the
-node's start in Twisted's reactor. Daphne and Twisted are imported within functions: other servers
-import this module too.
+import, we copy Daphne's address into the settings, install the server from `daphne_server`, and
+schedule the node's start in Twisted's reactor.
+
+Daphne and Twisted are imported inside functions, because other servers import this module too.
 """
 
 import asyncio
@@ -16,7 +17,7 @@ from gossip.host.launch import Launch, launch
 from gossip.host.servers import server_internals
 
 SHUTDOWN_GRACE: Final = 0.2
-"""Seconds between the end of the node and that of the server."""
+"""Seconds between stopping the node and stopping Daphne, so that last responses can be sent."""
 
 
 def prepare() -> None:
@@ -33,7 +34,7 @@ def prepare() -> None:
 
 
 def install() -> None:
-    """Make the command use `GuardedServer`, or end it if the settings have changed its address.
+    """Make Daphne use `GuardedServer`. Exit if `PORT` or `HOST` now contradicts its address.
 
     Call this while the command imports the application. Never call it in a host project.
     """
@@ -50,15 +51,17 @@ def install() -> None:
 
 
 def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]]) -> None:
-    """Run a coroutine function for as long as Daphne serves.
+    """Run the coroutine function `main` for as long as Daphne is serving.
 
-    Its argument is set when the reactor is about to stop, which then waits for it. If it ends
-    first, the reactor stops. Its result is the exit code of the process.
+    `main` receives an event that is set when Twisted's reactor is about to stop. The reactor then
+    waits for `main` to return. If `main` returns first, the reactor is stopped, and the return
+    value becomes the exit code of the process.
     """
     from twisted.internet import reactor
     from twisted.internet.defer import Deferred
 
-    # Imported here, because it loads the node's servers, and every command imports this module.
+    # Imported here, because `process` loads the node's RPC server, and every management command
+    # imports this module.
     from gossip.host.process import force_exit_soon
 
     ending = asyncio.Event()
@@ -78,11 +81,12 @@ def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]
             code = task.result()
         finally:
             if not ending.is_set():
-                # Daphne cancels all applications at once; let them send their last responses.
+                # Delay the stop so that requests can send their last responses. Daphne cancels all
+                # of them as soon as it stops.
                 reactor.callLater(SHUTDOWN_GRACE, reactor.stop)
                 reactor.addSystemEventTrigger("after", "shutdown", force_exit_soon, code or 0)
 
-    # Not `callWhenRunning`, which calls before the event loop runs.
+    # Don't use `callWhenRunning`, which calls the function before the event loop is running.
     reactor.callLater(0, start)
 
 

@@ -1,7 +1,8 @@
-"""The node of a site in development, which the first write starts in a thread of its process.
+"""Starts a node in a background thread when a site in development makes its first write.
 
-It opens no port and dials nobody. It runs until the process ends, or until a server asks for the
-lock of the data directory: that server has settings of its own, and may have peers.
+This node doesn't open a port or connect to peers. It runs until the process exits, or until a
+server requests the lock on the data directory. The server takes priority because it has its own
+settings, and may have peers.
 """
 
 import asyncio
@@ -26,20 +27,23 @@ from gossip.stores.lock import DirectoryTaken, EngineLock
 from gossip.utils.log import get_logger
 
 START_WITHIN: Final = 10.0
-"""Seconds that a write waits for the node. A first start takes less than one."""
+"""Seconds that a write waits for the node to start. A first start takes less than a second."""
 _POLL: Final = 0.02
-"""Seconds between two checks whether the node serves."""
+"""Seconds between checks of whether the node has started."""
 _WATCH_EVERY: Final = 0.1
-"""Seconds between two checks whether the node is to stop."""
+"""Seconds between checks of whether the node should stop."""
 
 _log = get_logger()
 _starting: Final[dict[int, Lock]] = {}
 _threads: Final[dict[int, "_NodeThread"]] = {}
-"""Both by process id, because no thread survives a fork."""
+"""Both dictionaries are keyed by process ID, because threads don't survive a fork."""
 
 
 def start() -> registry.NodeHandle:
-    """Start a node here unless another process is quicker, and return it. Raises `Unavailable`."""
+    """Start a node in this process, unless another process starts one first, and return the node.
+
+    Raises `Unavailable` if the node fails to start, or doesn't start in time.
+    """
     pid, deadline = os.getpid(), time.monotonic() + START_WITHIN
     error: GossipError | None = None
     while (node := registry.running()) is None:
@@ -50,7 +54,8 @@ def start() -> registry.NodeHandle:
                 thread = _threads[pid] = _NodeThread()
                 thread.start()
         thread.join(_POLL)
-        # Retry after `DirectoryTaken`: the lock's holder may be about to serve, or to exit.
+        # Retry after `DirectoryTaken`, because the process that holds the lock may be about to
+        # start serving, or to exit.
         if (error := thread.error or error) and not isinstance(error, DirectoryTaken):
             raise Unavailable(f"the node cannot start: {error}") from error
     return node
@@ -62,7 +67,8 @@ def refuse_if_forked() -> None:
     if connection.settings_dict["OPTIONS"].get("factory") is sqlite.Connection:
         inherited = sqlite.is_inherited(connection.settings_dict["NAME"])
     else:
-        # The site has defined the database, so we know only of the parent's development node.
+        # The site defined this database itself, so its connections aren't tracked. We can only
+        # detect whether the parent process started a development node.
         inherited = connection.vendor == "sqlite" and bool(_threads.keys() - {os.getpid()})
     if inherited:
         raise Unavailable(
@@ -79,7 +85,7 @@ def _stop() -> None:
 
 
 class _NodeThread(Thread):
-    """Runs the node once."""
+    """A thread that runs the development node until it stops or fails, without restarting it."""
 
     def __init__(self) -> None:
         super().__init__(name="gossip node", daemon=True)
@@ -97,14 +103,14 @@ class _NodeThread(Thread):
             self.ending.wait(2 * POLL_INTERVAL)
 
     async def _run(self) -> None:
-        # Whatever address the settings name, no stranger reaches this node.
+        # This node opens no port, so treat it as local-only whatever address is configured.
         node = replace(settings.GOSSIP, gossip_public_url=None, host="localhost", binds_itself=True)
         runner = Runner(node, Role.DEVELOPMENT)
         running = asyncio.create_task(runner.run())
         while not (running.done() or runner.started.is_set() or self.ending.is_set()):
             await asyncio.wait((running,), timeout=_POLL)
         if runner.started.is_set():
-            # A warning, because a new Django project shows no lower log level.
+            # Log this as a warning, because a new Django project hides lower log levels.
             detail = "DEBUG is on and no node runs, so this process runs one, without peers"
             _log.warning("development_node", data_dir=str(node.data_dir), detail=detail)
             lock = EngineLock(node.data_dir)

@@ -32,7 +32,8 @@ _ROUTER: Final = "gossip.host.django_project.OwnDatabase"
 def configure(settings: Any) -> None:
     """Add what the node needs to the settings of a project.
 
-    Raises `ImproperlyConfigured`, or ends a standalone process as its settings would.
+    Invalid settings raise `ImproperlyConfigured` in a site, and `SystemExit` in a standalone
+    project.
     """
     if not isinstance(getattr(settings, "GOSSIP", None), NodeSettings):
         settings.GOSSIP = node_settings(settings)
@@ -49,26 +50,26 @@ def configure(settings: Any) -> None:
 def _add_database(settings: Any, node: NodeSettings) -> None:
     settings.DATABASES.setdefault("default", {})
     settings.DATABASES.setdefault(ALIAS, sqlite_in(node.data_dir))
-    # Django may have read `DATABASES` already.
+    # Fill in the defaults of the new database, since Django may have read `DATABASES` already.
     connections.configure_settings(settings.DATABASES)
-    # A test may load the apps again.
+    # Don't add the router twice if a test loads the apps again.
     if _ROUTER not in settings.DATABASE_ROUTERS[:1]:
-        # First, because another router may send all reads to a replica.
+        # Put our router first, because another router may send all reads to a replica.
         settings.DATABASE_ROUTERS = [_ROUTER, *settings.DATABASE_ROUTERS]
 
 
 def register() -> None:
-    """Register with the project's admin and its `migrate`, once its apps are loaded."""
+    """Register the admin pages and the `pre_migrate` check, once the apps have loaded."""
     pre_migrate.connect(_refuse_unsupported, sender=apps.get_app_config("gossip"))
     if apps.is_installed("django.contrib.admin"):
-        # Imported here, because a standalone node loads its admin at the first request for it.
+        # Imported here, because a standalone node loads the admin only on the first admin request.
         from gossip.admin import tables
 
         tables.register()
 
 
 class OwnDatabase:
-    """The database router that keeps the node's tables, and only these, in its database."""
+    """A database router that keeps the node's tables, and no others, in the node's database."""
 
     def db_for_read(self, model: type[Model], **_hints: Any) -> str | None:
         return ALIAS if model._meta.app_label == "gossip" else None  # noqa: SLF001  (documented)
@@ -77,7 +78,8 @@ class OwnDatabase:
 
     def allow_migrate(self, db: str, app_label: str, **hints: Any) -> bool | None:
         if "model_name" in hints and "model" not in hints and db == ALIAS:
-            # The caller is `makemigrations`; it would open a file that only a node creates.
+            # `makemigrations` passes `model_name` without `model`. Return False, or that command
+            # would open the node's database file, which only a node should create.
             return False
         if app_label == "gossip":
             return db == ALIAS
@@ -87,14 +89,15 @@ class OwnDatabase:
 def _refuse_unsupported(*, using: str, **_: Any) -> None:
     """Stop `migrate` on an unsupported database.
 
-    Check E006 reports the same, but `call_command` and `--skip-checks` skip the system checks.
+    System check E006 reports the same problem, but `call_command` and `--skip-checks` skip the
+    system checks.
     """
     if using == ALIAS and (why := unsupported(using)):
         raise CommandError(why)
 
 
 def _apply_override(*, setting: str, value: Any, **_: Any) -> None:
-    """Apply the setting `GOSSIP` when a test overrides it."""
+    """Rebuild the node's settings when a test overrides `GOSSIP` with a dictionary."""
     from django.conf import settings
 
     if setting == "GOSSIP" and isinstance(value, Mapping):

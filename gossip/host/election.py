@@ -1,7 +1,7 @@
-"""Decides which process runs the engine. Without Redis, the lock of the data directory does.
+"""Elects the process that runs the engine. Without Redis, a lock on the data directory decides.
 
-The winner serves the others on a socket in that directory. When it ends, the kernel frees the
-lock, and the next process that requests it wins.
+The process that acquires the lock serves the other processes on a socket in that directory. When
+that process exits, the kernel releases the lock, and the next process that requests it wins.
 
 A process that loses checks that the winner belongs to the same node (see `same_node`). For example,
 a server that advertises a local port other than `PORT` refuses to use a data directory in which
@@ -25,9 +25,9 @@ from gossip.stores.lock import NO_PORT, DirectoryTaken, EngineLock
 from gossip.utils.log import get_logger
 
 POLL_INTERVAL: Final = 0.25
-"""Seconds between two tries of a process that has lost."""
+"""Seconds between attempts to win the election, in a process that has lost it."""
 GIVE_WAY_WITHIN: Final = 5.0
-"""Seconds for a node in development to stop. Its process may be suspended."""
+"""Seconds to wait for a development node to release the lock. Its process may be suspended."""
 RUNS_ELSEWHERE: Final = (
     "another process runs the node, with the peers and other settings that it was given"
 )
@@ -36,33 +36,43 @@ _log = get_logger()
 
 
 class Election(Protocol):
-    """The candidacy of one process."""
+    """The interface through which a process competes to be the one that runs the engine."""
 
     @property
     def last_epoch(self) -> int:
-        """The latest epoch that other processes have seen; they ignore lower ones."""
+        """The latest epoch that other processes have seen. They ignore workers with a lower one."""
 
     @property
     def has_successor(self) -> bool:
-        """Whether another process will go on with the node as soon as this one ends."""
+        """Whether a standby will take over the node as soon as this process stops."""
 
     @property
     def why_lost(self) -> str:
-        """Why `campaign` has returned False, for the log."""
+        """The reason why `campaign` returned False, as a log message."""
 
     async def campaign(self) -> bool:
-        """Try to win. Raises `PortServed`, or `ConfigurationError` if this process never can."""
+        """Try to become the worker, and return True on success.
+
+        Raises `PortServed` if the node's web server already uses this process's port, or
+        `ConfigurationError` if this process can never become the worker.
+        """
 
     async def wait_won(self) -> None:
-        """Try again until this process wins. Raises `ConfigurationError` if it must not."""
+        """Retry until this process becomes the worker.
+
+        Raises `ConfigurationError` if this process turns out to be misconfigured.
+        """
 
     def lead(self, engine: Engine, epoch: int) -> AbstractAsyncContextManager[None]:
-        """Serve the other processes during this block. The engine is loaded, and has not begun."""
+        """Serve the node's other processes for the duration of a `with` block.
+
+        The engine must have loaded its data, but not have started yet.
+        """
 
 
 @asynccontextmanager
 async def by_lock(settings: NodeSettings, role: Role) -> AsyncIterator[Election]:
-    """Stand for election by the lock during this block."""
+    """Yield an election that uses the data directory's lock, and release the lock afterwards."""
     data_dir.prepare(settings)
     lock = EngineLock(settings.data_dir)
     try:
@@ -75,7 +85,10 @@ class _LockElection:
     last_epoch = 0
     why_lost = RUNS_ELSEWHERE
     has_successor = False
-    """Always false: the lock does not show who waits, and mostly the whole server stops."""
+    """Always False, because a file lock doesn't show whether another process is waiting for it.
+
+    In most cases the whole server is stopping anyway.
+    """
 
     def __init__(self, settings: NodeSettings, role: Role, lock: EngineLock) -> None:
         self._settings = settings
@@ -85,7 +98,7 @@ class _LockElection:
 
     async def campaign(self) -> bool:
         deadline = time.monotonic() + GIVE_WAY_WITHIN
-        while self._gives_way(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # as below
+        while self._gives_way(taken := self._try()) and time.monotonic() < deadline:  # noqa: ASYNC110  # a lock has to be polled
             await asyncio.sleep(POLL_INTERVAL)
         check_same_node(self._settings, self._role, taken)
         return taken is None
@@ -94,18 +107,20 @@ class _LockElection:
         while self._has_directory():
             if self._try() is None:
                 return
-            # A blocking `flock` cannot be cancelled.
+            # Poll, because a blocking `flock` call can't be cancelled.
             await asyncio.sleep(POLL_INTERVAL)
         detail = (
             "it was replaced, or its lock deleted: restart this process, or it cannot take over"
         )
         _log.error("data_dir_lost", data_dir=str(self._settings.data_dir), detail=detail)
-        # This process may have the only port through which the worker's keys can be exported.
+        # Keep running instead of exiting. This process may have the only HTTP port through which
+        # the worker's keys can still be exported.
         await asyncio.Event().wait()
 
     def _has_directory(self) -> bool:
         try:
-            # A deletion takes the files first, and a try would create this one anew.
+            # Check the lock file too. Deleting a directory removes its files first, and another
+            # attempt to acquire the lock would recreate the file.
             self._lock.path.stat()
             return os.path.samestat(self._directory, self._settings.data_dir.stat())
         except OSError as error:
@@ -125,8 +140,8 @@ class _LockElection:
             )
         except DirectoryTaken as taken:
             if development:
-                # A development node must not stand by: by the time it wins, the node may have
-                # members.
+                # A development node must not wait as a standby. By the time it won the election,
+                # the node might have joined a cluster.
                 raise
             if self._gives_way(taken):
                 self._lock.request()

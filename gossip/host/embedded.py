@@ -1,7 +1,8 @@
-"""`gossip.embed`: a node in the processes that serve a Django project, which stays as it is.
+"""Implements `gossip.embed` for ASGI, which runs a node inside a site's own server processes.
 
-The site keeps its server. Its requests, its WebSockets and its lifespan reach it unchanged. The
-node starts before the site's start-up and stops after its shutdown, so that both can use it.
+The site keeps its server, and receives its requests, WebSockets and lifespan events unchanged. The
+node starts before the site's startup code and stops after its shutdown code, so both can use the
+node.
 """
 
 import asyncio
@@ -27,7 +28,10 @@ from gossip.utils.log import get_logger
 from gossip.utils.streams import IN_REQUEST, STREAMS
 
 START_TIMEOUT: Final = 20.0
-"""Seconds that the site waits for its node, whose database may hang. gunicorn allows 30."""
+"""Seconds that a site waits for its node to start, in case the node's database hangs.
+
+This is less than gunicorn's timeout of 30 seconds.
+"""
 
 _NO_LIFESPAN: Final = (
     "no ASGI lifespan has reached `gossip.embed`, so this process runs no node and gets no signals:"
@@ -38,7 +42,7 @@ _log = get_logger()
 
 
 def embed(site: Application) -> Application:
-    """Return the site's application, extended by the node and the links of its peers."""
+    """Wrap the site's application so that it also runs a node and accepts peer connections."""
     application = EmbeddedApplication(site)
     command = launch().command
     developing = command == "runserver" and apps.is_installed("daphne")
@@ -60,12 +64,12 @@ class EmbeddedApplication:
         self._starting: asyncio.Event | None = None
         self._listener = process.Listener()
         self.expects_lifespan = True
-        """Whether the first call must be the lifespan, because nothing else starts the node."""
+        """Whether the first call should be a lifespan event, as nothing else starts the node."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Serve one connection, or the lifespan."""
+        """Handle one HTTP request, one WebSocket, or the lifespan events."""
         if self._starting is not None:
-            # Daphne listens before the node has started.
+            # Daphne accepts connections before the node has started, so make requests wait.
             await self._starting.wait()
         if scope["type"] != "lifespan":
             self._listener.note_connection(scope)
@@ -86,7 +90,10 @@ class EmbeddedApplication:
             await ending.wait()
 
     async def _lifespan(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Run the node around the lifespan of the site; respond for a site that has none."""
+        """Start the node before the site's startup, and stop it after the site's shutdown.
+
+        If the site doesn't handle a lifespan event, respond to the server on the site's behalf.
+        """
         startup, phase = await receive(), "new"
 
         async def receiving() -> Message:
@@ -100,7 +107,8 @@ class EmbeddedApplication:
             if message["type"] == "lifespan.startup.complete":
                 phase = "serving"
             else:
-                # The server may end the process as soon as it has this message.
+                # Stop the node first, because the server may exit as soon as it receives this
+                # message.
                 await held.aclose()
                 phase = "over"
             await send(message)
@@ -110,11 +118,13 @@ class EmbeddedApplication:
             try:
                 await self._site(scope, receiving, sending)
             except Exception:
-                # By ASGI, an exception during the start-up says that there is no lifespan.
+                # In ASGI, an exception during startup means that the application doesn't support
+                # the lifespan protocol, so continue without the site's lifespan.
                 if phase not in {"new", "lifespan.startup"}:
                     raise
                 if phase != "new":
-                    # The site does know lifespan, and its server will not see this error.
+                    # The site read the startup event, so it does support the lifespan and this is a
+                    # real error. Log it, because the server won't see it.
                     _log.exception("site_startup_failed")
             if phase in {"new", "lifespan.startup"}:
                 await sending({"type": "lifespan.startup.complete"})
@@ -125,14 +135,15 @@ class EmbeddedApplication:
 
     @asynccontextmanager
     async def _node(self, ending: asyncio.Event | None = None) -> AsyncIterator[None]:
-        """Run the node during this block. `ending` cancels its start, which may take long."""
+        """Run the node during the block. Setting `ending` stops the wait for a slow startup."""
         runner = Runner(settings.GOSSIP, Role.IN_SITE)
         self._starting = starting = asyncio.Event()
         running = asyncio.create_task(runner.run())
         waits = [asyncio.create_task(each.wait()) for each in (runner.started, ending) if each]
         detecting = [asyncio.create_task(_detect_stop_once_tagged(runner))]
         if ending is None:
-            # Daphne cancels its requests; others wait for them.
+            # Servers other than Daphne wait for open requests when they stop, so we have to end
+            # streams ourselves. Daphne cancels its requests.
             detecting.append(asyncio.create_task(_end_streams_at_stop(self._listener)))
         try:
             await asyncio.wait(waits, timeout=START_TIMEOUT, return_when=asyncio.FIRST_COMPLETED)
@@ -142,7 +153,8 @@ class EmbeddedApplication:
                 _drain_before_the_server_stops(settings.GOSSIP.drain_time / 1000)
             yield
         finally:
-            # Daphne has one process, which nothing recycles.
+            # A server other than Daphne may be replacing only this process (recycling it). Daphne
+            # runs a single process, so it never does that.
             if ending is None and not registry.draining():
                 runner.recycle()
             else:
@@ -155,20 +167,23 @@ class EmbeddedApplication:
 
 
 async def _end_streams_at_stop(listener: process.Listener) -> None:
-    """End streams and the links of peers once the server begins to wait for its connections."""
+    """End streams and peer connections when the server starts waiting for connections to close."""
     found = await listener.end_streams_once_closed()
     if not found and not settings.GOSSIP.drain_time:
-        # Fall back to the stop signal, which misses only a process that its server recycles. With a
-        # drain time, the drain ends the streams.
+        # The listening socket wasn't found, so end the streams on a stop signal instead. This
+        # covers every case except recycling, which sends no signal. If a drain time is set, the
+        # streams end after the drain anyway.
         process.chain_stop_handler(STREAMS.end)
 
 
 async def _detect_stop_once_tagged(runner: Runner) -> None:
-    """Once this process holds tags, watch for stop signals, to tell a stop from recycling.
+    """Watch for stop signals once this process holds tags that were set at run time.
 
-    Recycling sends no signal. A process without tags leaves the signal handlers alone.
+    A process that is being recycled must first hand its tags to another process, but one whose
+    whole server is stopping must not wait for that. Only a stop comes with a signal. A process
+    without tags leaves the signal handlers alone.
 
-    A signal that came before the tags is missed, so that stop may wait for `REPLACED_WITHIN`.
+    A signal that arrives before the tags is missed, so that stop may wait for `REPLACED_WITHIN`.
     """
     await runner.tagged.wait()
     process.chain_stop_handler(runner.note_stop_signal)

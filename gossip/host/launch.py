@@ -40,7 +40,7 @@ class Role(Enum):
     SIBLING = auto()
     """A process of a server such as uvicorn, which may run several processes on one port."""
     IN_SITE = auto()
-    """A process of a site's own server, which the node must not disturb."""
+    """A process of a site's own server, whose behavior the node must not change."""
     WORKER = auto()
     """`rungossip --no-web`, which has no port."""
     DEVELOPMENT = auto()
@@ -73,7 +73,7 @@ class Launch(NamedTuple):
 
     command: Literal["daphne", "runserver", "rungossip", "other"]
     arguments: Sequence[str] = ()
-    """The words that follow the name of the command."""
+    """The command-line arguments that follow the name of the command."""
 
     @property
     def typed(self) -> dict[str, str]:
@@ -93,9 +93,9 @@ class Launch(NamedTuple):
     def settle(self, environ: MutableMapping[str, str]) -> None:
         """Make `PORT` and `HOST` agree with the address of a standalone `daphne` or `runserver`.
 
-        Call this before the settings are loaded. If `PORT` isn't set, the server normally also gets
-        the data directory that the other `manage.py` commands use. The exception is `daphne -p`,
-        which is a node of its own.
+        Call this before the settings are loaded. If `PORT` isn't set, the server normally also uses
+        the same data directory as the other `manage.py` commands. The exception is `daphne -p`,
+        which runs a separate node.
 
         Raises:
             ConfigurationError: A variable contradicts the command line, or neither the variables
@@ -174,6 +174,6 @@ def _parse_runserver(arguments: Sequence[str]) -> tuple[dict[str, str], dict[str
 
 
 def _normalized(host: str) -> str:
-    """Return one spelling for hosts that mean the same. A port is returned unchanged."""
+    """Normalize a host so that equivalent spellings compare equal. A port is returned unchanged."""
     bare = host.strip().strip("[]").lower()
     return "127.0.0.1" if bare == "localhost" else bare

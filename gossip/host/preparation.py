@@ -33,7 +33,7 @@ from gossip.stores.sqlite import files_of
 from gossip.utils.log import get_logger
 
 PROJECT_TIMEOUT: Final = 3.0
-"""How many seconds a start waits for the project's own database, which the node doesn't need."""
+"""Seconds that startup waits for the project's own database, which the node doesn't need."""
 
 _log = get_logger()
 
@@ -117,12 +117,12 @@ def _make_first_user(settings: NodeSettings) -> None:
         try:
             make_first_user(*settings.superuser)
         except DatabaseFailure as error:
-            # The table of the user model may not have been migrated yet.
+            # Only warn, because the user model's table may not have been migrated yet.
             _log.warning("administrator_not_made", detail=str(error))
 
 
 def _keep_files_private(settings: NodeSettings) -> None:
-    """Restrict the permissions that an earlier release or a restored backup left on our files."""
+    """Make the node's files private, in case an earlier release or a restored backup didn't."""
     names = (KEY_FILE, SECRET_FILE, ELSEWHERE_FILE)
     keep_private(*(settings.data_dir / name for name in names))
     if connections[settings.database_alias].vendor != "sqlite":

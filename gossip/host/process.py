@@ -1,4 +1,4 @@
-"""Process-wide concerns: the server's stop, forced exit, garbage collection, file descriptors."""
+"""Process-wide helpers for stop signals, forced exit, garbage collection and file descriptors."""
 
 import asyncio
 import gc
@@ -21,16 +21,25 @@ from gossip.utils.log import get_logger
 from gossip.utils.streams import STREAMS
 
 EXIT_GRACE: Final = 0.5
-"""Seconds that threads have to end by themselves. A whole stop may take five."""
+"""Seconds that threads get to finish before a forced exit. The whole stop may take 5 seconds."""
 SOCKETS: Final = 3_000
-"""Accepted sockets, HTTP and WebSocket: a third each for links, watchers and other clients."""
+"""The maximum number of accepted sockets, both HTTP and WebSocket.
+
+This allows a third each for peers, watchers and other clients.
+"""
 BACKLOG: Final = 512
-"""Connections that the kernel may queue. asyncio accepts them all before the cap closes any, so
-they must fit into the spare descriptors."""
+"""How many incoming connections the kernel may queue.
+
+asyncio accepts all queued connections before the socket limit closes any of them, so they must fit
+into the spare file descriptors.
+"""
 OTHERS: Final = Limits().links + WATCHERS + 52
-"""Descriptors for links that we dial, for watches between our processes, and for some 30 files."""
+"""File descriptors to reserve in addition to those for accepted sockets.
+
+They are for outgoing connections to peers, watches between our processes, and about 30 files.
+"""
 LISTENER_POLL: Final = 0.25
-"""Seconds between two checks whether the server still listens."""
+"""Seconds between checks of whether the server's listening socket is still open."""
 
 Handler = Callable[[int, FrameType | None], object]
 
@@ -38,22 +47,25 @@ _log = get_logger()
 
 
 def on_stop(stop: Callable[[signal.Signals], None]) -> Callable[[], None]:
-    """Call `stop` in the running event loop at SIGTERM, SIGINT or SIGHUP, once.
+    """Call `stop` once, in the running event loop, on SIGTERM, SIGINT or SIGHUP.
 
-    After that SIGINT kills the process. The others do not: tools that stop a process group may send
-    them twice. Returns a function that puts the former handlers back.
+    After the first signal, SIGINT kills the process. SIGTERM and SIGHUP are ignored, because tools
+    that stop a process group may send them twice.
+
+    Returns a function that restores the previous signal handlers.
     """
     if threading.current_thread() is not threading.main_thread():
         return lambda: None
     loop = asyncio.get_running_loop()
     former = {each: signal.getsignal(each) for each in (signal.SIGTERM, signal.SIGINT)}
-    # A closed terminal sends SIGHUP. `nohup` ignores it, and some servers reload at it.
+    # Closing a terminal sends SIGHUP. Handle it only if it has the default handler, because `nohup`
+    # ignores this signal and some servers use it to reload.
     if signal.getsignal(signal.SIGHUP) is signal.SIG_DFL:
         former[signal.SIGHUP] = signal.SIG_DFL
 
     def handle(number: int, _frame: FrameType | None) -> None:
         for each in former:
-            # Not `SIG_IGN`, which programs that we start would inherit.
+            # Ignore signals with an empty handler, because child processes would inherit `SIG_IGN`.
             signal.signal(each, signal.SIG_DFL if each is signal.SIGINT else lambda *_: None)
         loop.call_soon_threadsafe(stop, signal.Signals(number))
 
@@ -69,7 +81,7 @@ def on_stop(stop: Callable[[signal.Signals], None]) -> Callable[[], None]:
 def chain_stop_handler(stop: Callable[[], None]) -> None:
     """Call `stop` in the running event loop when the server handles SIGTERM or SIGINT.
 
-    The server gets the signal at once, as without us.
+    The server's own signal handler still runs immediately.
     """
     if threading.current_thread() is not threading.main_thread():
         return
@@ -86,15 +98,19 @@ def chain_stop_handler(stop: Callable[[], None]) -> None:
 
 
 def forward_signal(number: signal.Signals) -> None:
-    """Give a server the stop signal that we held back. It may not know SIGHUP."""
+    """Raise a stop signal that we delayed, so that the server handles it.
+
+    SIGHUP is replaced by SIGTERM, because the server may not handle SIGHUP.
+    """
     signal.raise_signal(signal.SIGTERM if number is signal.SIGHUP else number)
 
 
 class Listener:
-    """The socket on which an ASGI server accepts the connections of this process.
+    """Detects that the ASGI server is stopping, by watching the server's listening socket.
 
-    A server closes it before it waits for its open connections, at a stop and when it recycles the
-    process. Recycling has no signal, and `lifespan.shutdown` comes only after that wait.
+    A server closes that socket before it waits for open connections to finish. It does so both when
+    it stops and when it recycles (replaces) this process. There is no other timely notice of
+    recycling: no signal is sent, and `lifespan.shutdown` arrives only after the connections close.
     """
 
     def __init__(self) -> None:
@@ -102,30 +118,36 @@ class Listener:
         self._connected = asyncio.Event()
 
     def note_connection(self, scope: Scope) -> None:
-        """Learn the address from a connection. During the lifespan there may be no socket yet."""
+        """Record the server's address from a connection's scope.
+
+        We can't look for the socket earlier, because it may not exist yet during lifespan startup.
+        """
         self._address = scope.get("server")
         self._connected.set()
 
     async def end_streams_once_closed(self) -> bool:
-        """End streams and links once the socket is closed. Returns False if we cannot find it.
+        """Wait until the listening socket is closed, and then end streams and peer connections.
 
-        Start it before the server takes connections.
+        Start this before the server accepts connections. Returns False if the socket can't be
+        found.
         """
-        # A program may run one server after another, each in its own event loop.
+        # Reset the state, because a program may run several servers in turn, each in its own event
+        # loop.
         self._connected = asyncio.Event()
         STREAMS.allow()
         await self._connected.wait()
         if not self._address or not (found := _listeners(self._address)):
             return False
-        # One that has closed is enough: under `--fd`, uvicorn closes only its copy.
-        while all(_inode(each) == inode for each, inode in found.items()):  # noqa: ASYNC110  # no event says so
+        # Stop waiting when any descriptor of the socket is closed. With `--fd`, uvicorn closes only
+        # its own duplicate.
+        while all(_inode(each) == inode for each, inode in found.items()):  # noqa: ASYNC110  # no event to wait for
             await asyncio.sleep(LISTENER_POLL)
         STREAMS.end()
         return True
 
 
 def _listeners(address: Sequence[Any]) -> dict[int, int | None]:
-    """Return the descriptors that listen at this `server` of a scope, each with its inode."""
+    """Return the file descriptors that listen on an ASGI `server` address, with their inodes."""
     try:
         descriptors = [int(name) for name in os.listdir("/dev/fd")]  # noqa: PTH208
     except OSError:
@@ -136,10 +158,12 @@ def _listeners(address: Sequence[Any]) -> dict[int, int | None]:
 def _listens_at(descriptor: int) -> object:
     """Return the address of a listening socket, or None for any other descriptor."""
     try:
-        # No event loop has a blocking socket, and the probe could make it non-blocking.
+        # Skip blocking descriptors. Event loops don't use them, and wrapping one in a socket object
+        # could make it non-blocking.
         if os.get_blocking(descriptor):
             return None
-        # Not a copy: closing a copy of a database file would release SQLite's locks.
+        # Don't duplicate the descriptor. If it is a database file, closing the duplicate would
+        # release SQLite's locks.
         probe = socket.socket(fileno=descriptor)
         try:
             listens = probe.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
@@ -151,20 +175,24 @@ def _listens_at(descriptor: int) -> object:
 
 
 def _is_at(name: object, address: Sequence[Any]) -> bool:
-    """Whether a listening socket with this name accepts the connections to this address."""
+    """Return True if a socket whose `getsockname()` is `name` accepts connections to `address`."""
     host, port = address
     if isinstance(name, tuple):
-        # The socket may listen on all addresses.
+        # Compare only the port, because the socket may listen on all interfaces.
         return bool(name[1] == port)
     if not isinstance(name, str) or name.endswith(f"/{SOCKET}"):
         return False
-    # gunicorn gives only the first two characters of a path, as host and port. They may fit the
-    # node's own socket too, which closes whenever the node fails.
+    # For a Unix socket, gunicorn reports only the first two characters of the path, as host and
+    # port. These could also match the node's own socket, which closes whenever the node fails, so
+    # that socket is excluded above.
     return name == host or tuple(name[:2]) == (host, port)
 
 
 def _inode(descriptor: int) -> int | None:
-    """Identify what a descriptor refers to. The number of a closed one is soon used again."""
+    """Return the inode of a file descriptor, or None if it is closed.
+
+    The descriptor's number doesn't identify a socket, because numbers are reused after a close.
+    """
     try:
         return os.fstat(descriptor).st_ino
     except OSError:
@@ -172,9 +200,10 @@ def _inode(descriptor: int) -> int | None:
 
 
 def force_exit(code: int) -> NoReturn:
-    """Exit with this code, even if a thread hangs. Call it last in a command.
+    """Exit with this code, even if a thread hangs. Call this at the end of a command.
 
-    Python first joins the threads of its pools, and one of them may wait for a database that hangs.
+    A normal exit waits for the threads of thread pools, and one of those threads may be blocked on
+    an unresponsive database.
     """
     last = threading.Timer(EXIT_GRACE, os._exit, (code,))
     last.daemon = True
@@ -183,27 +212,28 @@ def force_exit(code: int) -> NoReturn:
 
 
 def force_exit_soon(code: int) -> None:
-    """Make the process exit with this code, from a third-party command that would return 0."""
+    """Exit with this code after a short delay, inside a third-party command that would return 0."""
     last = threading.Timer(EXIT_GRACE, os._exit, (code,))
     last.daemon = code == 0
     last.start()
 
 
 def freeze() -> None:
-    """Exclude all present objects from garbage collection; they live as long as the process.
+    """Exclude all existing objects from garbage collection, since they live as long as the process.
 
-    Call it once the node is prepared. Imports and state make at least 150,000 objects. Under load,
-    each full collection of them would block the event loop, and delay every request.
+    Call this after the node has loaded its data. Imports and data create at least 150,000 objects.
+    Under load, each full collection of them would block the event loop and delay every request.
     """
-    # Otherwise the garbage of the start would stay for ever.
+    # Collect first, or the garbage left over from startup would never be freed.
     gc.collect()
     gc.freeze()
 
 
 def accepted_sockets(wanted: int) -> int:
-    """Raise the process's limit for this many accepted sockets; return how many it allows.
+    """Raise the file descriptor limit to fit `wanted` accepted sockets, and return how many fit.
 
-    They get at least two thirds of the limit. If the limit stays too low, the log has a warning.
+    If the limit can't be raised far enough, log a warning. Accepted sockets may then still use at
+    least two thirds of the limit.
     """
     needed = wanted + OTHERS
     limit = raise_limit(needed)
@@ -213,7 +243,7 @@ def accepted_sockets(wanted: int) -> int:
 
 
 def raise_limit(needed: int = SOCKETS + OTHERS) -> int:
-    """Raise the soft limit to `needed`, as far as the hard limit allows; never lower it."""
+    """Raise the soft limit on file descriptors to `needed`, as far as the hard limit allows."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY or soft >= needed:
         return needed

@@ -1,7 +1,7 @@
-"""How a node starts and stops, under every server.
+"""Starts and stops a node, under every kind of server.
 
-The process that wins the election is the *worker*: it runs the engine, and the others are its
-clients. `rungossip --no-web` serves no HTTP, so it is either the worker or a standby.
+The process that wins the election is the *worker*. It runs the engine, and the other processes are
+its clients. `rungossip --no-web` doesn't serve HTTP, so it is either the worker or a standby.
 
     process                       role      starts by          stops by            see
     manage.py rungossip           SERVER    the command        a signal            `run_command`
@@ -17,32 +17,35 @@ clients. `rungossip --no-web` serves no HTTP, so it is either the worker or a st
     a site in development         DEVELOP-  its first write    the process's end   `development`
                                     MENT
 
-A standalone node stops before its server, so that peers get its `leave`. An embedded node stops
-after the last request of its site, and dials a peer to send `leave`.
+A standalone node stops before its server does, so that peers receive its `leave` message. An
+embedded node stops after the site's last request, and reconnects to a peer to send `leave`.
 
-Without Redis, all of these processes stand for election. With Redis, only `--no-web` does, and the
-others stay clients. Outside development, shells, commands and WSGI processes run no `Runner`: they
-are always clients (`gossip.host.connect`).
+Without Redis, all of these processes take part in the election. With Redis, only `--no-web` does,
+and the others are always clients. Outside development, shells, commands and WSGI processes don't
+use a `Runner`, and are always clients (see `gossip.host.connect`).
 
-A start takes the steps below. A stop may come at any step. It first keeps serving for
-`GOSSIP_DRAIN_TIME`, except with `--no-web`, and then undoes the steps in reverse order. A process
-that its server recycles first waits until another one holds the node's run-time tags
-(`gossip.runtime.shared_tags`).
+Startup has these steps:
 
-    1. Stand for election. If it loses, `--no-web` stands by, and any other process serves as a
-       client; both stand again, and carry the tags of the node meanwhile.
-    2. Take the node over and load its state. Nothing is served from a half-loaded state.
-    3. Serve the other processes (`gossip.rpc`).
-    4. Open the port of `rungossip`. Daphne listens from its start, and its requests wait.
-    5. Dial the peers. At a stop the node hands its last writes over and sends `leave`; no `leave`
-       if a standby with Redis goes on with the node.
-    6. Run the project's jobs (`gossip.background`); clients run them too, `--no-web` does not.
-       Publish changes on the channel layer (`gossip.layer`): beside the engine if the layer is
-       shared, beside the jobs if it is in memory.
+1. Take part in the election. If this process loses, it waits as a standby (`--no-web`) or serves
+   requests as a client of the worker. Either way, it keeps trying to win, and keeps a replica of
+   the node's tags.
+2. Take over the database and load the data. Partly loaded data is never served.
+3. Serve the node's other processes (`gossip.rpc`).
+4. Open the port, under `rungossip`. Daphne listens from the start, so its requests wait instead.
+5. Connect to the peers. When the node stops, it sends them its last writes and `leave`. It skips
+   `leave` if a standby with Redis is going to take over.
+6. Run the project's jobs (`gossip.background`). Clients run them too, but `--no-web` doesn't.
+   Publish changes on the channel layer (`gossip.layer`). The worker publishes to a shared layer,
+   and each process that runs jobs publishes to its own in-memory layer.
 
-If the engine fails, a standalone process exits, and an embedded node tries again. The exception is
-a node that has lost its database to another node: it stays down, and its process keeps running and
-reports why.
+A stop can interrupt any step. The process first keeps serving for `GOSSIP_DRAIN_TIME`, except with
+`--no-web`, and then undoes the steps in reverse order. If the server is *recycling* the process,
+that is, replacing it with a new one, the process first waits until another one holds the tags that
+were set at run time (see `gossip.runtime.shared_tags`).
+
+If the engine fails, a standalone process exits, and an embedded node restarts. The exception is a
+node whose database was taken over by a different node. That node stays down, and its process keeps
+running and reports the reason.
 """
 
 import asyncio
@@ -79,13 +82,15 @@ from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
 
 STOP_WITHIN: Final = 4.5
-"""Seconds that a stop may take after the drain time. The process must exit within five."""
+"""Seconds allowed for stopping, after the drain time. The process must exit within 5 seconds."""
 MIN_BACKOFF: Final = 1.0
-"""Seconds before an embedded node tries again; doubles with each failure to start."""
+"""Seconds before a failed embedded node restarts. The delay doubles after each failed start."""
 MAX_BACKOFF: Final = 60.0
 REDIAL_WITHIN: Final = 2.0
-"""Seconds that a stopping embedded node waits for a link on which it can leave. A dial and a `join`
-take two round trips, or four with TLS."""
+"""Seconds that a stopping embedded node waits for a connection on which to send `leave`.
+
+Connecting and sending `join` take two round trips, or four with TLS.
+"""
 
 T = TypeVar("T")
 Resource = AbstractAsyncContextManager[None]
@@ -94,11 +99,11 @@ _log = get_logger()
 
 
 class NodeFailed(GossipError):
-    """The node ended, or did not stop in time. The text is one line for the operator."""
+    """The node failed, or didn't stop in time. The message is one line, for the operator."""
 
 
 class _Stopped(Exception):
-    """Unwinds a start, at whichever step it waits."""
+    """Raised by `Runner._wait` to abort the current step when the node is asked to stop."""
 
 
 class Runner:
@@ -112,13 +117,17 @@ class Runner:
         server: Resource | None = None,
         redis: Resource | None = None,
     ) -> None:
-        """`server` opens our port. `redis` runs a Redis of our own for as long as the node."""
+        """Create a runner for a process with this role.
+
+        `server` is a context manager that opens the HTTP port. `redis` is one that runs a local
+        Redis server for as long as the node runs.
+        """
         self._settings = settings
         self._role = role
         self._server = server or nullcontext()
         self._redis = redis or nullcontext()
         self._outer = AsyncExitStack()
-        """What outlives the engine: Redis and the server."""
+        """Holds the resources that outlive the engine: the local Redis and the HTTP server."""
         self._jobs = Tasks()
         self._stop_requested = asyncio.Event()
         self._stopping = asyncio.Event()
@@ -132,34 +141,40 @@ class Runner:
         self.tagged = asyncio.Event()
         """Set once this process holds tags that were set at run time."""
         self.started = asyncio.Event()
-        """Set once this process serves, or an embedded node has failed to start."""
+        """Set once this process is ready for requests, or an embedded node has failed to start."""
 
     def stop(self, *, drain: bool = False) -> None:
-        """Make `run` end. `drain`: first serve for `GOSSIP_DRAIN_TIME`, as after a signal."""
+        """Make `run` return. With `drain`, first keep serving for `GOSSIP_DRAIN_TIME`."""
         self.signalled |= drain
         self.note_stop_signal()
-        # No load balancer polls a process without a port.
+        # Don't drain a worker without a port, because no load balancer sends it requests.
         if drain and self.started.is_set() and self._role is not Role.WORKER:
             self._drain_for = self._settings.drain_time / 1000
         self._stop_requested.set()
 
     def recycle(self) -> None:
-        """Like `stop`, for a process that its server replaces, such as after `max_requests`."""
+        """Stop a process that the server is replacing, for example after `max_requests`.
+
+        Unlike `stop`, this first waits until another process holds the tags that were set at run
+        time.
+        """
         # With Redis, a worker holds the tags, so a web process has none to hand over.
         self._recycled = self._settings.redis_url is None
         self._stop_requested.set()
 
     def note_stop_signal(self) -> None:
-        """Make `recycle` wait for no other process, because the whole server may be stopping."""
+        """Record that the whole server may be stopping, so `recycle` won't wait for a successor."""
         self._server_stopping = True
 
     async def run(self) -> None:
-        """Take part in the node until `stop`. Raises `GossipError` if that fails."""
+        """Run the node, or a client of it, until `stop`. Raises `GossipError` on failure."""
         if self._role is not Role.DEVELOPMENT:
-            # In development, the process goes on as a client of whichever node runs next.
+            # A development process skips this, because after its own node stops, it must be able to
+            # use the node of another process.
             registry.claim()
         if not self._role.is_guest:
-            # Also in a worker, which has a socket for each watcher of its web processes.
+            # A worker needs a high limit too, because it has a socket for each watcher in its web
+            # processes.
             process.raise_limit()
         if not self._settings.embedded and (unread := unread_dotenv(os.environ, Path.cwd())):
             _log.warning("dotenv_ignored", detail=unread)
@@ -169,7 +184,8 @@ class Runner:
             if self._drain_for:
                 await _first(task, registry.drain(self._drain_for))
             if self._recycled:
-                # The site has shut down, and may have closed what its jobs need.
+                # Stop the jobs before waiting, because the site has shut down and may have closed
+                # resources that they need.
                 await self._jobs.stop()
                 await _first(task, self._hand_over_tags())
         finally:
@@ -182,10 +198,10 @@ class Runner:
         task.result()
 
     async def _hand_over_tags(self) -> None:
-        """Keep running until another process holds the run-time tags, which would else be lost."""
+        """Wait until another process holds the tags that were set at run time, so they survive."""
         try:
             async with asyncio.timeout(REPLACED_WITHIN):
-                while not (self._server_stopping or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # the holder changes
+                while not (self._server_stopping or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # `_tags` can change
                     await asyncio.sleep(0.05)
         except TimeoutError:
             _log.warning("tags_not_carried", detail="no other process of the node has started")
@@ -207,7 +223,7 @@ class Runner:
             await self._run_once()
 
     async def _run_with_retries(self) -> None:
-        """Restart after each failure: the site goes on without its node meanwhile."""
+        """Restart the node after each failure. Meanwhile, the site runs without a node."""
         while True:
             try:
                 await self._run_once()
@@ -215,7 +231,7 @@ class Runner:
                 raise
             except GossipError as error:
                 _log.error("node_failed", detail=str(error))
-            except Exception:  # noqa: BLE001  # a bug of ours must not end the site
+            except Exception:  # noqa: BLE001  # our bugs must not stop the site
                 _log.exception("node_failed")
             self._admit_requests()
             await self._wait(asyncio.sleep(self._backoff))
@@ -232,18 +248,21 @@ class Runner:
             register_problems(tokens.problems)
         self._tags = tag_follower = TagFollower(self.tagged.set, standby=self._role is Role.WORKER)
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
-            # With Redis, only processes without a port stand for election.
+            # With Redis, only `--no-web` processes take part in the election.
             is_client = settings.redis_url is not None and self._role is not Role.WORKER
-            # With Redis, a site's web process never runs the node, and must be able to read a
-            # restored database without a restart. All other processes keep to their first file.
+            # Pin the database file, so that this process never switches to a replacement. The
+            # exception is a site's web process with Redis. It never runs the node, and must be able
+            # to read a restored database without a restart.
             if not (is_client and settings.embedded):
-                # A site tries again after a failure, and its next attempt must not open a new file.
+                # A site restarts its node after a failure, and the next attempt must not accept a
+                # replaced file either.
                 retries = self._role is Role.IN_SITE
                 held.enter_context(pinned(settings.database_alias, remember_loss=retries))
             if is_client:
                 await self._serve_as_client(held, until_won, tag_follower)
                 await self._wait(asyncio.Event().wait())
-            # First, so that a standby with wrong settings fails now, and not when it is needed.
+            # Create the builder before the election, so that a misconfigured standby fails now
+            # rather than when it has to take over.
             builder = await self._wait(in_thread(lambda: EngineBuilder(settings)))
             election = await held.enter_async_context(_election_of(settings, self._role))
             remote = None
@@ -263,15 +282,16 @@ class Runner:
             try:
                 await self._lead(election, builder, remote, tags)
             except DatabaseLost as lost:
-                # A retry, or an exit and a restart, would take the database back, and the two nodes
-                # would alternate for ever. We keep a file lock, so our other processes stay out.
+                # Stay down without exiting. A retry or a restart would take the database back, and
+                # the two nodes would take it from each other forever. If we hold the directory's
+                # lock, keeping it also stops our other processes from trying.
                 registry.give_up(str(lost))
                 await self._wait(asyncio.Event().wait())
 
     async def _serve_as_client(
         self, held: AsyncExitStack, until_won: AsyncExitStack, tag_follower: TagFollower
     ) -> RemoteNode:
-        """Serve as a client of the process that runs the node, or without one."""
+        """Start serving requests as a client of the worker, even if no worker responds yet."""
         node = await self._wait(connect.connect(self._settings))
         node.in_other_thread = connect.shared_node
         held.callback(registry.unregister, node)
@@ -287,7 +307,7 @@ class Runner:
         return node
 
     async def _follow(self, node: RemoteNode, until_won: AsyncExitStack, tags: TagFollower) -> None:
-        """Carry the tags of the process that runs the node, and compare our settings with it."""
+        """Replicate the worker's tags and compare settings with the worker, until we take over."""
         await until_won.enter_async_context(tags.following(node.client))
         comparing = Tasks()
         until_won.push_async_callback(comparing.stop)
@@ -300,7 +320,7 @@ class Runner:
         remote: RemoteNode | None,
         tags: TagTable,
     ) -> None:
-        """Run the engine. Requests go to the database through `remote` until it is loaded."""
+        """Run the engine. Until it has loaded, `remote` serves requests from the database."""
         await self._wait(in_thread(lambda: prepare_tables(self._settings)))
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))
         async with AsyncExitStack() as held:
@@ -326,15 +346,16 @@ class Runner:
 
     @property
     def _published(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
-        """The prefixes of the keys and of the topics that go to the channel layer."""
+        """The key prefixes and topic prefixes that are published on the channel layer."""
         return self._settings.published_prefixes, self._settings.published_topics
 
     async def _leave(self, engine: Engine, election: Election) -> None:
-        # Wait for a link even if the node is not ready yet: a process may take the node over while
-        # its server stops, and a peer that has just got its `join` would miss the `leave`.
+        # Wait for a connection even if the node isn't ready yet. A process can take over the node
+        # while its server is stopping, and a peer that has just received its `join` would otherwise
+        # miss the `leave`.
         if self._role is Role.IN_SITE and engine.error is None:
             await _wait_for_a_link(engine)
-        # If a standby goes on with this node, the cluster need not notice.
+        # Don't announce that we're leaving if a standby is going to take over this node.
         await engine.finish(leave=not election.has_successor)
 
     async def _open_port(self) -> None:
@@ -347,7 +368,7 @@ class Runner:
         if self.started.is_set():
             return
         self.started.set()
-        # After a stop, nobody would cancel the jobs.
+        # Don't start jobs once the node is stopping, because nothing would cancel them.
         if self._settings.offline or not self._role.has_port or self._stopping.is_set():
             return
         background.start(self._jobs)
@@ -355,7 +376,7 @@ class Runner:
             self._jobs.start(publisher.publish_in_memory(*self._published))
 
     async def _wait(self, step: Awaitable[T]) -> T:
-        """Return the result of a step that may take long. A stop cancels it."""
+        """Return the result of a slow step. On a stop, cancel the step and raise `_Stopped`."""
         doing = asyncio.ensure_future(step)
         try:
             await _first(doing, self._stopping.wait())
@@ -367,9 +388,9 @@ class Runner:
 
 
 async def run_command(runner: Runner) -> int:
-    """Run until a stop signal; return the exit code of the process.
+    """Run the node until a stop signal arrives, and return the exit code for the process.
 
-    If it is not 0, one line on standard error says why.
+    If the exit code isn't 0, the reason is written to standard error as one line.
     """
     process.on_stop(lambda _: runner.stop(drain=True))
     try:
@@ -381,17 +402,17 @@ async def run_command(runner: Runner) -> int:
 
 
 def _election_of(settings: NodeSettings, role: Role) -> AbstractAsyncContextManager[Election]:
-    """Return the election of these settings. The end of the block frees what was won."""
+    """Return a context manager for the election, which releases the lock or lease on exit."""
     if settings.redis_url is None:
         return by_lock(settings, role)
-    # Imports Redis and the channel layer, which other nodes do not need.
+    # Imported here, because nodes without Redis don't need its client or its channel layer.
     from gossip.host.redis.lease_election import by_lease
 
     return by_lease(settings, settings.redis_url)
 
 
 async def _first(kept: "asyncio.Future[Any]", other: Coroutine[Any, Any, object]) -> None:
-    """Wait until either has ended, and cancel `other`."""
+    """Wait until `kept` or `other` finishes, and then cancel `other` but not `kept`."""
     waiting = asyncio.create_task(other)
     try:
         await asyncio.wait((kept, waiting), return_when=asyncio.FIRST_COMPLETED)
@@ -400,15 +421,22 @@ async def _first(kept: "asyncio.Future[Any]", other: Coroutine[Any, Any, object]
 
 
 async def _wait_for_a_link(engine: Engine) -> None:
-    """Let the node dial a peer, since the server of a site closes all WebSockets before us."""
+    """Wait until the node has a connection to a peer, on which it can send `leave`.
+
+    A site's server closes all incoming WebSockets before the node stops, so the node has to open a
+    new connection.
+    """
     with suppress(TimeoutError):
         async with asyncio.timeout(REDIAL_WITHIN):
-            # This waits for the first dials of a node that has only just taken over.
+            # If the node has only just taken over, `_active` waits for its first connection
+            # attempts.
             if any(view.record.gossip_endpoint for view in await _active(engine)):
-                # Another process of the server may still carry a link, and close it at any moment.
+                # Close incoming connections, so that the node opens its own. They may pass through
+                # another process of the server, which could close them at any moment.
                 await engine.close_accepted_links()
             while True:
-                # Sleep before the first check too: the node may not have seen its links close yet.
+                # Sleep before the first check too, because the node may not have noticed yet that
+                # its connections have closed.
                 await asyncio.sleep(0.05)
                 active = await _active(engine)
                 if not active or any(view.linked for view in active):

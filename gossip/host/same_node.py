@@ -66,10 +66,11 @@ def _port_advice(node: NodeSettings, role: Role) -> str | None:
 def _is_ours(node: NodeSettings, role: Role, holder: LockHolder) -> bool:
     """Return True if the holder of the lock is a process of our own node."""
     if holder.shared:
-        # The node has workers with Redis, and `GOSSIP_REDIS_URL` is missing in this process.
+        # The node's workers use Redis, but `GOSSIP_REDIS_URL` isn't set in this process.
         return False
     if holder.development:
-        # A development node would ignore our settings, such as peers and cluster keys.
+        # Don't become a client of a development node, which would ignore our settings, such as
+        # peers and cluster keys.
         return False
     # While a site is being deployed, it may have two servers on two different ports.
     if role in {Role.WORKER, Role.IN_SITE} or holder.port == NO_PORT:

@@ -21,7 +21,7 @@ from gossip.host.launch import launch
 T = TypeVar("T")
 
 PORT: Final = "8000"
-"""The default port of the servers for Django projects."""
+"""The default port of a site, which is the same as that of `runserver`, Daphne and uvicorn."""
 
 
 def node_settings(settings: Any) -> NodeSettings:
@@ -31,7 +31,8 @@ def node_settings(settings: Any) -> NodeSettings:
     if server.command != "runserver":
         return node
     if not any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS):
-        # Django's own server has no WebSockets, so it can't be a node of its own on its port.
+        # Django's own `runserver` has no WebSockets, so it can't be a separate node on its port.
+        # Use the same data directory as the other `manage.py` commands.
         return data_dir.borrow(node, _load(settings, _without(server.address, {"PORT"})).data_dir)
     if not server.typed:
         data_dir.warn_of_ignored_port(node, _load(settings, {}))
@@ -47,7 +48,7 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     if standalone_only := STANDALONE_ONLY & given.keys():
         raise ImproperlyConfigured(f"GOSSIP: {min(standalone_only)} is for a node of its own")
     environ = _without(os.environ, STANDALONE_ONLY)
-    # The command that runs knows its address better than the settings do.
+    # The address that the running command listens on overrides the settings.
     environ |= address
     given = _without(given, address)
     ignored = tuple(_foreign(_without(environ, given)))
@@ -56,7 +57,8 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
         node = load_given(given, environ, Path(getattr(settings, "BASE_DIR", "")).absolute())
     except ConfigurationError as error:
         raise ImproperlyConfigured(f"GOSSIP: {error}") from None
-    # Other servers listen behind a proxy, which forwards requests from everybody.
+    # Only these two commands count as binding `HOST` themselves. Other servers are assumed to be
+    # behind a proxy, which forwards requests from anywhere.
     ours = launch().command in {"runserver", "rungossip"}
     misplaced = tuple(
         f"{variable.name} is ignored as a top-level setting: move it into the GOSSIP dictionary"
@@ -75,7 +77,10 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
 
 
 def _foreign(environ: Mapping[str, str]) -> Iterator[str]:
-    """Yield unprefixed variables, such as `HOST`, with invalid values: they are the project's."""
+    """Yield the names of variables without `GOSSIP_`, such as `HOST`, whose values are invalid.
+
+    We assume that the project uses these variables for its own purposes.
+    """
     for variable in VARIABLES:
         if variable.name in environ and not variable.name.startswith("GOSSIP_"):
             try:

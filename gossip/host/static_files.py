@@ -1,11 +1,12 @@
-"""Serves the files of the apps' `static` directories below `STATIC_URL`, before Django.
+"""Serves the apps' static files under `STATIC_URL`, before requests reach Django.
 
-Django's finders locate the files, without `collectstatic`. They are listed once, at the first
-request for one: a node whose pages nobody opens pays nothing, and no path of a request ever
-reaches the disk. Later changes on disk take effect after a restart, or at once with `DEBUG`.
+Django's finders locate the files, so `collectstatic` isn't needed. The files are listed once, on
+the first request for a static file. This costs nothing if nobody opens the node's pages, and
+request paths are never used to access the disk. Later changes to the files take effect after a
+restart, or immediately if `DEBUG` is on.
 
-The `rungossip` of a site serves only the files of our pages, and ignores the site's settings for
-static files: those are for the site's own web server.
+In a site, `rungossip` serves only the files for the node's own pages. It ignores the site's static
+file settings, which are meant for the site's web server.
 """
 
 import asyncio
@@ -26,10 +27,12 @@ if TYPE_CHECKING:
     from django.contrib.staticfiles.finders import BaseFinder
 
 MAX_AGE: Final = 60
-"""Seconds for which a browser uses its cache; then it revalidates by `ETag`. File
-names carry no hash, so a longer time would mix the files of two releases."""
+"""Seconds that a browser may use a cached file before it revalidates the file by its `ETag`.
+
+File names don't include a hash, so a longer time would mix files from two releases.
+"""
 AT_ONCE: Final = 32
-"""Files that are sent at once: each needs a file descriptor and a thread. Other requests wait."""
+"""How many files can be sent concurrently. Each needs a file descriptor and a thread."""
 _OUR_APPS: Final = ("gossip", "drf_spectacular_sidecar")
 
 
@@ -63,7 +66,7 @@ class StaticFiles:
         for finder in _finders():
             for path, storage in finder.list([]):
                 url = posixpath.join(self._prefix, getattr(storage, "prefix", None) or "", path)
-                # As in Django's own commands, the first finder wins.
+                # If several finders have the same path, use the first, as Django's commands do.
                 if url not in files.files:
                     files.add_file_to_dictionary(url, storage.path(path))
 
@@ -79,7 +82,7 @@ class StaticFiles:
     def _harden(self, headers: "Headers", _path: str, url: str) -> None:
         headers["X-Content-Type-Options"] = "nosniff"
         if url.removeprefix(self._prefix).partition("/")[0] in _OUR_APPS:
-            # A file of ours that is opened as a page of its own must not run scripts.
+            # Block scripts in case one of our static files is opened directly as a page.
             headers["Content-Security-Policy"] = "default-src 'none'; style-src 'unsafe-inline'"
 
 
@@ -98,7 +101,10 @@ class _ClientLeft(Exception):
 async def _serve_while_connected(
     files: Application, scope: Scope, receive: Receive, send: Send
 ) -> None:
-    """Read no more of a file once its client has left. Servers drop the rest in silence."""
+    """Serve a file, and stop reading it if the client disconnects.
+
+    Servers silently discard output after a disconnect, so we would otherwise read the whole file.
+    """
 
     async def leaving() -> None:
         while (await receive())["type"] != "http.disconnect":

@@ -1,8 +1,8 @@
-"""Signals in processes without an event loop: those of a WSGI server or of a task queue.
+"""Sends the node's Django signals in processes without an event loop, such as WSGI or Celery's.
 
-Such a process runs no node and no jobs. It is a client of `manage.py rungossip`, and sends the
-signals in a thread. That thread starts with the first request, because an application cannot know
-at its import whether the server will fork it, and no thread survives a fork.
+Such a process doesn't run a node or background jobs. It is a client of `manage.py rungossip`, and
+sends the signals from a thread. The thread starts on the first request rather than at import time,
+because the server may still fork after the import, and threads don't survive a fork.
 """
 
 import asyncio
@@ -22,13 +22,16 @@ from gossip.utils.circumstances import can_have_threads, is_tested
 from gossip.utils.log import get_logger
 
 START_WITHIN: Final = 2.0
-"""Seconds that first requests wait for the signals to begin. Celery gives a new process four."""
+"""Seconds that the first requests wait for signal delivery to start.
+
+This is less than the four seconds that Celery allows for a new process to start.
+"""
 
 _log = get_logger()
 
 
 def is_wsgi(application: object) -> bool:
-    """Whether this takes the two arguments of WSGI. A signature like `*args` counts as ASGI."""
+    """Return True if the application takes WSGI's two arguments. `*args` counts as ASGI."""
     if not callable(application) or iscoroutinefunction(application):
         return False
     try:
@@ -40,7 +43,7 @@ def is_wsgi(application: object) -> bool:
 
 
 def embed(site: WSGIApplication) -> WSGIApplication:
-    """Return the site's application, extended by signals in each process that serves it."""
+    """Wrap a WSGI application so that each process that serves it sends the node's signals."""
 
     def application(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         start_signals()
@@ -50,28 +53,31 @@ def embed(site: WSGIApplication) -> WSGIApplication:
 
 
 def start_signals() -> None:
-    """See `gossip.start_signals`."""
+    """Start the thread that sends the node's signals, once per process (`gossip.start_signals`)."""
     pid = os.getpid()
     if (sender := _senders.get(pid)) is None:
-        # A process with a node of its own sends them already.
+        # A process that runs its own node already sends the signals.
         if is_tested() or registry.has_own_node():
             return
         new = _Sender()
-        # Atomic: of several first requests, one starts the thread.
+        # `setdefault` is atomic, so only one of several concurrent requests starts the thread.
         if (sender := _senders.setdefault(pid, new)) is new:
             sender.start()
     sender.wait_begun()
 
 
 class _Sender:
-    """Sends the signals of this process until it ends."""
+    """Sends the node's Django signals from a background thread, until the process exits."""
 
     def __init__(self) -> None:
         self._used_before = registry.was_used()
-        """Whether the process used the node before its signals began, as at an import under
-        `--preload`. That may have been days before this process was forked."""
+        """Whether the process used the node before it started sending signals.
+
+        That can happen at import time under `--preload`, possibly days before this process was
+        forked.
+        """
         self._admitted = Event()
-        """Set once requests are admitted. From then on the site may cache what it reads."""
+        """Set once requests may proceed. From then on, the site may cache values that it reads."""
         self._beginning = {"changes", "messages"}
 
     def wait_begun(self) -> None:
@@ -94,7 +100,8 @@ class _Sender:
             partial(signals.send_changes, partial(self._note_begun, "changes"), self._has_read),
             partial(signals.send_messages, partial(self._note_begun, "messages")),
         )
-        # A thread of their own for receivers: the one that asgiref shares is dead after a fork.
+        # Give synchronous receivers their own thread, because asgiref's shared thread doesn't
+        # survive a fork.
         async with ThreadSensitiveContext():
             await asyncio.gather(*(background.keep_running(_until_exit(job)) for job in jobs))
 
@@ -108,7 +115,7 @@ class _Sender:
 
 
 _senders: Final[dict[int, _Sender]] = {}
-"""By process id, because servers written in C may fork without Python's hooks."""
+"""The senders by process ID, because servers written in C may fork without Python's fork hooks."""
 
 
 async def _warn_without_node() -> None:
@@ -120,13 +127,17 @@ async def _warn_without_node() -> None:
 
 
 def _until_exit(job: background.Job) -> background.Job:
-    """Let a job end quietly when the process exits, of which WSGI gives no notice."""
+    """Wrap a job so that it ends without an error when the process exits.
+
+    WSGI has no shutdown event that we could use to stop the job first.
+    """
 
     async def send_signals() -> None:
         try:
             await job()
         except RuntimeError as error:
-            # At exit, thread pools refuse work with a plain `RuntimeError`: only its text tells.
+            # At exit, thread pools reject new work with a plain `RuntimeError`, which can only be
+            # recognized by its message.
             if "shutdown" not in str(error):
                 raise
 

@@ -1,4 +1,4 @@
-"""An application that is loaded at the first request for it."""
+"""Tests for `Lazy`, which loads an ASGI application on its first request."""
 
 import asyncio
 import threading
@@ -15,7 +15,7 @@ async def loaded(_: Scope, __: Receive, send: Send) -> None:
     await send({"type": "http.response.body", "body": b"loaded"})
 
 
-async def test_concurrent_requests_load_the_application_once() -> None:
+async def test_concurrent_requests_load_application_once() -> None:
     loads = 0
     go = threading.Event()
 
@@ -35,7 +35,7 @@ async def test_concurrent_requests_load_the_application_once() -> None:
     assert loads == 1
 
 
-async def test_a_cancelled_request_does_not_stop_the_loading_for_others() -> None:
+async def test_cancelled_request_does_not_cancel_loading_for_other_requests() -> None:
     go = threading.Event()
 
     def load() -> Application:
@@ -52,7 +52,7 @@ async def test_a_cancelled_request_does_not_stop_the_loading_for_others() -> Non
         await leaving
 
 
-async def test_the_next_request_retries_a_load_that_failed() -> None:
+async def test_failed_load_is_retried_on_next_request() -> None:
     outcomes = [OSError("no room"), None]
 
     def load() -> Application:

@@ -1,4 +1,4 @@
-"""A thousand clients that stall, reset or never read leave `rungossip` within its memory."""
+"""Tests that `rungossip` stays within its memory limit with 1,000 stalled or resetting clients."""
 
 import re
 import socket
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.full
 CLIENTS = 1_000
 QUOTA = 20_000_000
 ALLOWED = 1.75 * QUOTA + 200_000_000
-"""What docs/reference/limits.md tells an operator to allow."""
+"""The memory in bytes that docs/reference/limits.md tells operators to allow for a node."""
 TOKEN = "t" * 24
 VALUE = b'"%b"' % (b"v" * 130_000)
 HEADERS = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}
@@ -74,9 +74,10 @@ def write_and_send(node: NodeProcess, count: int) -> None:
 
 
 def connect(port: int, request: bytes) -> socket.socket:
-    """Return a client that has sent what the kernel takes at once, and resets when it closes."""
+    """Connect and send as much of the request as the kernel accepts. Closing sends a TCP reset."""
     client = socket.socket()
-    # With small segments and a small window, the kernel keeps little of an answer for the node.
+    # Use a small window and small segments, so that the kernel buffers little of the response and
+    # the node has to hold the rest.
     client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4_096)
     if request.startswith(b"GET"):
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
@@ -106,7 +107,7 @@ def peak(node: NodeProcess) -> int:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_crowd_that_stalls_and_then_resets_fits_into_the_memory_of_the_manual(
+def test_stalling_and_resetting_clients_stay_within_documented_memory(
     node: NodeProcess, kind: str
 ) -> None:
     with ExitStack() as crowd:

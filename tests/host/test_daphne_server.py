@@ -1,4 +1,4 @@
-"""The guard under the real `daphne` command, with an application that fails or never reads."""
+"""Tests for `GuardedServer` under real Daphne, with an application that fails or stops reading."""
 
 import select
 import ssl
@@ -51,7 +51,7 @@ FRAME = header_of_frame(50_000) + b"x" * 50_000
 
 @pytest.fixture(scope="module")
 def ports(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[int]]:
-    """A plain port, and one with TLS."""
+    """Run Daphne, and yield its plain port and its TLS port."""
     directory = tmp_path_factory.mktemp("daphne")
     (directory / "guarded.py").write_text(APPLICATION)
     plain, secure = free_ports(2)
@@ -60,29 +60,29 @@ def ports(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[int]]:
     with running(command, cwd=directory) as process:
         eventually(lambda: listens(plain) and listens(secure), within=60)
         yield [plain, secure]
-    print(process.text)  # for the report of a failure
+    print(process.text)  # pytest shows this if a test fails
 
 
-def test_a_link_is_not_read_while_its_consumer_is_busy(ports: list[int]) -> None:
+def test_websocket_is_not_read_while_consumer_is_busy(ports: list[int]) -> None:
     with upgraded(ports[0]) as sock:
         sock.sendall(header_of_frame(5) + b"rest9")
         assert push(sock, FRAME, 40_000_000) < 20_000_000
         assert not select.select([sock], [], [], 0)[0], "the link was closed"
 
 
-def test_a_paused_link_is_read_again_when_its_consumer_has_caught_up(ports: list[int]) -> None:
+def test_paused_websocket_resumes_when_consumer_catches_up(ports: list[int]) -> None:
     with upgraded(ports[0]) as sock:
         sock.sendall(header_of_frame(7) + b"rest0.2" + FRAME * 10 + header_of_frame(4) + b"echo")
         assert sock.recv(6) == b"\x81\x04echo"
 
 
-def test_every_response_that_fails_halfway_is_cut_off(ports: list[int]) -> None:
+def test_connection_is_closed_each_time_application_fails_mid_response(ports: list[int]) -> None:
     for _ in range(2):
         with opened(ports[0], get(b"/broken")) as sock:
             assert not read_to_end(sock).endswith(b"0\r\n\r\n")
 
 
-def test_requests_and_links_work_over_daphnes_own_tls(ports: list[int]) -> None:
+def test_http_and_websockets_work_over_daphne_tls(ports: list[int]) -> None:
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     with context.wrap_socket(opened(ports[1])) as sock:

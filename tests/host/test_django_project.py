@@ -1,4 +1,4 @@
-"""How a host project configures its node, and which settings stay its own."""
+"""Tests for how a site configures its node, and which of the site's settings the node ignores."""
 
 import os
 import sys
@@ -21,12 +21,12 @@ from tests.support.process import clean_environment
 
 @pytest.fixture(autouse=True)
 def environment(monkeypatch: pytest.MonkeyPatch) -> Iterator[pytest.MonkeyPatch]:
-    """An environment without variables of a node."""
+    """Remove all of the node's variables from the environment."""
     monkeypatch.setattr("os.environ", clean_environment())
-    # Another test may have loaded it.
+    # Another test may have imported Daphne's CLI, which would make this look like `daphne`.
     monkeypatch.delitem(sys.modules, "daphne.cli", raising=False)
     yield monkeypatch
-    # `configure` connects it for the life of the process.
+    # `configure` connects this receiver permanently, so disconnect it for later tests.
     setting_changed.disconnect(django_project._apply_override)
 
 
@@ -36,7 +36,7 @@ def project(**given: Any) -> Any:
     return SimpleNamespace(**made | {"DEBUG": False, "INSTALLED_APPS": ["gossip"]} | given)
 
 
-def test_a_project_without_node_settings_gets_a_node_with_its_own_database() -> None:
+def test_project_without_gossip_setting_gets_node_with_separate_database() -> None:
     settings = project()
     configure(settings)
     assert settings.GOSSIP.data_dir == Path("/site/data/8000")
@@ -46,7 +46,7 @@ def test_a_project_without_node_settings_gets_a_node_with_its_own_database() -> 
     assert settings.DATABASE_ROUTERS == ["gossip.host.django_project.OwnDatabase", "theirs"]
 
 
-def test_settings_in_python_override_the_environment(environment: pytest.MonkeyPatch) -> None:
+def test_gossip_dict_overrides_environment_variables(environment: pytest.MonkeyPatch) -> None:
     environment.setenv("GOSSIP_FANOUT", "4")
     environment.setenv("GOSSIP_INTERVAL", "100")
     given = {
@@ -65,7 +65,7 @@ def test_settings_in_python_override_the_environment(environment: pytest.MonkeyP
     assert node.data_dir == Path("/data")
 
 
-def test_the_node_ignores_environment_variables_of_the_project(
+def test_embedded_node_ignores_database_url_and_superuser_variables(
     environment: pytest.MonkeyPatch,
 ) -> None:
     environment.setenv("DATABASE_URL", "postgres://db.example/site")
@@ -86,7 +86,7 @@ def test_the_node_ignores_environment_variables_of_the_project(
         ("P2P_BOOTSTRAP_PEERS", "/dns4/peer.example/tcp/4001"),
     ],
 )
-def test_an_everyday_name_with_another_meaning_is_left_to_the_project(
+def test_invalid_unprefixed_variable_is_ignored_and_left_in_environment(
     environment: pytest.MonkeyPatch, name: str, text: str
 ) -> None:
     plain, settings = project(), project()
@@ -97,7 +97,7 @@ def test_an_everyday_name_with_another_meaning_is_left_to_the_project(
     assert os.environ[name] == text
 
 
-def test_valid_everyday_names_apply_beside_one_that_is_ignored(
+def test_valid_unprefixed_variables_apply_when_another_is_ignored(
     environment: pytest.MonkeyPatch,
 ) -> None:
     environment.setenv("PUBLIC_URL", "https://shop.example/cluster")
@@ -110,7 +110,7 @@ def test_valid_everyday_names_apply_beside_one_that_is_ignored(
 
 
 @pytest.mark.parametrize(("given", "loopback"), [({}, False), ({"HOST": "127.0.0.1"}, True)])
-def test_a_host_with_another_meaning_is_not_loopback(
+def test_ignored_host_variable_does_not_count_as_bound_to_loopback(
     environment: pytest.MonkeyPatch, given: dict[str, str], loopback: bool
 ) -> None:
     environment.setenv("HOST", "https://shop.example")
@@ -121,7 +121,7 @@ def test_a_host_with_another_meaning_is_not_loopback(
 
 
 @pytest.mark.parametrize(("typed", "port"), [("8001", 8001), ("0", 8000)])
-def test_the_port_of_the_command_applies_unless_the_system_chooses_it(
+def test_runserver_port_overrides_setting_and_port_zero_falls_back_to_8000(
     environment: pytest.MonkeyPatch, typed: str, port: int
 ) -> None:
     environment.setattr("sys.argv", ["manage.py", "runserver", typed])
@@ -145,7 +145,7 @@ def test_runserver_warns_if_port_variable_gives_commands_another_data_directory(
     assert named == (["other_data_dir"] if warns else [])
 
 
-def test_a_wrong_variable_with_our_prefix_is_refused(environment: pytest.MonkeyPatch) -> None:
+def test_invalid_gossip_prefixed_variable_is_rejected(environment: pytest.MonkeyPatch) -> None:
     environment.setenv("GOSSIP_PUBLIC_URL", "/static")
     with pytest.raises(ImproperlyConfigured, match="GOSSIP_PUBLIC_URL='/static' must be"):
         configure(project())
@@ -162,13 +162,13 @@ def test_a_wrong_variable_with_our_prefix_is_refused(environment: pytest.MonkeyP
         (["GOSSIP_FANOUT"], "GOSSIP must be a dict"),
     ],
 )
-def test_a_wrong_setting_is_refused_by_name(given: Any, expected: str) -> None:
+def test_invalid_gossip_setting_raises_error_with_setting_name(given: Any, expected: str) -> None:
     with pytest.raises(ImproperlyConfigured) as refusal:
         configure(project(GOSSIP=given))
     assert expected in str(refusal.value)
 
 
-def test_a_setting_outside_the_dict_gives_a_warning() -> None:
+def test_node_setting_outside_gossip_dict_causes_warning() -> None:
     settings = project(GOSSIP_BOOTSTRAP_PEERS=["ws://a.example/ws"])
     configure(settings)
     assert [line.split()[0] for line in settings.GOSSIP.warnings] == ["GOSSIP_BOOTSTRAP_PEERS"]
@@ -178,10 +178,10 @@ def test_a_setting_outside_the_dict_gives_a_warning() -> None:
     ("command", "loopback"),
     [("runserver", True), ("rungossip", True), ("anything", False)],
 )
-def test_only_a_command_that_listens_itself_counts_as_bound_to_loopback(
+def test_only_runserver_and_rungossip_count_as_bound_to_loopback(
     environment: pytest.MonkeyPatch, command: str, loopback: bool
 ) -> None:
-    """Other servers may have a local proxy, so that all clients seem to be on this machine."""
+    """Other servers may be behind a local proxy, which makes every client look local."""
     environment.setenv("HOST", "127.0.0.1")
     environment.setattr("sys.argv", ["manage.py", command])
     settings = project()
@@ -189,20 +189,20 @@ def test_only_a_command_that_listens_itself_counts_as_bound_to_loopback(
     assert settings.GOSSIP.bound_to_loopback is loopback
 
 
-def test_a_test_of_the_project_may_override_the_setting(settings: Any) -> None:
+def test_overriding_gossip_setting_in_test_rebuilds_node_settings(settings: Any) -> None:
     configure(project())
     settings.GOSSIP = {"GOSSIP_FANOUT": 7}
     assert settings.GOSSIP.fanout == 7
 
 
-def test_a_node_uses_the_database_that_the_project_chose() -> None:
+def test_gossip_database_defined_by_project_is_not_replaced() -> None:
     databases = project().DATABASES | {ALIAS: {"ENGINE": "django.db.backends.postgresql"}}
     settings = project(DATABASES=databases)
     configure(settings)
     assert settings.DATABASES[ALIAS]["ENGINE"] == "django.db.backends.postgresql"
 
 
-def test_the_router_keeps_each_table_in_one_database() -> None:
+def test_router_separates_node_tables_from_project_tables() -> None:
     router = OwnDatabase()
     assert router.db_for_read(EntryRow) == router.db_for_write(EntryRow) == ALIAS
     assert router.allow_migrate(ALIAS, "gossip", model=EntryRow, model_name="entryrow") is True

@@ -1,4 +1,4 @@
-"""Processes that share a data directory without Redis. None of them opens its port."""
+"""Tests for the election between processes that share a data directory, without Redis."""
 
 import pytest
 from structlog.testing import capture_logs
@@ -14,14 +14,16 @@ def candidate(directory, role, **variables):
 
 
 @pytest.mark.parametrize(("role", "warns"), [(Role.SERVER, True), (Role.WORKER, False)])
-async def test_a_worker_may_announce_another_port_without_a_warning(tmp_path, role, warns):
+async def test_public_url_with_other_port_warns_for_server_but_not_for_worker(
+    tmp_path, role, warns
+):
     with capture_logs() as logs:
         async with candidate(tmp_path, role, GOSSIP_PUBLIC_URL="ws://localhost:8000/ws") as only:
             assert await only.campaign()
     assert any(line["event"] == "port_differs" for line in logs) == warns
 
 
-async def test_a_web_server_takes_a_rungossip_on_a_chosen_port_for_another_node(tmp_path):
+async def test_web_server_refuses_data_directory_of_rungossip_on_custom_port(tmp_path):
     async with (
         candidate(tmp_path, Role.SERVER, PORT="3002") as rungossip,
         candidate(tmp_path, Role.WEB, PORT="8000") as web,

@@ -58,7 +58,7 @@ def chat(port: int) -> list[str]:
 
 
 def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str, object]:
-    """Run the site, with a node that joins this peer or without one; return what users saw."""
+    """Run the site and return what clients see. With `peer`, embed a node that joins it."""
     directory.mkdir()
     port = free_port()
     env = {
@@ -77,7 +77,7 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
         seen["chat"] = chat(port)
         if peer is not None:
             eventually(lambda: peer.client.statuses().get(server) == "active")
-        # Daphne cuts the requests off that are under way at its stop.
+        # Skip this under Daphne, which aborts requests that are in progress when it stops.
         if server in {"uvicorn", "gunicorn"}:
             last = pool.submit(answer, port, "/slow")
             process.wait_for("site: under way")
@@ -93,22 +93,22 @@ def observe(server: str, directory: Path, peer: NodeProcess | None) -> dict[str,
 
 
 @pytest.mark.parametrize("server", mostly_full(SERVERS))
-def test_a_site_behaves_the_same_with_and_without_a_node(
+def test_site_behaves_identically_with_and_without_embedded_node(
     server: str, tmp_path: Path, peer: NodeProcess
 ) -> None:
     alone = observe(server, tmp_path / "alone", None)
     assert (alone["home"], alone["upload"]) == ((200, b"home"), (200, b"3000000"))
     assert observe(server, tmp_path / "guest", peer) == alone
-    # The node has left in order, although the server closed its WebSockets first.
+    # The node left the cluster cleanly, even though the server closed its WebSockets first.
     eventually(lambda: peer.client.statuses()[server] == "inactive")
 
 
 @pytest.mark.parametrize("drain_time", ["0", "100"])
 @pytest.mark.full
-def test_a_stream_ends_at_the_stop_signal_if_the_server_names_no_address(
+def test_stream_ends_on_stop_signal_if_scope_has_no_server_address(
     drain_time: str, tmp_path: Path
 ) -> None:
-    """tests/integration/test_site_servers.py has the servers whose socket the node finds."""
+    """See tests/integration/test_site_servers.py for servers whose listening socket is found."""
     port = free_port()
     env = {
         "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",
@@ -129,7 +129,7 @@ def test_a_stream_ends_at_the_stop_signal_if_the_server_names_no_address(
 
 
 @pytest.mark.full
-def test_a_stream_does_not_hold_up_the_recycling_of_a_standalone_node(tmp_path: Path) -> None:
+def test_open_stream_does_not_delay_recycling_of_standalone_node(tmp_path: Path) -> None:
     port = free_port()
     env = {"PORT": str(port), "HOST": "127.0.0.1", "GOSSIP_DATA_DIR": str(tmp_path / "node")}
     typed = f"-m uvicorn --port {port} --limit-max-requests 5 gossipnode.asgi:application"
@@ -138,7 +138,7 @@ def test_a_stream_does_not_hold_up_the_recycling_of_a_standalone_node(tmp_path: 
         with opened(port, get(b"/gossip/events", b"Connection: close")) as sock:
             assert sock.recv(12) == b"HTTP/1.1 200"
             eventually(lambda: answer(port, "/healthz") is None)
-            # Less than between two heartbeats, which would keep the read going.
+            # Use a timeout below the heartbeat interval, or heartbeats would keep the read going.
             sock.settimeout(10)
             assert b'"reason":"stopping"' in read_to_end(sock)
         assert process.ended() == 0
@@ -148,7 +148,7 @@ def test_a_stream_does_not_hold_up_the_recycling_of_a_standalone_node(tmp_path: 
 
 
 async def served(site, monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Run the lifespan of this site with a guest; return what happened, in order."""
+    """Run the site's lifespan with a fake embedded node, and return the events in order."""
     happened: list[str] = []
     asked: asyncio.Queue = asyncio.Queue()
     asked.put_nowait({"type": "lifespan.startup"})
@@ -188,20 +188,20 @@ async def fails(scope, receive, send) -> None:
 
 
 @pytest.mark.parametrize("site", [refuses, ignores, only_starts])
-async def test_the_node_lives_as_long_as_a_site_without_a_whole_lifespan(
+async def test_node_starts_and_stops_if_site_has_missing_or_partial_lifespan(
     site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     order = ["node starts", "startup.complete", "node stops", "shutdown.complete"]
     assert await served(site, monkeypatch) == order
 
 
-async def test_a_site_that_fails_to_start_takes_its_node_with_it(
+async def test_node_stops_when_site_startup_fails(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     assert await served(fails, monkeypatch) == ["node starts", "node stops", "startup.failed"]
 
 
-async def test_an_exception_in_the_startup_of_a_site_is_logged(
+async def test_exception_in_site_startup_is_logged(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def breaks(scope, receive, send) -> None:
@@ -222,7 +222,7 @@ async def test_an_exception_in_the_startup_of_a_site_is_logged(
     ],
     ids=["off", *SERVERS],
 )
-def test_a_server_that_starts_no_node_is_reported_once(
+def test_no_lifespan_warning_is_logged_once_and_only_if_lifespan_is_off(
     server: str, warnings: int, tmp_path: Path
 ) -> None:
     port = free_port()
@@ -240,7 +240,7 @@ def test_a_server_that_starts_no_node_is_reported_once(
     assert process.text.count("no_lifespan") == warnings
 
 
-async def test_no_node_starts_while_django_tests_the_project(
+async def test_embedded_node_does_not_start_during_django_tests(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(registry, "_runs_itself", False)
@@ -251,6 +251,6 @@ async def test_no_node_starts_while_django_tests_the_project(
     assert not registry.has_own_node()
 
 
-def test_a_test_that_overrides_the_allowed_hosts_is_still_a_test() -> None:
+def test_is_tested_stays_true_when_allowed_hosts_is_overridden() -> None:
     with override_settings(ALLOWED_HOSTS=["shop.example"]):
         assert is_tested()

@@ -28,7 +28,7 @@ def empty_directory(tmp_path, monkeypatch):
         (["-b", "localhost"], "8000", "127.0.0.1"),
     ],
 )
-def test_port_and_host_follow_the_options_of_daphne(
+def test_port_and_host_are_set_from_daphne_options(
     options: list[str], port: str, host: str
 ) -> None:
     environ: dict[str, str] = {}
@@ -58,21 +58,21 @@ def test_port_and_host_follow_the_options_of_daphne(
         ),
     ],
 )
-def test_only_a_plain_daphne_has_the_directory_of_the_commands(
+def test_only_daphne_without_explicit_port_shares_data_directory_with_commands(
     options, variables, directory, tmp_path
 ):
     Launch("daphne", [*options, APPLICATION]).settle(environ := dict(variables))
     assert load(environ, tmp_path).data_dir == tmp_path / directory
 
 
-def test_a_plain_daphne_keeps_the_directory_that_it_has(tmp_path):
+def test_daphne_without_options_keeps_existing_data_directory(tmp_path):
     for name in ("3001", "8000"):
         (tmp_path / "data" / name).mkdir(parents=True)
     Launch("daphne", [APPLICATION]).settle(environ := {})
     assert load(environ, tmp_path).data_dir == tmp_path / "data/8000"
 
 
-def test_a_plain_daphne_with_redis_warns_of_the_port_that_workers_announce(tmp_path):
+def test_daphne_with_redis_and_default_port_warns_to_set_public_url(tmp_path):
     Launch("daphne", [APPLICATION]).settle(environ := {"GOSSIP_REDIS_URL": "redis://localhost"})
     [warning] = load(environ, tmp_path).warnings
     assert "GOSSIP_PUBLIC_URL" in warning
@@ -80,7 +80,7 @@ def test_a_plain_daphne_with_redis_warns_of_the_port_that_workers_announce(tmp_p
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
-def test_settings_that_agree_with_the_options_do_not_change(host: str) -> None:
+def test_variables_that_match_daphne_options_are_unchanged(host: str) -> None:
     environ = {"PORT": "3001", "HOST": host}
     Launch("daphne", ["-p", "3001", APPLICATION]).settle(environ)
     assert environ == {"PORT": "3001", "HOST": host}
@@ -94,7 +94,7 @@ def test_settings_that_agree_with_the_options_do_not_change(host: str) -> None:
         ({"HOST": "127.0.0.1"}, ["-b", "0.0.0.0"], ["HOST=127.0.0.1", "0.0.0.0"]),
     ],
 )
-def test_settings_that_contradict_the_options_prevent_the_start(
+def test_variables_that_contradict_daphne_options_prevent_startup(
     environ: dict[str, str], options: list[str], names: list[str]
 ) -> None:
     with pytest.raises(ConfigurationError) as refused:
@@ -104,7 +104,7 @@ def test_settings_that_contradict_the_options_prevent_the_start(
 
 
 @pytest.mark.parametrize("options", [["-u", "x"], ["--fd", "3"], ["-e", "tcp:port=3001"]])
-def test_an_endpoint_without_a_readable_host_requires_the_variable_host(options: list[str]) -> None:
+def test_daphne_with_unix_socket_fd_or_endpoint_requires_host_variable(options: list[str]) -> None:
     with pytest.raises(ConfigurationError, match=r"^HOST must be set"):
         Launch("daphne", [*options, APPLICATION]).settle({"PORT": "3001"})
     environ = {"PORT": "3001", "HOST": "127.0.0.1"}
@@ -115,7 +115,7 @@ def test_an_endpoint_without_a_readable_host_requires_the_variable_host(options:
 @pytest.mark.parametrize(
     ("loaded", "directory"), [({"GOSSIP_DATA_DIR": "mine"}, "mine"), ({}, "data/3001")]
 )
-def test_the_settings_may_load_more_variables(loaded, directory, tmp_path):
+def test_variables_loaded_later_by_settings_file_still_apply(loaded, directory, tmp_path):
     Launch("daphne", [APPLICATION]).settle(environ := {"GOSSIP_READ_ACCESS": "token"})
     environ = {"GOSSIP_API_TOKENS": "a-token-of-this-test"} | loaded | environ
     assert load(environ, tmp_path).data_dir == tmp_path / directory

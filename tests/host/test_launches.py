@@ -1,4 +1,4 @@
-"""A whole node under every documented start command, as its operator sees it."""
+"""End-to-end tests of a node under each documented start command."""
 
 import http.client
 import json
@@ -24,7 +24,7 @@ JSON = {"Content-Type": "application/json"}
 
 
 class Launch(NamedTuple):
-    """A command line; `{port}` in it stands for the port."""
+    """A command line that starts a node. `{port}` is replaced by the port."""
 
     command: tuple[str, ...]
     sets_port: bool = True
@@ -36,7 +36,7 @@ class Launch(NamedTuple):
 
 RUNGOSSIP = Launch((str(ROOT / "manage.py"), "rungossip"))
 DAPHNE = Launch(("-m", "daphne", "-p", "{port}", APPLICATION), sets_port=False)
-# uvicorn stops in order and then ends by the signal that it caught.
+# uvicorn shuts down cleanly and then re-raises the signal, so its exit code is negative.
 UVICORN = Launch(
     ("-m", "uvicorn", "--port", "{port}", APPLICATION),
     listening="running on",
@@ -78,7 +78,7 @@ def write(port: int) -> int:
 
 
 @LAUNCHES
-def test_a_node_serves_stops_in_order_and_remembers_its_data(
+def test_node_serves_stops_cleanly_and_keeps_data_across_restart(
     launch: Launch, tmp_path: Path
 ) -> None:
     port = free_port()
@@ -100,7 +100,7 @@ def test_a_node_serves_stops_in_order_and_remembers_its_data(
 
 
 @LAUNCHES
-def test_a_closed_terminal_stops_the_node_in_order(launch: Launch, tmp_path: Path) -> None:
+def test_sighup_stops_node_cleanly(launch: Launch, tmp_path: Path) -> None:
     port = free_port()
     with node(launch, tmp_path, port, {"HOST": "127.0.0.1"}) as process, link(port) as peer:
         assert process.stop(signal.SIGHUP) == launch.stopped
@@ -108,7 +108,7 @@ def test_a_closed_terminal_stops_the_node_in_order(launch: Launch, tmp_path: Pat
         assert "event=stopped" in process.text
 
 
-def test_a_node_under_nohup_survives_a_closed_terminal(tmp_path: Path) -> None:
+def test_node_under_nohup_ignores_sighup(tmp_path: Path) -> None:
     port = free_port()
     command = ["nohup", sys.executable, *RUNGOSSIP.command]
     with running(command, {"PORT": str(port)}, tmp_path) as process:
@@ -120,7 +120,7 @@ def test_a_node_under_nohup_survives_a_closed_terminal(tmp_path: Path) -> None:
 
 
 @LAUNCHES
-def test_a_stop_ends_open_event_streams_in_order(launch: Launch, tmp_path: Path) -> None:
+def test_stop_ends_open_event_streams_cleanly(launch: Launch, tmp_path: Path) -> None:
     port = free_port()
     with node(launch, tmp_path, port, {"HOST": "127.0.0.1"}) as process:
         with opened(port, b"GET /gossip/events HTTP/1.1\r\nHost: localhost\r\n\r\n") as watcher:
@@ -131,14 +131,14 @@ def test_a_stop_ends_open_event_streams_in_order(launch: Launch, tmp_path: Path)
             assert b"event: data_set\n" in lines
             assert process.stop() == launch.stopped
             rest = b"".join(lines)
-        # The node neither cuts the stream off nor waits for the client to end it.
+        # The node ends the stream properly, without waiting for the client to disconnect.
         assert b"event: end\n" in rest
         assert rest.endswith(b"0\r\n\r\n")
         assert "Traceback" not in process.text
 
 
 @pytest.mark.full
-def test_a_client_that_reads_no_events_is_dropped(tmp_path: Path) -> None:
+def test_event_stream_client_that_never_reads_is_dropped(tmp_path: Path) -> None:
     port = free_port()
     value = json.dumps({"key": "large", "value": "x" * 131_000})
     with node(UVICORN, tmp_path, port, {"HOST": "127.0.0.1"}), socket.socket() as watcher:
@@ -155,7 +155,7 @@ def test_a_client_that_reads_no_events_is_dropped(tmp_path: Path) -> None:
         assert (stats["watchersDropped"], stats["watchers"]) == (1, 0)
 
 
-def test_a_port_in_use_prevents_the_start_with_one_line(tmp_path: Path) -> None:
+def test_port_in_use_prevents_startup_with_one_line_error(tmp_path: Path) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
@@ -167,7 +167,7 @@ def test_a_port_in_use_prevents_the_start_with_one_line(tmp_path: Path) -> None:
     assert "Traceback" not in process.text
 
 
-def test_a_host_of_another_machine_prevents_the_start_with_one_line(tmp_path: Path) -> None:
+def test_non_local_host_address_prevents_startup_with_one_line_error(tmp_path: Path) -> None:
     host, port = "192.0.2.1", free_port()
     with started(RUNGOSSIP, tmp_path, port, {"HOST": host}) as process:
         assert process.ended() == 1
@@ -176,7 +176,9 @@ def test_a_host_of_another_machine_prevents_the_start_with_one_line(tmp_path: Pa
 
 
 @LAUNCHES
-def test_a_wrong_setting_prevents_the_start_with_one_line(launch: Launch, tmp_path: Path) -> None:
+def test_invalid_setting_prevents_startup_with_one_line_error(
+    launch: Launch, tmp_path: Path
+) -> None:
     with started(launch, tmp_path, free_port(), {"GOSSIP_FANOUT": "none"}) as process:
         assert process.ended() == 1
     [line] = process.lines
@@ -184,7 +186,7 @@ def test_a_wrong_setting_prevents_the_start_with_one_line(launch: Launch, tmp_pa
 
 
 @LAUNCHES
-def test_a_second_node_on_the_same_data_directory_ends_with_one_line(
+def test_second_node_in_same_data_directory_exits_with_one_line_error(
     launch: Launch, tmp_path: Path
 ) -> None:
     env = {"GOSSIP_DATA_DIR": str(tmp_path / "shared")}
@@ -198,7 +200,7 @@ def test_a_second_node_on_the_same_data_directory_ends_with_one_line(
         assert "Traceback" not in second.text
 
 
-def test_daphne_refuses_a_port_that_contradicts_the_settings(tmp_path: Path) -> None:
+def test_daphne_refuses_port_option_that_contradicts_port_variable(tmp_path: Path) -> None:
     with started(DAPHNE, tmp_path, 3002, {"PORT": "3001"}) as process:
         assert process.ended() == 1
     [line] = process.lines
@@ -208,7 +210,7 @@ def test_daphne_refuses_a_port_that_contradicts_the_settings(tmp_path: Path) -> 
 
 @LAUNCHES
 @pytest.mark.full
-def test_a_second_sigterm_does_not_cut_the_drain_short_and_sigint_does(
+def test_drain_ignores_second_sigterm_but_is_aborted_by_sigint(
     launch: Launch, tmp_path: Path
 ) -> None:
     port = free_port()
@@ -224,7 +226,7 @@ def test_a_second_sigterm_does_not_cut_the_drain_short_and_sigint_does(
 
 @LAUNCHES
 @pytest.mark.full
-def test_a_node_that_is_taken_over_ends_its_server_with_one_line(
+def test_server_exits_with_one_line_error_after_database_takeover(
     launch: Launch, tmp_path: Path
 ) -> None:
     port = free_port()
@@ -238,7 +240,7 @@ def test_a_node_that_is_taken_over_ends_its_server_with_one_line(
     assert "another process has taken over this node" in line
 
 
-def test_daphne_ends_its_node_if_it_cannot_listen(tmp_path: Path) -> None:
+def test_daphne_process_exits_if_port_is_in_use(tmp_path: Path) -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,
         started(DAPHNE, tmp_path, taken.getsockname()[1]) as process,
@@ -247,13 +249,13 @@ def test_daphne_ends_its_node_if_it_cannot_listen(tmp_path: Path) -> None:
     assert "Address already in use" in process.text
 
 
-def test_a_node_refuses_writes_if_only_uvicorn_knows_its_address(tmp_path: Path) -> None:
+def test_writes_are_forbidden_under_uvicorn_if_host_variable_is_unset(tmp_path: Path) -> None:
     port = free_port()
     with node(UVICORN, tmp_path, port):
         assert write(port) == 403
 
 
-def test_a_server_without_lifespan_answers_503_that_names_rungossip(tmp_path: Path) -> None:
+def test_server_without_lifespan_returns_503_that_suggests_rungossip(tmp_path: Path) -> None:
     port = free_port()
     silent = UVICORN._replace(command=(*UVICORN.command, "--lifespan", "off"))
     with node(silent, tmp_path, port):
@@ -262,17 +264,17 @@ def test_a_server_without_lifespan_answers_503_that_names_rungossip(tmp_path: Pa
         assert "rungossip" in json.loads(answer)["message"]
 
 
-def test_the_options_of_daphne_apply(tmp_path: Path) -> None:
+def test_daphne_tls_proxy_access_log_and_timeout_options_apply(tmp_path: Path) -> None:
     certificate = certified("localhost", tmp_path)
     options = (
         *("-e", f"ssl:{{port}}:privateKey={certificate}:certKey={certificate}:interface=127.0.0.1"),
-        # Daphne writes a file line by line, but leaves `-` to Python's buffer.
+        # Use `/dev/stdout`, because Daphne flushes a log file after each line but buffers `-`.
         *("--proxy-headers", "--access-log", "/dev/stdout", "--http-timeout", "1"),
     )
     daphne = Launch(("-m", "daphne", *options, APPLICATION))
     port = free_port()
     trust = ssl.create_default_context(cafile=certificate)
-    # Browsers ask for a protocol in the handshake.
+    # Offer HTTP/2 and HTTP/1.1 through ALPN, as browsers do.
     trust.set_alpn_protocols(["h2", "http/1.1"])
     with node(daphne, tmp_path, port, {"HOST": "127.0.0.1"}) as process:
         client = http.client.HTTPSConnection("localhost", port, timeout=DEADLINE, context=trust)
@@ -282,11 +284,11 @@ def test_the_options_of_daphne_apply(tmp_path: Path) -> None:
             assert "192.0.2.1:0 - - [" in process.wait_for('"GET /readyz" 200 29')
             client.request("GET", "/gossip/events")
             with client.getresponse() as events, suppress(http.client.IncompleteRead):
-                # The stream ends by Daphne's time-out, long before ours.
+                # Daphne's `--http-timeout` ends the stream long before the client times out.
                 events.read()
 
 
-def test_the_help_of_rungossip_names_the_variables(tmp_path: Path) -> None:
+def test_rungossip_help_lists_environment_variables(tmp_path: Path) -> None:
     with running([sys.executable, str(ROOT / "manage.py"), "rungossip", "--help"]) as process:
         assert process.ended() == 0
     assert "GOSSIP_BOOTSTRAP_PEERS" in process.text

@@ -1,4 +1,4 @@
-"""Each limit is set in a process of its own, because it stays as it was set."""
+"""Tests for raising the file descriptor limit. Each uses a subprocess, since limits persist."""
 
 import subprocess
 import sys
@@ -18,7 +18,7 @@ print(accepted_sockets({wanted}), resource.getrlimit(resource.RLIMIT_NOFILE)[0])
 
 
 def ask(limits: str, wanted: int) -> tuple[list[int], str]:
-    """Return how many sockets fit, the limit afterwards, and the log."""
+    """Run `accepted_sockets` in a subprocess. Return its result and the new limit, and the log."""
     shell = f'{limits}; exec "$0" -c "$1"'
     asked = subprocess.run(
         ["/bin/sh", "-c", shell, sys.executable, ASK.format(wanted=wanted)],
@@ -35,14 +35,14 @@ def ask(limits: str, wanted: int) -> tuple[list[int], str]:
     ("before", "after"),
     [(100 + OTHERS + 1, 100 + OTHERS + 1), (100 + OTHERS - 1, 100 + OTHERS)],
 )
-def test_a_low_descriptor_limit_is_raised_as_far_as_needed(before: int, after: int) -> None:
+def test_low_descriptor_limit_is_raised_only_as_far_as_needed(before: int, after: int) -> None:
     answer, log = ask(f"ulimit -S -n {before}", 100)
     assert answer == [100, after]
     assert log == ""
 
 
 @pytest.mark.parametrize(("hard", "room"), [(OTHERS * 3 - 3, OTHERS * 2 - 2), (120, 80)])
-def test_a_low_hard_limit_admits_fewer_sockets_and_logs_a_warning(hard: int, room: int) -> None:
+def test_low_hard_limit_allows_fewer_sockets_and_logs_warning(hard: int, room: int) -> None:
     answer, log = ask(f"ulimit -S -n 64; ulimit -H -n {hard}", OTHERS * 10)
     assert answer == [room, hard]
     assert f"event=few_descriptors limit={hard} wanted={OTHERS * 11}" in log

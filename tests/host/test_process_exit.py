@@ -1,4 +1,4 @@
-"""How a process ends, as its parent process sees it."""
+"""Tests for `force_exit`, observed from the parent process."""
 
 import subprocess
 import sys
@@ -20,10 +20,10 @@ force_exit(3)
 
 
 @pytest.mark.parametrize(("seconds", "within"), [(0, 5), (60, 5)])
-def test_a_process_ends_in_time_even_if_a_thread_still_waits(seconds: float, within: float) -> None:
+def test_force_exit_ends_process_despite_blocked_thread(seconds: float, within: float) -> None:
     script = WAITING.format(seconds=seconds)
     command = [sys.executable, "-c", script]
     ended = subprocess.run(command, stdout=subprocess.PIPE, check=False, cwd=ROOT, timeout=30)
     assert ended.returncode == 3
-    # The imports do not count: they take seconds on a busy machine.
+    # Measure from after the imports, which can take seconds on a busy machine.
     assert monotonic() - float(ended.stdout) < within

@@ -1,4 +1,4 @@
-"""`Listener` finds the server's socket among the descriptors of the process, and only that one."""
+"""Tests that `Listener` finds the server's listening socket and notices when it is closed."""
 
 import asyncio
 import os
@@ -45,7 +45,9 @@ async def has_ended(waiting: asyncio.Task[bool]) -> bool:
     return waiting.done()
 
 
-async def test_only_the_listening_socket_at_the_servers_port_counts(stack: ExitStack) -> None:
+async def test_listener_only_reacts_to_close_of_listening_socket_on_server_port(
+    stack: ExitStack,
+) -> None:
     server, other = listening(stack), listening(stack)
     stack.enter_context(socket.create_connection(server.getsockname()))
     accepted = stack.enter_context(server.accept()[0])
@@ -59,7 +61,7 @@ async def test_only_the_listening_socket_at_the_servers_port_counts(stack: ExitS
     assert waiting.result()
 
 
-async def test_streams_end_with_the_socket_and_may_open_under_the_next_server(
+async def test_streams_end_when_socket_closes_and_are_allowed_again_for_next_server(
     stack: ExitStack,
 ) -> None:
     IN_REQUEST.set(True)
@@ -76,7 +78,7 @@ async def test_streams_end_with_the_socket_and_may_open_under_the_next_server(
         ended.clear()
 
 
-async def test_a_close_is_seen_beside_a_copy_and_if_the_number_is_reused(stack: ExitStack) -> None:
+async def test_close_is_detected_despite_duplicate_or_reused_descriptor(stack: ExitStack) -> None:
     server = listening(stack)
     stack.enter_context(server.dup())
     waiting = await watch(server.getsockname())
@@ -85,8 +87,10 @@ async def test_a_close_is_seen_beside_a_copy_and_if_the_number_is_reused(stack: 
 
 
 @pytest.mark.parametrize("server", ["uvicorn", "gunicorn"])
-async def test_a_unix_socket_is_told_from_that_of_the_node(stack: ExitStack, server: str) -> None:
-    # Not `tmp_path`, which may be too long for a socket.
+async def test_server_unix_socket_is_distinguished_from_node_socket(
+    stack: ExitStack, server: str
+) -> None:
+    # Don't use `tmp_path`, which may be too long for the path of a Unix socket.
     directory = Path(stack.enter_context(TemporaryDirectory()))
     site, node = (listening(stack, directory / name) for name in ("site.sock", "node.sock"))
     path = site.getsockname()
@@ -99,11 +103,11 @@ async def test_a_unix_socket_is_told_from_that_of_the_node(stack: ExitStack, ser
 
 @pytest.mark.parametrize("address", [None, ("127.0.0.1", 1), ("/no/such.sock", None)])
 @pytest.mark.usefixtures("stack")
-async def test_a_socket_that_is_not_found_is_not_taken_for_closed(address: object) -> None:
+async def test_listener_returns_false_if_socket_is_not_found(address: object) -> None:
     assert (await watch(address)).result() is False
 
 
-async def test_the_search_leaves_blocking_sockets_blocking(stack: ExitStack) -> None:
+async def test_socket_search_does_not_make_blocking_sockets_non_blocking(stack: ExitStack) -> None:
     blocking = stack.enter_context(socket.socket())
     stack.callback(socket.setdefaulttimeout, socket.getdefaulttimeout())
     socket.setdefaulttimeout(5)

@@ -1,4 +1,4 @@
-"""The start and the stop of a node, in the process of the test and on a real database."""
+"""Tests for starting and stopping a node in the test process, with a real database."""
 
 import asyncio
 import gc
@@ -36,11 +36,12 @@ from tests.support.runtime import until
 def settings(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, django_db_blocker: DjangoDbBlocker
 ) -> Iterator[NodeSettings]:
-    """A node of its own, with a real database file in its data directory."""
+    """Yield the settings of a standalone node that has a real database file."""
     settings = load({"GOSSIP_DATA_DIR": "data"}, tmp_path)
     database = connections.databases["default"] | {"NAME": settings.data_dir / "gossip.sqlite3"}
     monkeypatch.setitem(connections.databases, "default", database)
-    # Other tests in this process have a database in memory, which lasts as long as its connection.
+    # Set the existing connection aside instead of closing it. Other tests use an in-memory
+    # database, which would be lost with its connection.
     theirs = connections["default"]
     del connections["default"]
     monkeypatch.setattr(registry, "_runs_itself", False)
@@ -53,7 +54,7 @@ def settings(
 
 @pytest.fixture(autouse=True)
 def collected() -> Iterator[None]:
-    """A standalone node freezes the garbage collection of its process."""
+    """Undo the `gc.freeze()` that a standalone node calls when it starts."""
     yield
     gc.unfreeze()
 
@@ -99,7 +100,7 @@ def lock_is_free(settings: NodeSettings) -> bool:
     return True
 
 
-async def test_a_restarted_node_keeps_its_identity_and_its_state(settings: NodeSettings) -> None:
+async def test_restarted_node_keeps_identity_and_data(settings: NodeSettings) -> None:
     async with started(settings):
         written = (await port().write("k", b'{"a":1}')).result
         first = (await port().overview()).me
@@ -113,11 +114,11 @@ async def test_a_restarted_node_keeps_its_identity_and_its_state(settings: NodeS
 
 
 def take_over():
-    """Do what another process of the same node does at its start."""
+    """Begin a new epoch, as another process of the same node would when it takes over."""
     return begin_epoch(NodeRow.objects.get().node_id, 1)
 
 
-async def test_a_node_that_is_taken_over_ends_and_loses_no_acknowledged_write(
+async def test_takeover_stops_old_node_without_losing_acknowledged_writes(
     settings: NodeSettings,
 ) -> None:
     async with started(settings) as task:
@@ -133,7 +134,7 @@ async def test_a_node_that_is_taken_over_ends_and_loses_no_acknowledged_write(
         assert await port().get("k") == written
 
 
-async def test_a_guest_starts_its_node_again_after_a_failure(
+async def test_embedded_node_restarts_after_failure(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(running_nodes, "MIN_BACKOFF", 0.01)
@@ -159,7 +160,7 @@ async def test_a_guest_starts_its_node_again_after_a_failure(
 
 
 @pytest.mark.parametrize("role", [Role.SERVER, Role.IN_SITE])
-async def test_only_a_standalone_node_freezes_garbage_collection(
+async def test_only_standalone_node_freezes_garbage_collection(
     settings: NodeSettings, role: Role
 ) -> None:
     gc.unfreeze()
@@ -167,14 +168,14 @@ async def test_only_a_standalone_node_freezes_garbage_collection(
         assert (gc.get_freeze_count() > 10_000) == (role is Role.SERVER)
 
 
-async def test_a_second_node_on_the_same_directory_is_refused(settings: NodeSettings) -> None:
+async def test_second_node_in_same_data_directory_is_refused(settings: NodeSettings) -> None:
     async with started(settings):
         with pytest.raises(ConfigurationError, match="GOSSIP_DATA_DIR"):
             await start(settings)
         await port().write("k", b"1")
 
 
-async def test_a_start_that_fails_frees_the_lock(settings: NodeSettings, tmp_path: Path) -> None:
+async def test_failed_startup_releases_lock(settings: NodeSettings, tmp_path: Path) -> None:
     wrong = load(
         {"GOSSIP_DATA_DIR": "data", "NODE_STATE_FILE": "missing.json"},
         tmp_path,
@@ -184,7 +185,7 @@ async def test_a_start_that_fails_frees_the_lock(settings: NodeSettings, tmp_pat
     assert lock_is_free(settings)
 
 
-async def test_an_unreadable_keys_file_stops_the_start(
+async def test_unreadable_cluster_keys_file_prevents_startup(
     settings: NodeSettings, tmp_path: Path
 ) -> None:
     variables = {"GOSSIP_DATA_DIR": "data", "GOSSIP_CLUSTER_KEYS_FILE": "missing.keys"}
@@ -193,7 +194,7 @@ async def test_an_unreadable_keys_file_stops_the_start(
     assert not settings.data_dir.exists()
 
 
-async def test_a_node_missing_from_its_own_members_file_logs_a_warning(
+async def test_node_missing_from_own_members_file_logs_warning(
     settings: NodeSettings, tmp_path: Path
 ) -> None:
     (tmp_path / "members").write_text(member_line("somebody else", "0a" * 32))
@@ -204,7 +205,9 @@ async def test_a_node_missing_from_its_own_members_file_logs_a_warning(
     assert warned.startswith(f"GOSSIP_MEMBERS_FILE={tmp_path}/members doesn't list this node")
 
 
-async def test_a_damaged_database_stops_the_start_with_one_line(settings: NodeSettings) -> None:
+async def test_damaged_database_prevents_startup_with_one_line_error(
+    settings: NodeSettings,
+) -> None:
     settings.data_dir.mkdir()
     (settings.data_dir / "gossip.sqlite3").write_bytes(b"no database" * 1_000)
     with pytest.raises(ConfigurationError, match=r"gossip\.sqlite3") as refusal:
@@ -213,7 +216,7 @@ async def test_a_damaged_database_stops_the_start_with_one_line(settings: NodeSe
     assert lock_is_free(settings)
 
 
-async def test_a_stop_during_the_load_frees_the_lock_and_serves_nothing(
+async def test_stop_during_loading_releases_lock_without_serving(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     loading = asyncio.Event()
@@ -232,7 +235,7 @@ async def test_a_stop_during_the_load_frees_the_lock_and_serves_nothing(
     assert (lock_is_free(settings), runner.started.is_set()) == (True, False)
 
 
-async def test_a_start_that_fails_by_a_bug_frees_the_lock(
+async def test_unexpected_exception_during_startup_releases_lock(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def fail(_engine: Engine) -> None:
@@ -244,7 +247,7 @@ async def test_a_start_that_fails_by_a_bug_frees_the_lock(
     assert lock_is_free(settings)
 
 
-async def test_a_stop_that_hangs_ends_with_one_line(
+async def test_hanging_stop_times_out_with_node_failed_error(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     @asynccontextmanager
@@ -262,7 +265,7 @@ async def test_a_stop_that_hangs_ends_with_one_line(
     await until(lambda: lock_is_free(settings))
 
 
-async def test_a_worker_stops_without_the_drain_time(settings: NodeSettings) -> None:
+async def test_worker_without_port_skips_drain_time(settings: NodeSettings) -> None:
     runner = Runner(replace(settings, drain_time=30_000), Role.WORKER)
     task = asyncio.create_task(runner.run())
     await asyncio.wait_for(runner.started.wait(), 30)
@@ -271,7 +274,7 @@ async def test_a_worker_stops_without_the_drain_time(settings: NodeSettings) -> 
     assert not registry.draining()
 
 
-async def test_a_process_that_takes_over_while_it_drains_stays_unready(
+async def test_process_that_takes_over_during_drain_keeps_draining(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(connect, "startup_timeout", lambda _: 0.0)
@@ -287,7 +290,7 @@ async def test_a_process_that_takes_over_while_it_drains_stays_unready(
         assert registry.draining()
 
 
-async def test_the_end_of_daphne_breaks_off_the_start_of_a_guest(
+async def test_daphne_shutdown_aborts_startup_of_embedded_node(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     loading, ending = asyncio.Event(), asyncio.Event()
@@ -305,7 +308,7 @@ async def test_the_end_of_daphne_breaks_off_the_start_of_a_guest(
     assert lock_is_free(settings)
 
 
-async def test_a_stop_in_the_last_step_of_the_start_leaves_no_job_running(
+async def test_stop_during_last_startup_step_does_not_start_jobs(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ran = asyncio.Event()
@@ -326,7 +329,7 @@ async def test_a_stop_in_the_last_step_of_the_start_leaves_no_job_running(
     assert not ran.is_set()
 
 
-async def test_a_site_does_not_wait_for_ever_for_its_node(
+async def test_site_serves_requests_after_node_startup_times_out(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     loading, ending = asyncio.Event(), asyncio.Event()

@@ -1,4 +1,4 @@
-"""A version of uvicorn or Daphne that lacks an internal stops the start."""
+"""Tests that startup fails if uvicorn or Daphne doesn't have a private API that we rely on."""
 
 import re
 import shutil
@@ -29,13 +29,13 @@ for module in daphne_server, uvicorn_protocols, uvicorn_server:
 """
 
 
-def test_every_method_that_we_override_is_checked(tmp_path: Path) -> None:
+def test_every_overridden_server_method_is_in_checked_list(tmp_path: Path) -> None:
     checked = {
         f"{place.partition(':')[2]} {name}"
         for place, needs in (UVICORN | DAPHNE).items()
         for name in needs.has.split()
     }
-    # In another process, because importing Daphne installs Twisted's reactor.
+    # Use a subprocess, because importing Daphne installs Twisted's reactor.
     lines = NodeProcess(free_port(), tmp_path).run(OVERRIDES)
     overrides = {line for line in lines if "__" not in line}
     assert "Server main_loop" in overrides
@@ -53,7 +53,7 @@ def test_every_method_that_we_override_is_checked(tmp_path: Path) -> None:
     ],
     ids=["method renamed", "not called", "class renamed", "hook ignored", "attribute renamed"],
 )
-def test_a_changed_server_stops_the_start_with_one_line(
+def test_renamed_server_internal_prevents_startup_with_one_line_error(
     tmp_path: Path, package: str, old: str, new: str, named: str
 ) -> None:
     spec = find_spec(package)
@@ -66,7 +66,8 @@ def test_a_changed_server_stops_the_start_with_one_line(
     launch = Launch.DAPHNE if package == "daphne" else Launch.RUNGOSSIP
     settings = {"PYTHONPATH": str(later)}
     node = NodeProcess(free_port(), tmp_path / "n", launch=launch, settings=settings)
-    # Not a fork of the warm process, which has imported the real server.
+    # Start a fresh process. The preloaded one that tests usually fork has already imported the
+    # unmodified server.
     with running(node.command(), node.environment()) as process:
         process.wait_for(named)
         assert process.ended() == 1
@@ -81,10 +82,11 @@ def test_missing_keyword_argument_is_reported():
         check({"twisted.web.http:Request": Needs(accepts="absent")})
 
 
-# Not in `make test-newest`, whose weekly run raises the constraints.
+# Marked `full` to keep it out of `make test-newest`, whose weekly run upgrades the versions in
+# `constraints.txt`.
 @pytest.mark.full
 @pytest.mark.parametrize("package", TESTED)
-def test_the_message_names_the_tested_version(package):
+def test_error_message_recommends_version_pinned_in_constraints(package):
     [pin] = re.findall(rf"^{package}==\S+", (ROOT / "constraints.txt").read_text(), re.MULTILINE)
     with pytest.raises(ConfigurationError, match=f"install {pin},"):
         check({package: Needs(has="absent")})

@@ -1,4 +1,4 @@
-"""What clients and peers see of `rungossip` and `daphne`, also when they behave badly."""
+"""Tests for how `rungossip` and `daphne` handle clients and peers, including misbehaving ones."""
 
 import json
 import socket
@@ -32,7 +32,7 @@ from tests.support.waiting import eventually
 
 MEBIBYTE = 1_048_576
 MEMORY = 20 * MEBIBYTE
-"""Bytes by which a node may grow in one test. Without a bound, each would take twice as much."""
+"""Bytes that a node's memory may grow by in one test. Without limits, it would be twice this."""
 POST = b"POST /gossip/data HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
 BODY = b'{"key":"k","value":1}'
 SIZED = b"Content-Length: 21\r\n\r\n" + BODY
@@ -54,7 +54,7 @@ def shared(
 
 @pytest.fixture
 def node(shared: NodeProcess) -> Iterator[NodeProcess]:
-    """A node under each server. No test may leave a socket open there, or a traceback."""
+    """Yield a node under each server. Afterwards, check for leaked sockets and tracebacks."""
     descriptors, logged = shared.descriptors(), shared.output.stat().st_size
     yield shared
     eventually(lambda: shared.descriptors() <= descriptors)
@@ -62,7 +62,7 @@ def node(shared: NodeProcess) -> Iterator[NodeProcess]:
 
 
 def give_turns(node: NodeProcess) -> None:
-    """During each of these requests, the node could go on with others if nothing held them back."""
+    """Make many small requests, to give the node time to work on any other pending responses."""
     with opened(node.port) as sock, sock.makefile("rb") as reading:
         for _ in range(150):
             sock.sendall(get(b"/healthz"))
@@ -76,7 +76,7 @@ def give_turns(node: NodeProcess) -> None:
 @pytest.mark.parametrize(
     "offer", [b"", b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AA\r\n"]
 )
-def test_a_body_arrives_even_with_the_offer_of_http_2_that_curl_and_java_make(
+def test_request_body_is_received_despite_h2c_upgrade_header(
     node: NodeProcess, offer: bytes, body: bytes
 ) -> None:
     request = POST + offer + body
@@ -88,7 +88,7 @@ def test_a_body_arrives_even_with_the_offer_of_http_2_that_curl_and_java_make(
             assert read_answer(reading).status == 201
 
 
-def test_a_body_may_come_after_100_continue(node: NodeProcess) -> None:
+def test_request_body_is_accepted_after_100_continue(node: NodeProcess) -> None:
     head = POST + b"Expect: 100-continue\r\nContent-Length: 21\r\n\r\n"
     with opened(node.port, head) as sock, sock.makefile("rb") as reading:
         assert read_answer(reading).status == 100
@@ -110,7 +110,7 @@ def test_pipelined_requests_are_answered_in_order(node: NodeProcess) -> None:
     assert answers[-1].json["data"] == 1
 
 
-def test_a_request_line_may_have_a_whole_url(node: NodeProcess) -> None:
+def test_request_line_with_absolute_url_is_accepted(node: NodeProcess) -> None:
     assert ask(node.port, get(b"http://localhost/gossip/data/%6Carge?x=://")).json["data"] == LARGE
 
 
@@ -119,18 +119,18 @@ def test_a_request_line_may_have_a_whole_url(node: NodeProcess) -> None:
     [get(b"/healthz").replace(b"1.1", b"1.0"), get(b"/healthz", b"Connection: close")],
     ids=["HTTP/1.0", "close"],
 )
-def test_a_connection_closes_after_the_answer_if_the_client_wants_it(
+def test_connection_closes_after_response_without_keep_alive(
     node: NodeProcess, request_: bytes
 ) -> None:
     with opened(node.port, request_) as sock:
         assert json.loads(read_to_end(sock).partition(b"\r\n\r\n")[2])["alive"] is True
 
 
-def test_a_header_may_have_characters_beyond_ascii(node: NodeProcess) -> None:
+def test_non_ascii_header_value_is_accepted(node: NodeProcess) -> None:
     assert ask(node.port, get(b"/healthz", "X-Forwarded-User: René".encode())).status == 200
 
 
-def test_a_trailer_does_not_count_as_a_header(node: NodeProcess) -> None:
+def test_http_trailer_is_not_treated_as_header(node: NodeProcess) -> None:
     request = POST + CHUNKED.replace(b"X-Sum: 1", b"Content-Encoding: gzip")
     assert ask(node.port, request).status == 201
 
@@ -144,7 +144,9 @@ def test_a_trailer_does_not_count_as_a_header(node: NodeProcess) -> None:
     ],
     ids=["url", "header", "501 headers"],
 )
-def test_a_head_over_the_limit_is_refused(node: NodeProcess, request_: bytes, status: int) -> None:
+def test_url_or_headers_over_limit_are_rejected(
+    node: NodeProcess, request_: bytes, status: int
+) -> None:
     with opened(node.port, request_) as sock:
         answer = sock.recv(12)
     if node.launch is Launch.DAPHNE:
@@ -153,7 +155,7 @@ def test_a_head_over_the_limit_is_refused(node: NodeProcess, request_: bytes, st
         assert answer == b"HTTP/1.1 %d" % status
 
 
-def test_a_head_within_the_limits_is_accepted(node: NodeProcess) -> None:
+def test_headers_within_limits_are_accepted(node: NodeProcess) -> None:
     assert ask(node.port, get(b"/healthz", b"C: " + b"a" * 13_000, *[b"A: b"] * 498)).status == 200
 
 
@@ -161,7 +163,7 @@ def test_a_head_within_the_limits_is_accepted(node: NodeProcess) -> None:
 
 
 @pytest.mark.parametrize("chunked", [False, True])
-def test_an_oversized_body_gets_413_and_takes_little_memory(
+def test_oversized_body_is_rejected_with_413_using_little_memory(
     node: NodeProcess, chunked: bool
 ) -> None:
     before = node.resident()
@@ -188,26 +190,27 @@ def test_an_oversized_body_gets_413_and_takes_little_memory(
     ],
     ids=["url", "headers", "trailer", "behind a stream", "unread answers"],
 )
-def test_a_client_that_only_sends_is_stopped(
+def test_client_that_sends_endlessly_without_reading_uses_bounded_memory(
     node: NodeProcess, first: bytes, repeated: bytes
 ) -> None:
     before = node.resident()
     with opened(node.port, first) as sock:
         assert push(sock, repeated * 4_000, 2 * MEMORY) < MEMORY
         assert node.resident() - before < MEMORY
-    # A stream that does not read notices the closed socket when it writes.
+    # Trigger an event. A stream whose socket is no longer read only notices the disconnect when it
+    # writes.
     node.client.set("k", 1)
 
 
 @pytest.mark.full
-def test_unread_streams_and_lists_wait_for_their_clients(node: NodeProcess) -> None:
+def test_unread_streams_and_listings_are_paused_instead_of_buffered(node: NodeProcess) -> None:
     before = node.resident()
     with ExitStack() as clients:
         for _ in range(8):
             assert clients.enter_context(opened(node.port, get(b"/gossip/events"))).recv(1)
         for number in range(70):
             node.client.set(f"list/{number}", LARGE)
-        # The state and the history of changes grow too.
+        # Allow extra memory, because the data and the change history grow too.
         assert node.resident() - before < 1.5 * MEMORY
         before = node.resident()
         for _ in range(8):
@@ -219,13 +222,15 @@ def test_unread_streams_and_lists_wait_for_their_clients(node: NodeProcess) -> N
             assert len(json.load(response)["data"]) == 70
 
 
-# Links
+# WebSocket connections
 
 
 @pytest.mark.parametrize(
     "headers", [(), (b"Connection: close",), (b"Connection: Upgrade",)], ids=["none", "a", "b"]
 )
-def test_a_link_without_an_upgrade_gets_426(node: NodeProcess, headers: tuple[bytes, ...]) -> None:
+def test_websocket_url_without_upgrade_returns_426(
+    node: NodeProcess, headers: tuple[bytes, ...]
+) -> None:
     answer = ask(node.port, get(b"/ws", *headers))
     assert answer.status == 426
     assert "Upgrade and Connection" in answer.json["message"]
@@ -242,7 +247,7 @@ def test_a_link_without_an_upgrade_gets_426(node: NodeProcess, headers: tuple[by
         (b"Host: test", b"Host: test\r\nOrigin: https://foreign.example", 403),
     ],
 )
-def test_a_handshake_is_answered(
+def test_websocket_handshake_variants_return_expected_status(
     node: NodeProcess, line: bytes, replaced: bytes, status: int
 ) -> None:
     assert line in HANDSHAKE
@@ -254,21 +259,21 @@ def test_a_handshake_is_answered(
     [b"\x81\x02hi", header_of_frame(1) + b"\xff", header_of_frame(MESSAGE_LIMIT + 1)],
     ids=["unmasked", "not UTF-8", "oversized"],
 )
-def test_an_invalid_frame_closes_the_link_at_once(node: NodeProcess, sent: bytes) -> None:
+def test_invalid_frame_closes_websocket_immediately(node: NodeProcess, sent: bytes) -> None:
     with upgraded(node.port) as sock:
         sock.settimeout(4)
         sock.sendall(sent)
         read_to_end(sock)
 
 
-def test_a_peer_learns_the_close_code_of_the_node(node: NodeProcess) -> None:
+def test_peer_receives_close_code_after_repeated_invalid_json(node: NodeProcess) -> None:
     with dialed(node.port) as peer:
         for _ in range(21):
             peer.send_raw("{")
         assert peer.close_code() == 4400
 
 
-def test_a_peer_that_pings_and_never_reads_is_dropped(node: NodeProcess) -> None:
+def test_peer_that_pings_without_reading_is_dropped(node: NodeProcess) -> None:
     ping = b"\x89\xfd" + bytes(4 + 125)
     with upgraded(node.port) as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4_096)
@@ -276,7 +281,7 @@ def test_a_peer_that_pings_and_never_reads_is_dropped(node: NodeProcess) -> None
             sock.sendall(ping * (2 * MEMORY // len(ping)))
 
 
-def test_a_legacy_node_can_send_its_state_in_one_large_frame(node: NodeProcess) -> None:
+def test_legacy_node_can_send_all_data_in_one_large_frame(node: NodeProcess) -> None:
     version = time.time_ns() // 1_000_000
     state = [{"key": f"old/{n}", "value": LARGE, "version": version} for n in range(20)]
     with dialed(node.port, "legacy", reads=False) as peer:
@@ -303,7 +308,7 @@ def keyed(
 
 
 def greet(sock: socket.socket) -> None:
-    """Send what a stranger can: a greeting, and again once the challenge has come."""
+    """Send `join` without authenticating, and send it again after receiving the challenge."""
     greeting = {"nodeId": "x", "nodeKey": key_of("x").public, "nonce": "ab" * 32}
     for first in (True, False):
         sent = frame("join", greeting, "x", ttl=0).encode()
@@ -320,19 +325,20 @@ def greet(sock: socket.socket) -> None:
     ],
     ids=["frame", "empty fragments"],
 )
-def test_a_stranger_that_sends_more_than_a_proof_needs_is_dropped_at_once(
+def test_unauthenticated_peer_over_byte_limit_is_dropped_immediately(
     keyed: NodeProcess, unfinished: bytes, greets: bool
 ) -> None:
     with upgraded(keyed.port) as sock:
         if greets:
             greet(sock)
         sock.sendall(unfinished)
-        # Otherwise a close frame comes, when the time for a proof is over.
+        # No close frame arrives. The node would send one if it had waited for the authentication
+        # timeout.
         assert read_to_end(sock) == b""
     eventually(lambda: "stranger_dropped" in keyed.output.read_text())
 
 
-def test_a_stranger_with_a_frame_just_too_long_learns_that_it_is_not_admitted(
+def test_unauthenticated_peer_with_slightly_oversized_frame_is_closed_with_4401(
     keyed: NodeProcess,
 ) -> None:
     with dialed(keyed.port) as peer:
@@ -341,7 +347,7 @@ def test_a_stranger_with_a_frame_just_too_long_learns_that_it_is_not_admitted(
 
 
 @pytest.mark.parametrize("admission", ["accept", "require"])
-def test_a_member_sends_and_gets_large_frames_on_its_first_link(
+def test_authenticated_member_exchanges_large_frames_on_first_connection(
     keyed: NodeProcess, tmp_path: Path, admission: str
 ) -> None:
     settings = keyed.settings | {
@@ -357,7 +363,7 @@ def test_a_member_sends_and_gets_large_frames_on_its_first_link(
         assert member.client.stats()["linksOpened"] == 1
 
 
-def test_daphne_obeys_its_flags_and_writes_its_access_log(tmp_path: Path) -> None:
+def test_daphne_applies_command_line_flags_and_writes_access_log(tmp_path: Path) -> None:
     log = tmp_path / "access.log"
 
     class Flagged(NodeProcess):

@@ -29,7 +29,7 @@ async def fetch(path: bytes, method: str = "GET", **headers: str) -> Answer:
     return await ask(StaticFiles(elsewhere), scope(method, path, headers=headers))
 
 
-async def test_a_static_file_has_its_type_and_may_be_cached_for_a_minute() -> None:
+async def test_static_file_has_content_type_and_one_minute_cache_header() -> None:
     answer = await fetch(ICON)
     assert answer.status == 200
     assert answer.body == (HERE / "gossip" / "icon.svg").read_bytes()
@@ -39,7 +39,7 @@ async def test_a_static_file_has_its_type_and_may_be_cached_for_a_minute() -> No
     assert "access-control-allow-origin" not in answer.headers
 
 
-async def test_a_file_that_the_browser_has_cached_is_not_sent_again() -> None:
+async def test_matching_etag_returns_304() -> None:
     etag = (await fetch(ICON)).headers["etag"]
     answer = await fetch(ICON, **{"if-none-match": etag})
     assert (answer.status, answer.body) == (304, b"")
@@ -69,15 +69,15 @@ async def test_static_files_allow_only_get_and_head() -> None:
         b"/static/gossip\\icon.svg",
     ],
 )
-async def test_paths_outside_the_static_files_are_not_served(path: bytes) -> None:
+async def test_paths_outside_static_files_are_not_served(path: bytes) -> None:
     assert (await fetch(path)).body == b"elsewhere"
 
 
-async def test_other_paths_reach_the_next_application() -> None:
+async def test_non_static_paths_are_passed_to_next_application() -> None:
     assert (await fetch(b"/statics")).body == b"elsewhere"
 
 
-async def test_a_project_without_a_static_url_serves_no_files() -> None:
+async def test_no_files_are_served_without_static_url() -> None:
     with override_settings(STATIC_URL=None):
         assert (await fetch(ICON)).body == b"elsewhere"
 
@@ -92,12 +92,12 @@ def directories(tmp_path: Path) -> Iterator[Path]:
         yield tmp_path
 
 
-async def test_the_first_static_directory_wins_and_prefixes_apply(directories: Path) -> None:
+async def test_first_static_directory_wins_and_directory_prefixes_apply(directories: Path) -> None:
     assert (await fetch(ICON)).body == b"first"
     assert (await fetch(b"/static/below/gossip/icon.svg")).body == b"second"
 
 
-async def test_a_bounded_number_of_files_is_sent_at_once() -> None:
+async def test_concurrent_static_file_responses_are_limited() -> None:
     files = StaticFiles(elsewhere)
     under_way = 0
     reads = asyncio.Event()
@@ -125,7 +125,7 @@ async def test_a_bounded_number_of_files_is_sent_at_once() -> None:
     assert under_way == AT_ONCE + 1
 
 
-async def test_requests_for_missing_files_do_not_delay_files() -> None:
+async def test_stalled_requests_for_missing_files_do_not_delay_existing_files() -> None:
     async def never(_: Scope, __: Receive, ___: Send) -> None:
         await asyncio.Event().wait()
 
@@ -154,7 +154,7 @@ STORAGES = [
 
 
 @pytest.mark.parametrize("storage", mostly_full(STORAGES))
-def test_rungossip_serves_the_files_of_its_pages_whatever_the_site_does_with_its_own(
+def test_rungossip_serves_node_static_files_regardless_of_site_static_settings(
     tmp_path: Path, storage: str
 ) -> None:
     settings = f'{storage}\nINSTALLED_APPS += ["drf_spectacular_sidecar"]'

@@ -1,4 +1,4 @@
-"""The deadlines, the cap and TLS of `rungossip`'s server: in this process, with small limits."""
+"""Tests for the timeouts, socket limit and TLS of `rungossip`'s server, run with small limits."""
 
 import asyncio
 import gc
@@ -30,7 +30,7 @@ SHORT = 0.3
 
 
 async def application(scope: Scope, receive: Receive, send: Send) -> None:
-    """Answers with the scheme. A link echoes, or floods until it closes if it is told to."""
+    """Respond with the URL scheme. A WebSocket echoes, or on "flood" sends 16 MB and closes."""
     if scope["type"] == "websocket":
         await receive()
         await send({"type": "websocket.accept"})
@@ -56,7 +56,7 @@ class Client:
         self.reader, self.writer = reader, writer
 
     async def ask(self, sent: bytes = get(b"/"), until: bytes = b"\r\n0\r\n\r\n") -> bytes:
-        """Return the answer, or nothing if the server closes first."""
+        """Send a request and return the response, or b"" if the server closes first."""
         self.writer.write(sent)
         with suppress(ConnectionError, asyncio.IncompleteReadError):
             return await asyncio.wait_for(self.reader.readuntil(until), DEADLINE)
@@ -66,7 +66,7 @@ class Client:
         return (await self.ask(HANDSHAKE, b"\r\n\r\n"))[9:12]
 
     async def rest(self) -> bytes:
-        """Wait until the server closes."""
+        """Read until the server closes the connection, and return the bytes."""
         with suppress(ConnectionError):
             return await asyncio.wait_for(self.reader.read(), DEADLINE)
         return b""
@@ -132,14 +132,16 @@ def two_sockets(monkeypatch: pytest.MonkeyPatch) -> None:
     ],
     ids=["line", "head", "body", "unreadable handshake"],
 )
-async def test_an_incomplete_request_is_cut_off(served: Served, part: bytes, kept: bool) -> None:
+async def test_incomplete_request_is_disconnected_after_timeout(
+    served: Served, part: bytes, kept: bool
+) -> None:
     await served.start()
     client = await served.connect(get(b"/") * kept + part)
     assert (await client.rest()).count(b" 200 ") == kept
 
 
 @pytest.mark.usefixtures("hasty")
-async def test_a_steady_upload_may_take_longer_than_the_deadline(served):
+async def test_steady_upload_may_take_longer_than_request_timeout(served):
     await served.start()
     client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 2100000\r\n\r\n")
     for _ in range(30):
@@ -149,7 +151,7 @@ async def test_a_steady_upload_may_take_longer_than_the_deadline(served):
 
 
 @pytest.mark.usefixtures("hasty")
-async def test_a_stalled_upload_gets_an_answer_and_a_log_line(served):
+async def test_stalled_upload_returns_408_and_is_logged(served):
     await served.start()
     with capture_logs() as logged:
         client = await served.connect(b"POST / HTTP/1.1\r\nContent-Length: 9\r\n\r\nx")
@@ -159,7 +161,7 @@ async def test_a_stalled_upload_gets_an_answer_and_a_log_line(served):
 
 @pytest.mark.usefixtures("hasty")
 @pytest.mark.parametrize(("path", "size"), [(b"/", 1), (b"/early", 70_000)])
-async def test_a_body_that_trickles_or_has_its_answer_gains_no_time(served, path, size):
+async def test_trickling_or_already_answered_upload_does_not_extend_timeout(served, path, size):
     await served.start()
     client = await served.connect(b"POST %b HTTP/1.1\r\nContent-Length: 9999999999\r\n\r\n" % path)
     closed = asyncio.create_task(client.rest())
@@ -170,7 +172,7 @@ async def test_a_body_that_trickles_or_has_its_answer_gains_no_time(served, path
 
 
 @pytest.mark.usefixtures("hasty")
-async def test_further_bytes_do_not_extend_the_deadline(served: Served) -> None:
+async def test_trickling_request_line_does_not_extend_timeout(served: Served) -> None:
     await served.start()
     client = await served.connect(b"GET /")
     closed = asyncio.create_task(client.rest())
@@ -181,7 +183,9 @@ async def test_further_bytes_do_not_extend_the_deadline(served: Served) -> None:
 
 
 @pytest.mark.usefixtures("hasty")
-async def test_idle_connections_and_links_outlive_the_deadline(served: Served) -> None:
+async def test_request_timeout_does_not_close_idle_connections_or_websockets(
+    served: Served,
+) -> None:
     await served.start()
     idle, link = await served.connect(), await served.connect(HANDSHAKE)
     assert b"\r\ndate: " in await idle.ask()
@@ -191,7 +195,7 @@ async def test_idle_connections_and_links_outlive_the_deadline(served: Served) -
 
 
 @pytest.mark.usefixtures("two_sockets")
-async def test_sockets_past_the_cap_are_closed_and_logged_once(served: Served) -> None:
+async def test_sockets_over_limit_are_closed_and_logged_once(served: Served) -> None:
     await served.start()
     link, idle = await served.connect(), await served.connect()
     assert await link.upgrade() == b"101"
@@ -205,7 +209,7 @@ async def test_sockets_past_the_cap_are_closed_and_logged_once(served: Served) -
 
 
 @pytest.mark.usefixtures("two_sockets")
-async def test_a_full_server_closes_its_longest_idle_connection(
+async def test_full_server_closes_longest_idle_connection(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(uvicorn_protocols, "IDLE_ENOUGH", 0)
@@ -218,7 +222,7 @@ async def test_a_full_server_closes_its_longest_idle_connection(
     assert await first.ask()
 
 
-async def test_links_leave_some_sockets_to_requests(
+async def test_websocket_limit_reserves_sockets_for_http_requests(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(uvicorn_server, "SOCKETS", 7)
@@ -229,7 +233,7 @@ async def test_links_leave_some_sockets_to_requests(
     assert await served.is_served()
 
 
-async def test_a_closed_link_frees_its_socket_although_the_peer_does_not_read(
+async def test_closed_websocket_frees_socket_even_if_peer_does_not_read(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(uvicorn_server, "SOCKETS", 1)
@@ -241,7 +245,7 @@ async def test_a_closed_link_frees_its_socket_although_the_peer_does_not_read(
     await until(served.is_served)
 
 
-async def test_a_response_that_fails_halfway_is_cut_off_and_logged_in_one_line(
+async def test_failure_mid_response_closes_connection_and_logs_without_traceback(
     served: Served, caplog: pytest.LogCaptureFixture
 ) -> None:
     await served.start()
@@ -251,7 +255,7 @@ async def test_a_response_that_fails_halfway_is_cut_off_and_logged_in_one_line(
     assert not any(record.exc_info for record in caplog.records)
 
 
-async def test_other_protocols_on_the_plain_port_are_refused_and_logged_once(
+async def test_non_http_protocols_on_plain_port_are_rejected_and_logged_once(
     served: Served,
 ) -> None:
     await served.start()
@@ -263,7 +267,7 @@ async def test_other_protocols_on_the_plain_port_are_refused_and_logged_once(
     assert [(each["event"], each["by"]) for each in logged] == [("not_http", "127.0.0.1")]
 
 
-async def test_a_stop_waits_for_a_running_request(served: Served) -> None:
+async def test_stop_waits_for_running_request(served: Served) -> None:
     await served.start()
     client = await served.connect()
     assert await client.ask(get(b"/slow"), b"\r\n\r\n")
@@ -272,7 +276,7 @@ async def test_a_stop_waits_for_a_running_request(served: Served) -> None:
     assert not await served.is_served()
 
 
-async def test_a_peer_that_dials_during_the_stop_leaves_no_traceback(
+async def test_websocket_handshake_during_stop_logs_no_traceback(
     served: Served, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     dialed, stopping = asyncio.Event(), asyncio.Event()
@@ -285,7 +289,8 @@ async def test_a_peer_that_dials_during_the_stop_leaves_no_traceback(
         await send({"type": "websocket.close", "code": 1013})
 
     def shut_down(protocol: Any) -> None:
-        # The application goes on after the socket is closed, but before uvicorn has heard of that.
+        # Let the application resume after the socket is closed, but before uvicorn is notified of
+        # the close.
         stopping.set()
         shutdown(protocol)
 
@@ -299,7 +304,7 @@ async def test_a_peer_that_dials_during_the_stop_leaves_no_traceback(
     assert not any(record.exc_info for record in caplog.records)
 
 
-async def test_a_port_in_use_is_an_error_that_names_the_variable(served: Served) -> None:
+async def test_port_in_use_error_mentions_port_variable(served: Served) -> None:
     with socket.create_server(("127.0.0.1", served.port)), pytest.raises(ConfigurationError) as e:
         await served.start()
     assert str(e.value).startswith(f"PORT={served.port}: cannot listen on 127.0.0.1:")
@@ -310,7 +315,7 @@ async def test_a_port_in_use_is_an_error_that_names_the_variable(served: Served)
 
 @pytest.fixture
 def files(tmp_path: Path) -> dict[str, Path]:
-    """A certificate and its key, together and apart, and files that do not fit."""
+    """Return paths to a certificate and key (combined and separate), a wrong pair, and no file."""
     (tmp_path / "other").mkdir()
     both, other = certified("localhost", tmp_path), certified("other", tmp_path / "other")
     key, marker, certificate = both.read_text().partition("-----BEGIN CERTIFICATE")
@@ -324,7 +329,7 @@ def trusting(certificate: Path) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(("certificate", "key"), [("cert", "key"), ("both", "")])
-async def test_requests_and_links_work_over_tls(
+async def test_http_and_websockets_work_over_tls(
     served: Served, files: dict[str, Path], certificate: str, key: str
 ) -> None:
     await served.start(tls_cert_file=files[certificate], tls_key_file=files.get(key))
@@ -337,7 +342,7 @@ async def test_requests_and_links_work_over_tls(
 
 
 @pytest.mark.parametrize("first", ["cert", "key"])
-async def test_a_renewed_certificate_is_served_once_its_key_fits(
+async def test_renewed_certificate_is_served_once_key_matches(
     served: Served, files: dict[str, Path], monkeypatch: pytest.MonkeyPatch, first: str
 ) -> None:
     async def has_problem() -> bool:
@@ -372,7 +377,7 @@ async def test_a_renewed_certificate_is_served_once_its_key_fits(
 
 
 @pytest.mark.usefixtures("hasty", "two_sockets")
-async def test_the_cap_and_the_deadline_cover_tls_handshakes(
+async def test_socket_limit_and_timeout_apply_to_tls_handshakes(
     served: Served, files: dict[str, Path], caplog: pytest.LogCaptureFixture
 ) -> None:
     await served.start(tls_cert_file=files["both"])
@@ -397,7 +402,7 @@ async def test_the_cap_and_the_deadline_cover_tls_handshakes(
         ("cert", "other", "KEY", "the key does not belong to the certificate"),
     ],
 )
-async def test_a_bad_tls_file_is_an_error_that_names_it(
+async def test_invalid_tls_file_error_includes_variable_and_path(
     served: Served, files: dict[str, Path], certificate: str, key: str, blamed: str, fault: str
 ) -> None:
     with pytest.raises(ConfigurationError) as error:
@@ -417,7 +422,7 @@ async def test_a_bad_tls_file_is_an_error_that_names_it(
     ],
     ids=["idle", "within a request", "within a response", "WebSocket"],
 )
-async def test_a_connection_that_ends_with_a_reset_is_freed(
+async def test_reset_connection_is_garbage_collected(
     served: Served, files: dict[str, Path], sent: bytes, awaited: bytes, secure: bool
 ) -> None:
     def connections() -> list[Any]:
@@ -444,7 +449,7 @@ def own_socket(name: str) -> socket.socket:
     return socket.fromfd(int(descriptor.name), socket.AF_INET, socket.SOCK_STREAM)
 
 
-async def test_answers_do_not_wait_for_a_delayed_ack(served: Served) -> None:
+async def test_accepted_sockets_have_tcp_nodelay(served: Served) -> None:
     await served.start()
     client = await served.connect()
     assert await client.ask()

@@ -1,4 +1,4 @@
-"""The processes of a node with workers, as an operator starts and stops them."""
+"""Tests for starting and stopping a node's workers, standbys and web processes."""
 
 import dataclasses
 import os
@@ -26,14 +26,14 @@ from tests.support.waiting import eventually
 
 
 class Alone(Worker):
-    """A worker with a Redis of its own."""
+    """A worker that starts its own Redis server, using `--with-redis`."""
 
     def command(self) -> list[str]:
         return [*super().command(), "--with-redis"]
 
 
 class WebOfOurs(NodeProcess):
-    """A web process that shares this Redis."""
+    """A web process that uses the worker's local Redis server, through `--with-redis`."""
 
     def command(self) -> list[str]:
         return [sys.executable, "manage.py", "rungossip", "--with-redis"]
@@ -41,7 +41,7 @@ class WebOfOurs(NodeProcess):
 
 @pytest.fixture
 def directory() -> Iterator[Path]:
-    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
+    # Don't use `tmp_path`, because the path of a Unix socket is limited to 107 bytes.
     with TemporaryDirectory(prefix="scaled-") as made:
         yield Path(made)
 
@@ -84,7 +84,9 @@ print(services.set("shell", 1).data)
 """
 
 
-def test_daphne_beside_a_worker_needs_no_redis_and_takes_over_when_it_ends(directory: Path) -> None:
+def test_daphne_forwards_to_worker_without_redis_and_takes_over_when_worker_stops(
+    directory: Path,
+) -> None:
     port = free_port()
     same = {"GOSSIP_DATA_DIR": str(directory / "data")}
     only = Worker(port, directory / "worker", settings=same)
@@ -105,7 +107,7 @@ def test_daphne_beside_a_worker_needs_no_redis_and_takes_over_when_it_ends(direc
                 eventually(lambda: said(standby, "node "))
 
 
-def test_writes_go_on_while_redis_is_away_and_after_it_returns_with_an_old_snapshot(
+def test_writes_continue_after_redis_restores_old_snapshot_and_while_redis_is_down(
     directory: Path, redis: Valkey
 ) -> None:
     redis.start()
@@ -114,7 +116,7 @@ def test_writes_go_on_while_redis_is_away_and_after_it_returns_with_an_old_snaps
     with started(only, web):
         web.wait_ready()
         assert web.run(SHELL)[-1] == "1"
-        # What a snapshot has from before the start of this worker.
+        # Simulate Redis restoring a snapshot from before this worker started.
         redis.call("MSET", "{gossip}:lease", "", "{gossip}:epoch", only.epoch - 1)
         eventually(lambda: redis.call("GET", "{gossip}:lease"))
         redis.kill()
@@ -122,13 +124,13 @@ def test_writes_go_on_while_redis_is_away_and_after_it_returns_with_an_old_snaps
         eventually(lambda: not web.client.is_ready())
         only.resume()
         eventually(lambda: web.client.post("k", 1).status == 201)
-        # New processes find the worker of their machine without Redis.
+        # New processes find the worker on their own machine even while Redis is down.
         assert web.run(SHELL)[-1] == "1"
         assert only.stop() == 0
 
 
 @pytest.mark.full
-def test_a_standby_takes_over_although_its_keys_file_is_gone(
+def test_standby_takes_over_after_cluster_keys_file_is_deleted(
     directory: Path, redis: Valkey
 ) -> None:
     keys = directory / "cluster.keys"
@@ -148,9 +150,7 @@ def test_a_standby_takes_over_although_its_keys_file_is_gone(
 
 
 @pytest.mark.full
-def test_a_worker_waits_for_redis_and_a_standby_for_the_lease(
-    directory: Path, redis: Valkey
-) -> None:
+def test_worker_waits_for_redis_and_standby_waits_for_lease(directory: Path, redis: Valkey) -> None:
     first, second = worker(directory, redis), worker(directory, redis, "other")
     with started(first):
         eventually(lambda: said(first, "standing_by"), within=20)
@@ -162,20 +162,19 @@ def test_a_worker_waits_for_redis_and_a_standby_for_the_lease(
         web = NodeProcess(free_port(), directory / "web", settings=first.settings)
         with started(web):
             web.wait_ready()
-            # The worker waited for Redis, not for another worker, so it misses no standby.
+            # The worker was waiting for Redis, not for another worker, so it doesn't report a
+            # missing standby.
             assert web.client.health()["reasons"] == []
         with started(second):
             eventually(lambda: said(second, "standing_by"), within=20)
             assert second.stop() == 0
             with redis.paused():
-                # Redis cannot say whether another worker goes on.
+                # The worker stops cleanly, even though it can't ask Redis about a standby.
                 assert first.stop() == 0
     assert "Traceback" not in first.output.read_text() + second.output.read_text()
 
 
-def test_a_worker_that_waits_for_the_database_can_be_stopped(
-    directory: Path, redis: Valkey
-) -> None:
+def test_worker_waiting_for_locked_database_stops_cleanly(directory: Path, redis: Valkey) -> None:
     redis.start()
     waiting = worker(directory, redis)
     with started(waiting):
@@ -194,7 +193,7 @@ def test_a_worker_that_waits_for_the_database_can_be_stopped(
 
 
 @pytest.mark.full
-def test_a_worker_on_a_restored_backup_begins_an_epoch_later_than_all_others(
+def test_worker_on_restored_backup_starts_epoch_above_all_previous_epochs(
     directory: Path, redis: Valkey
 ) -> None:
     redis.start()
@@ -213,7 +212,7 @@ def test_a_worker_on_a_restored_backup_begins_an_epoch_later_than_all_others(
         assert web.client.post("written", 1).status == 201
 
 
-def test_the_local_redis_runs_until_the_worker_that_started_it_stops(directory: Path) -> None:
+def test_local_redis_runs_until_worker_that_started_it_stops(directory: Path) -> None:
     settings = {"GOSSIP_DATA_DIR": str(directory / "data")}
     ports = free_ports(2)
     first = Alone(ports[0], directory / "worker", settings=settings)
@@ -230,7 +229,7 @@ def test_the_local_redis_runs_until_the_worker_that_started_it_stops(directory: 
     assert not os.path.lexists(directory / "data" / SOCKET)
 
 
-def test_a_program_that_attaches_again_and_again_keeps_nothing_open(server: Valkey) -> None:
+def test_repeated_attach_leaks_no_threads_or_file_descriptors(server: Valkey) -> None:
     node = dataclasses.replace(settings.GOSSIP, redis_url=server.url)
 
     def attach() -> None:
@@ -244,21 +243,19 @@ def test_a_program_that_attaches_again_and_again_keeps_nothing_open(server: Valk
     threads, files = threading.active_count(), open_files()
     for _ in range(5):
         attach()
-    # Nobody waits for the thread that reads the cache, so it may end a moment later.
+    # Nothing joins the thread that reads the cache, so it may end slightly later.
     eventually(lambda: threading.active_count() <= threads)
     eventually(lambda: open_files() <= files)
 
 
-def test_a_local_redis_beside_a_redis_url_is_refused(directory: Path, redis: Valkey) -> None:
+def test_with_redis_option_is_rejected_if_redis_url_is_set(directory: Path, redis: Valkey) -> None:
     settings = {"GOSSIP_REDIS_URL": redis.url, "GOSSIP_DATA_DIR": str(directory / "data")}
     code, error = Alone(free_port(), directory / "worker", settings=settings).fail_to_start()
     assert code == 1
     assert error.startswith("gossipnode: GOSSIP_REDIS_URL names another Redis")
 
 
-def test_an_active_worker_listens_on_the_port_of_its_settings(
-    directory: Path, redis: Valkey
-) -> None:
+def test_active_worker_listens_on_configured_worker_port(directory: Path, redis: Valkey) -> None:
     redis.start()
     only, port = worker(directory, redis), free_port()
     only.settings["GOSSIP_WORKER_PORT"] = str(port)
@@ -272,7 +269,7 @@ def test_an_active_worker_listens_on_the_port_of_its_settings(
 
 
 @pytest.mark.full
-def test_a_web_process_that_starts_without_a_worker_serves_data_and_says_what_is_missing(
+def test_web_process_without_worker_serves_stored_data_and_reports_cause(
     directory: Path, redis: Valkey
 ) -> None:
     redis.start()

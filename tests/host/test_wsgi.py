@@ -1,4 +1,4 @@
-"""The workers of a real gunicorn get the signals of the node that runs beside them."""
+"""Tests that real gunicorn WSGI workers receive signals from a node in a separate process."""
 
 import os
 import signal
@@ -36,7 +36,7 @@ Page = dict[str, Any]
 
 
 class Site:
-    """gunicorn with the `wsgi.py` of the manual, and its node."""
+    """A site under gunicorn, with the `wsgi.py` from the manual, and the node that it uses."""
 
     server: Process
 
@@ -57,7 +57,7 @@ class Site:
         typed = f"-m gunicorn -b 127.0.0.1:{self._port} --no-control-socket {options} {application}"
         command = [sys.executable, *typed.split()]
         self.server = self._stack.enter_context(running(command, env | variables, self._directory))
-        # A master that is killed leaves its workers behind.
+        # Stop gunicorn cleanly, because killing its master process leaves the workers running.
         self._stack.callback(self.server.stop)
         self.server.wait_for("Booting worker")
 
@@ -66,11 +66,11 @@ class Site:
         return page
 
     def each(self, workers: int, wanted: Callable[[Page], object]) -> dict[int, Page]:
-        """Wait until so many workers have shown such a page; return these by process id."""
+        """Poll until `workers` processes have returned a page that matches. Return pages by PID."""
         pages: dict[int, Page] = {}
 
         def enough() -> bool:
-            # At once, or one worker might take all requests.
+            # Send the requests concurrently, or a single worker might handle all of them.
             for page in pool.map(lambda _: self.page(), range(8)):
                 if wanted(page):
                     pages[page["pid"]] = page
@@ -95,13 +95,15 @@ def site(tmp_path: Path) -> Iterator[Site]:
 
 
 @pytest.mark.parametrize("options", mostly_full(WORKERS))
-def test_each_worker_gets_each_signal_once_also_after_a_reload(site: Site, options: str) -> None:
+def test_each_wsgi_worker_receives_each_signal_once_even_after_reload(
+    site: Site, options: str
+) -> None:
     site.serve(f"--workers 2 {options}")
     first = site.each(2, lambda page: page["price"] == 100)
     site.reprice(80, 2)
     site.client.get("/send")
     for page in site.each(2, lambda page: "message hello" in page["heard"]).values():
-        # Neither the entries from before, nor a job.
+        # There is no signal for entries that already existed, and no background job has run.
         assert (page["heard"], page["senders"]) == (["price", "message hello"], 1)
     site.server.child.send_signal(signal.SIGHUP)
     later = site.each(2, lambda page: page["pid"] not in first)
@@ -110,11 +112,11 @@ def test_each_worker_gets_each_signal_once_also_after_a_reload(site: Site, optio
 
 
 @pytest.mark.parametrize("options", mostly_full(WORKERS[:2]))
-def test_a_worker_learns_what_it_missed_while_the_node_restarted(site: Site, options: str) -> None:
+def test_wsgi_worker_receives_changes_missed_during_node_restart(site: Site, options: str) -> None:
     site.serve(options)
     worker = site.page()["pid"]
     for price, end in (80, site.node.stop), (60, site.node.kill):
-        # Paused, so that it cannot see the write as an ordinary change.
+        # Pause the worker, so that it can't receive the write as an ordinary change.
         os.kill(worker, signal.SIGSTOP)
         try:
             end()
@@ -128,7 +130,7 @@ def test_a_worker_learns_what_it_missed_while_the_node_restarted(site: Site, opt
 
 
 @pytest.mark.full
-def test_a_worker_that_served_before_its_node_learns_all_entries(site: Site) -> None:
+def test_wsgi_worker_started_before_node_receives_signals_for_all_entries(site: Site) -> None:
     site.node.stop()
     site.serve("")
     site.page()
@@ -138,13 +140,13 @@ def test_a_worker_that_served_before_its_node_learns_all_entries(site: Site) -> 
 
 
 @pytest.mark.full
-def test_a_worker_that_gave_up_waiting_for_its_signals_learns_all_entries(site: Site) -> None:
+def test_wsgi_worker_receives_all_entries_if_signal_startup_times_out(site: Site) -> None:
     site.serve("", START_WITHIN="0")
     site.each(1, lambda page: page["heard"] == ["price"])
 
 
 @pytest.mark.full
-def test_a_recycled_worker_does_not_serve_what_the_master_read_long_ago(site: Site) -> None:
+def test_recycled_wsgi_worker_does_not_serve_stale_value_cached_by_master(site: Site) -> None:
     site.serve("--preload --max-requests 1", READ_AT_IMPORT="1")
     pids = set()
     for price in 80, 60, 40:
@@ -156,7 +158,7 @@ def test_a_recycled_worker_does_not_serve_what_the_master_read_long_ago(site: Si
 
 
 @pytest.mark.full
-def test_a_change_during_the_exit_of_a_worker_is_no_error(site: Site) -> None:
+def test_write_during_wsgi_worker_exit_logs_no_error(site: Site) -> None:
     site.serve("", WRITE_AT_EXIT="1")
     site.page()
     site.server.stop()
@@ -165,7 +167,7 @@ def test_a_change_during_the_exit_of_a_worker_is_no_error(site: Site) -> None:
 
 
 @pytest.mark.full
-def test_a_hook_starts_the_signals_before_the_first_request(site: Site, tmp_path: Path) -> None:
+def test_gunicorn_hook_starts_signals_before_first_request(site: Site, tmp_path: Path) -> None:
     hook = "def post_worker_init(worker): gossip.start_signals(); worker.log.info('hooked')"
     (tmp_path / "gunicorn.conf.py").write_text(f"import gossip\n{hook}\n")
     site.serve("--preload")
@@ -175,19 +177,19 @@ def test_a_hook_starts_the_signals_before_the_first_request(site: Site, tmp_path
 
 
 @pytest.mark.full
-def test_a_site_that_is_not_wrapped_gets_no_signals(site: Site) -> None:
+def test_wsgi_application_without_embed_receives_no_signals(site: Site) -> None:
     site.serve("", "django.core.wsgi:get_wsgi_application()")
     page = site.page()
     assert (page["price"], page["senders"]) == (100, 0)
 
 
-def test_the_response_of_the_site_is_passed_on_and_a_test_starts_no_signals() -> None:
+def test_embed_returns_wsgi_response_unchanged_and_starts_no_signals_in_tests() -> None:
     response = iter([b"home"])
     assert gossip.embed(lambda environ, start_response: response)({}, print) is response
     assert wsgi._senders == {}
 
 
-def test_wsgi_is_told_from_asgi() -> None:
+def test_is_wsgi_distinguishes_wsgi_from_asgi_applications() -> None:
     async def asgi(scope, receive, send): ...
 
     def optional(environ, start_response, extra=None, *, more=None): ...

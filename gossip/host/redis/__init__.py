@@ -5,11 +5,11 @@ Start with `lease_election`, which decides which worker runs the node. A node wi
 
 | module | content |
 |---|---|
-| `lease_election` | the election by a lease in Redis |
-| `lease`, `lease_guard` | that lease; its renewal, and the fencing of a worker that lost it |
-| `addresses`, `announcements` | where the winner listens; how others learn of a new winner |
+| `lease_election` | elects the worker, using a lease in Redis |
+| `lease`, `lease_guard` | implement and renew the lease, and stop a worker that has lost it |
+| `addresses`, `announcements` | choose the worker's address, and announce a new worker |
 | `store_check` | checks that the worker uses the same database as this process |
-| `snapshot_cache` | a snapshot of the cluster, for the time in which no worker responds |
+| `snapshot_cache` | caches a snapshot of the cluster, for use while no worker responds |
 | `client`, `backends`, `cache` | the Redis client, channel layer and cache backend |
 | `server` | the local server that `--with-redis` starts |
 """

@@ -1,4 +1,4 @@
-"""Where the worker of a node with Redis listens, and which address it announces."""
+"""Chooses the address that a worker with Redis listens on, and the address that it announces."""
 
 from contextlib import suppress
 from socket import AF_INET, AF_INET6, SOCK_DGRAM, socket
@@ -8,14 +8,15 @@ from gossip.conf.redis_url import parse_redis_url
 from gossip.core.errors import ConfigurationError
 from gossip.utils.loopback import is_loopback
 
-_EVERYWHERE = "0.0.0.0"  # noqa: S104  # callers must know a secret
+_EVERYWHERE = "0.0.0.0"  # noqa: S104  # callers must authenticate with a secret
 
 
 def worker_hosts(settings: NodeSettings) -> tuple[str, str]:
-    """Return the host to listen on, and the one to announce. Blocks; raises `ConfigurationError`.
+    """Return the host that the worker listens on, and the host that it announces.
 
-    By default both are the address of this machine towards Redis, where the other processes reach
-    it too.
+    By default, both are the local address that this machine uses to reach Redis, since the other
+    processes should be able to reach that address too. This function blocks, and can raise
+    `ConfigurationError`.
     """
     if name := settings.worker_host:
         return _EVERYWHERE if _is_loopback_only_here(name, _route(name)) else name, name
@@ -25,7 +26,9 @@ def worker_hosts(settings: NodeSettings) -> tuple[str, str]:
     for name, _ in redis.hosts:
         if (address := _route(name)) is None:
             continue
-        # Several machines need a fixed port. Redis runs on this one, so its name leads here.
+        # Redis runs on this machine, and its host name resolves to a loopback address here. A fixed
+        # worker port suggests that there are other machines, so listen on all interfaces and
+        # announce that host name.
         if settings.worker_port and _is_loopback_only_here(name, address):
             return _EVERYWHERE, name
         return address, address
@@ -33,14 +36,17 @@ def worker_hosts(settings: NodeSettings) -> tuple[str, str]:
 
 
 def _is_loopback_only_here(name: str, address: str | None) -> bool:
-    """Whether this is the name of this machine, which Debian resolves to 127.0.1.1."""
+    """Return True if a host name that isn't a loopback name leads to a loopback address.
+
+    This happens with the machine's own host name, which Debian resolves to 127.0.1.1.
+    """
     return address is not None and is_loopback(address) and not is_loopback(name)
 
 
 def _route(name: str) -> str | None:
-    """Return the address from which this machine reaches that one, if it does."""
+    """Return the local address that this machine uses to reach a host, or None if it can't."""
     for family in AF_INET, AF_INET6:
-        # To connect a datagram socket sends nothing: it only looks up the route.
+        # Connecting a UDP socket sends no packets. It only looks up the route.
         with suppress(OSError), socket(family, SOCK_DGRAM) as probe:
             probe.connect((name, 1))
             return str(probe.getsockname()[0])

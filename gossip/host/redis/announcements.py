@@ -1,6 +1,7 @@
-"""Notifies the other processes over the channel layer that the lease has changed hands.
+"""Notifies the node's other processes through the channel layer when the lease's holder changes.
 
-They then read the lease at once. The layer may lose an announcement, so they also poll.
+Those processes then read the lease immediately. They also poll it, because the channel layer can
+lose messages.
 """
 
 import asyncio
@@ -15,15 +16,15 @@ from gossip.utils.log import Outage
 
 GROUP: Final = "processes"
 NOBODY: Final = "processes.probe"
-"""A group without members."""
+"""A group without members. Sending a message to it tests whether Redis is reachable."""
 ANNOUNCE_TIMEOUT: Final = 0.3
-"""Seconds for an announcement. A worker that renews its lease, or stops, has no time to wait."""
+"""Seconds allowed for an announcement. This is short so as not to delay a renewal or a stop."""
 RETRY: Final = 1.0
-"""Seconds before the next try to listen, after the layer failed."""
+"""Seconds to wait before subscribing again after the channel layer has failed."""
 
 
 async def announce(layer: RedisPubSubChannelLayer) -> None:
-    """Announce that the lease has changed, if Redis responds at once."""
+    """Announce that the lease has changed. Give up silently if Redis fails or is slow."""
     with suppress(RedisError, OSError):
         async with asyncio.timeout(ANNOUNCE_TIMEOUT):
             await layer.group_send(GROUP, {"type": "worker"})
@@ -33,9 +34,9 @@ async def listen(layer: RedisPubSubChannelLayer, on_announcement: Callable[[], N
     """Call `on_announcement` after each announcement, until cancelled."""
     channel = await _join(layer)
     try:
-        # From here on the layer reconnects by itself.
+        # After the first subscription, the channel layer reconnects automatically.
         while True:
-            # The content does not matter, so neither does one that cannot be decoded.
+            # Only the arrival of a message matters, so ignore errors in decoding it.
             with suppress(ValueError):
                 await layer.receive(channel)
             on_announcement()
@@ -45,12 +46,13 @@ async def listen(layer: RedisPubSubChannelLayer, on_announcement: Callable[[], N
 
 
 async def _join(layer: RedisPubSubChannelLayer) -> str:
-    """Return a channel in the group. Waits while Redis is away."""
+    """Create a channel, add it to the group and return it. Retries while Redis is unavailable."""
     outage, channel = Outage("layer"), ""
     while True:
         try:
             if not channel:
-                # First, because the layer keeps a queue for each channel that it could not open.
+                # Test the connection first, because the layer leaks a queue for each channel that
+                # it fails to open.
                 await layer.group_send(NOBODY, {"type": "probe"})
                 channel = await layer.new_channel()
             await layer.group_add(GROUP, channel)

@@ -1,7 +1,8 @@
-"""Finds the channel layer and the cache that the processes of a node share.
+"""Provides the channel layer and the cache that the processes of a node share.
 
-A standalone node has them in `CHANNEL_LAYERS` and `CACHES`. Those of a site are the site's own, and
-may be in memory or in another Redis: there the node creates a pair by the same configuration.
+A standalone node defines them in `CHANNEL_LAYERS` and `CACHES`. In a site, those settings belong to
+the site, and may use local memory or a different Redis server. The node then creates its own layer
+and cache, configured as they would be in a standalone node.
 """
 
 import asyncio
@@ -19,16 +20,17 @@ from gossip.conf import NodeSettings
 from gossip.conf.backends import NODE_CACHE, channel_layer_of, node_cache_of
 
 CLOSE_WITHIN: Final = 0.3
-"""Seconds to close the layer: a Redis that hangs does not respond to a TLS close."""
+"""Seconds allowed for closing the layer. A hanging Redis never responds to a TLS shutdown."""
 
 
 @asynccontextmanager
 async def open_layer(settings: NodeSettings) -> AsyncIterator[Any]:
-    """Yield the layer in the node's Redis, and close its connections of this loop at the end."""
-    # Imported here, because other nodes need no client of Redis.
+    """Yield a channel layer in the node's Redis. Close this event loop's connections on exit."""
+    # Imported here, so that nodes without Redis don't need the Redis client library.
     from redis.exceptions import RedisError
 
-    # The consumers of a site outlive a node that fails, and must keep their groups.
+    # Never use a site's own layer, because it is flushed on exit. The site's consumers outlive a
+    # failed node, and must stay in their groups.
     if _has_our_layer(settings) and not settings.embedded:
         layer = get_channel_layer()
     else:
@@ -52,10 +54,11 @@ def node_cache(settings: NodeSettings) -> BaseCache:
 
 
 def reconfigure(before: NodeSettings, now: NodeSettings) -> None:
-    """Let a standalone node's cache and layer follow an option that sets or drops its Redis."""
+    """Update a standalone node's cache and channel layer after an option changes its Redis URL."""
     if now.embedded:
         return
-    # In place, and with new instances: Django's checks have already read the former settings.
+    # Modify the settings in place and create new backend instances, because Django's system checks
+    # have already read the old settings.
     if _has_our_cache(before):
         django_settings.CACHES[NODE_CACHE] = node_cache_of(now)
         caches[NODE_CACHE] = caches.create_connection(NODE_CACHE)

@@ -1,6 +1,6 @@
-"""Django's Redis cache, made fit for the Redis that holds a node's lease.
+"""Adapts Django's Redis cache backend for use with the Redis server that holds a node's lease.
 
-`gossip.conf.backends` names these classes.
+The settings in `gossip.conf.backends` refer to these classes.
 """
 
 from typing import Any, Final, NoReturn
@@ -12,26 +12,29 @@ from redis.sentinel import Sentinel, SentinelConnectionPool
 from gossip.rpc.snapshot import EncodedMembers
 
 LARGEST: Final = 16 * 1024 * 1024
-"""Bytes of a value. The snapshot of the largest cluster, 20,000 members, has some 12 MB."""
+"""The maximum size of a cached value in bytes. A snapshot of 20,000 members needs about 12 MB."""
 
 
 class NodeRedisCache(RedisCache):
-    """Refuses to be cleared."""
+    """Django's Redis cache, with `clear` disabled to protect the node's lease."""
 
     def clear(self) -> NoReturn:
-        """Raise: Django would empty the whole database, with the leases of all nodes in it."""
+        """Raise an error, because clearing would flush the Redis database, including all leases."""
         raise NotImplementedError("clear() would delete the node's lease too: delete single keys")
 
 
 class JsonSerializer:
-    """Replaces pickles, by which whoever may write to Redis could run code in the node."""
+    """Serializes cached values as JSON.
+
+    With pickle, anyone who can write to Redis could run code in the node.
+    """
 
     def dumps(self, value: Any) -> bytes:
-        """Return JSON. An integer is its digits, as Redis needs it for `incr`."""
+        """Encode a value as JSON. An integer becomes plain digits, as `incr` requires."""
         return _bounded(msgspec.json.encode(value, enc_hook=_as_json))
 
     def loads(self, data: bytes) -> Any:
-        """Return the value. Raises `ValueError`, or `RecursionError` if it is too deep."""
+        """Decode JSON. Raises `ValueError`, or `RecursionError` if it is nested too deeply."""
         return msgspec.json.decode(_bounded(data))
 
 
@@ -48,7 +51,7 @@ def _bounded(data: bytes) -> bytes:
 
 
 class SentinelPool:
-    """A `pool_class` for Django's cache, which does not know Sentinels."""
+    """A `pool_class` that adds Redis Sentinel support to Django's cache backend."""
 
     @staticmethod
     def from_url(

@@ -1,7 +1,7 @@
-"""Clients of the Redis that the processes of one node share.
+"""Creates clients for the Redis server that the processes of one node share.
 
-Every call ends soon, even if Redis is gone, and nothing is retried here. The caller knows better
-what to do meanwhile, and what has changed by the time Redis responds.
+Every call has a short timeout, and this module never retries. Retrying is left to the caller, which
+knows what to do in the meantime and what has changed by the time Redis responds.
 """
 
 import asyncio
@@ -18,23 +18,23 @@ from gossip.conf.redis_url import parse_redis_url
 from gossip.runtime.ports import Unavailable
 
 CALL_TIMEOUT: Final = 2.0
-"""Seconds for a whole call: less than the default term of the lease, which a call renews."""
+"""The timeout for a Redis call in seconds. It is shorter than the default lease term."""
 
 
 class RedisUnavailable(Unavailable):
-    """Redis does not respond, or refuses a command. The text is for people."""
+    """Redis didn't respond, or rejected a command. The message is meant for the operator."""
 
 
 class RedisUnfit(RedisUnavailable):
-    """This Redis will never serve the node, unless its operator changes it."""
+    """Redis can't be used until it is reconfigured, for example because it forbids scripts."""
 
 
 @asynccontextmanager
 async def redis_timeout() -> AsyncIterator[None]:
-    """Give the calls in this block `CALL_TIMEOUT` seconds in all.
+    """Limit the Redis calls in this block to a total of `CALL_TIMEOUT` seconds.
 
-    Raises `RedisUnavailable` if one fails. Its command may have run, or may still run later: a
-    paused server goes on to read from connections that we closed meanwhile.
+    Raises `RedisUnavailable` if a call fails. The command may have run anyway, or may still run
+    later, because a paused server that resumes still reads from connections that we have closed.
     """
     try:
         async with asyncio.timeout(CALL_TIMEOUT):
@@ -49,7 +49,7 @@ async def redis_timeout() -> AsyncIterator[None]:
 
 
 class Script:
-    """A Lua script of one client, sent in full only to a Redis that does not know it."""
+    """A Lua script for one Redis client. The source is sent only if Redis hasn't cached it."""
 
     def __init__(self, redis: Redis, source: str) -> None:
         self._redis = redis
@@ -61,8 +61,9 @@ class Script:
             try:
                 return await self._run(keys=keys, args=arguments)
             except ResponseError as error:
-                # This server may have become a replica, and a new connection leads to the primary.
-                # The error's class does not tell, because Redis 6.2 wraps `READONLY` in another.
+                # Disconnect, because this server may have become a replica and a new connection
+                # will reach the primary. Do so for any error, because Redis 6.2 wraps `READONLY` in
+                # a generic one.
                 await self._redis.connection_pool.disconnect()
                 if isinstance(error, NoPermissionError) or "unknown command" in str(error):
                     why = f"Redis must let a worker run scripts on the node's keys: {error}"
@@ -72,13 +73,14 @@ class Script:
 
 @asynccontextmanager
 async def open_redis(url: str) -> AsyncIterator[Redis]:
-    """Open a client for this event loop. It connects when it is used, and is closed at the end."""
+    """Yield a Redis client for this event loop. It connects on first use and is closed on exit."""
     parsed = parse_redis_url(url)
     options = server_options(parsed) | {"ssl": parsed.tls is not None}
     async with AsyncExitStack() as held:
         if parsed.service is not None:
             sentinel = Sentinel(parsed.hosts, sentinel_kwargs=sentinel_options(parsed))
-            # Only the latest releases of redis-py close these with the Sentinel.
+            # Close the connections to the Sentinels ourselves, because only recent releases of
+            # redis-py do so.
             for connection in sentinel.sentinels:
                 held.push_async_callback(connection.aclose)
             client: Redis = sentinel.master_for(parsed.service, **options)
@@ -90,6 +92,7 @@ async def open_redis(url: str) -> AsyncIterator[Redis]:
         try:
             yield client
         finally:
-            # A hanging server does not respond to a TLS close; the connection is closed anyway.
+            # Ignore errors. A hanging server doesn't respond to a TLS shutdown, but the connection
+            # is closed anyway.
             with suppress(RedisError):
                 await client.aclose()

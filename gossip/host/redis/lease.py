@@ -1,12 +1,16 @@
-"""The active worker's lease, for a quick takeover; the database's epoch is the fencing token.
+"""The lease in Redis that decides which worker is active, and lets a standby take over quickly.
 
-The active worker renews its lease several times in a term. A standby polls, and takes a lease that
+The lease expires after one *term*, and the active worker renews it several times per term. The
+lease alone doesn't prevent a former worker from writing: the database's epoch is the fencing token.
 
-    was released, or expired when it was due                at once
-    Redis lost: it came back empty or with old data         two terms after noticing
-    was gone when Redis came back after an outage           two terms after noticing
+A standby polls the lease. When it may acquire a free lease depends on why the lease is free:
 
-In the last two cases the active worker is probably well, and has time to take its lease back.
+- The lease was released, or expired when expected: immediately.
+- Redis lost the lease by restarting with no data or old data: two terms after noticing.
+- The lease was missing when Redis came back from an outage: two terms after noticing.
+
+In the last two cases, the active worker is probably healthy, and the delay gives it time to
+reacquire its lease.
 """
 
 import time
@@ -21,21 +25,29 @@ from gossip.core.errors import ConfigurationError
 from gossip.host.redis.client import RedisUnavailable, Script, redis_timeout
 
 GRACE: Final = 2
-"""Terms that the active worker has to take back a lease that Redis lost."""
+"""How many lease terms the active worker has to reacquire a lease that Redis lost."""
 LEFT: Final = 1 / 3
-"""A lease that vanishes with more than this fraction of its term left was lost by Redis, and did
-not expire.
+"""If a lease disappears with more than this fraction of its term left, Redis must have lost it.
 
-A healthy active worker renews its lease before so little is left. Until then a standby is cautious:
-a request that waited in a hanging Redis must not get a lease that expired meanwhile.
+A healthy worker renews its lease before so little is left. Until that point, a standby polls in
+`cautious` mode, in which it acquires only a released lease. Otherwise, a request that was delayed
+in a hanging Redis could acquire a lease that expired during the hang.
 """
 RENEWED: Final = 1 / 12
-"""If the end of a lease has moved by this fraction of a term, its holder has renewed it. It does so
-six times a term."""
+"""If a lease's expiry time moves by more than this fraction of a term, the lease was renewed.
 
-# The keys are the lease, which is empty after its release; the greatest epoch that wrote here; and
-# one that exists while a standby polls. The renewal also has the active worker's address. A
-# `cautious` caller takes the lease only if it was released.
+The holder renews its lease six times per term.
+"""
+
+# The scripts use these Redis keys:
+#
+# 1. The lease, which is an empty string after it has been released.
+# 2. The greatest epoch of any worker that has renewed the lease.
+# 3. A key that exists while a standby is polling.
+# 4. In `_RENEW`, the active worker's address. In `_TAKE`, the remaining keys are obsolete ones that
+#    it deletes.
+#
+# A `cautious` caller acquires a free lease only if it was released, not if it is missing.
 _TAKE = """
 local holder = redis.call('GET', KEYS[1])
 if holder and holder ~= '' and holder ~= ARGV[1] then
@@ -56,8 +68,9 @@ redis.call('UNLINK', unpack(KEYS, 4))
 return {'taken', tonumber(redis.call('GET', KEYS[2]) or '') or 0}
 """
 
-# Does not take a released lease: this may be an old call that arrives late. But if Redis has lost
-# the epoch that we wrote before, the release is from an old snapshot.
+# A renewal doesn't acquire a released lease, because it may be an old call that arrived late. The
+# exception is if Redis has also lost the epoch that we wrote earlier. The released lease then comes
+# from an old Redis snapshot.
 _RENEW = """
 local holder = redis.call('GET', KEYS[1])
 local epoch, ours = tonumber(redis.call('GET', KEYS[2]) or '') or 0, tonumber(ARGV[3])
@@ -86,7 +99,10 @@ class LeaseHolder(msgspec.Struct, frozen=True):
 
 
 class Lease:
-    """The lease of one node, as one worker sees it. Every call may raise `RedisUnavailable`."""
+    """One worker's handle on the node's lease, a lock in Redis that expires unless it is renewed.
+
+    Every call can raise `RedisUnavailable`.
+    """
 
     def __init__(
         self,
@@ -98,9 +114,10 @@ class Lease:
         term: float,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`owner` identifies this process among all workers that the node ever had.
+        """Create a handle, without acquiring the lease.
 
-        `term`: seconds for which a lease lasts; a standby takes over within twice that time.
+        `owner` must be unique among all workers that the node has ever had. `term` is the lifetime
+        of the lease in seconds. A standby takes over within twice that time.
         """
         self._prefix = prefix
         self._node_id = node_id
@@ -109,7 +126,8 @@ class Lease:
         self._milliseconds = round(term * 1000)
         self._clock = clock
         self._keys = [_key(prefix, name) for name in ("lease", "epoch", "standby", "place")]
-        # A copy of the data, and the last report.
+        # Release 0.1 kept a copy of the data and its last report in these keys. Acquiring the lease
+        # deletes them.
         self._of_release_0_1 = [_key(prefix, name) for name in ("entries", "order", "report")]
         self._take = Script(redis, _TAKE)
         self._renew = Script(redis, _RENEW)
@@ -117,60 +135,67 @@ class Lease:
         self._sent: float | None = None
         self._renewed = False
         self._free_from = -inf
-        """From when on a standby takes a lease that is gone."""
+        """The time from which this standby may acquire a lease that is missing from Redis."""
         self._vacant = False
-        """Whether it was gone at the last poll."""
+        """Whether the lease was missing from Redis at the last poll."""
         self._ends = inf
-        """When the lease of another worker ran out, as of the last poll."""
+        """The time at which the other worker's lease expires, according to the last poll."""
         self.stood_by = False
-        """Whether another worker has renewed its lease since this one first saw it."""
+        """Whether this worker has been a standby, that is, has seen another one renew the lease."""
         self.has_standby = False
-        """Whether a standby was there at the last renewal."""
+        """Whether a standby was polling at the time of the last renewal."""
         self.last_epoch = 0
-        """The greatest epoch that Redis knew when the lease was taken. It may be greater than that
-        of the database, if that was restored from a backup."""
+        """The greatest epoch stored in Redis when the lease was acquired.
+
+        It can be greater than the database's epoch if the database was restored from a backup.
+        """
 
     @property
     def age(self) -> float:
-        """Seconds since the last successful take or renewal was sent; `inf` if it is not ours."""
+        """Seconds since we sent the last successful acquisition or renewal; `inf` if not held."""
         return inf if self._sent is None else self._clock() - self._sent
 
     @property
     def held(self) -> bool:
-        """Whether nobody else can have the lease, unless Redis lost it."""
+        """Whether our lease is unexpired, so no other worker can have it unless Redis lost it."""
         return self.age < self.term
 
     async def acquire(self) -> bool:
-        """Take or extend the lease, unless another worker has it. Returns whether it is ours.
+        """Acquire or extend the lease unless another worker holds it, and return True on success.
 
-        A worker that takes over keeps the lease this way until it has an epoch. Raises
-        `ConfigurationError` if another node has the lease.
+        During a takeover, a worker calls this repeatedly to keep the lease until it has an epoch.
+        Raises `ConfigurationError` if the lease belongs to a different node.
         """
         return await self._try(cautious=False)
 
     async def try_acquire(self) -> bool:
-        """Like `acquire`, but for a polling standby: it waits if Redis lost a lease (see above)."""
+        """Try to acquire the lease as a standby, and return True on success.
+
+        Unlike `acquire`, this doesn't take a lease that Redis lost until `GRACE` terms have passed.
+        """
         try:
             return await self._try(cautious=self._clock() < self._free_from)
         except RedisUnavailable:
-            # Redis may lose the lease meanwhile, or let it expire.
+            # Redis may lose the lease or let it expire during the outage, so restart the grace
+            # period when Redis responds again.
             self._free_from, self._vacant = inf, False
             raise
 
     async def renew(self, address: bytes, epoch: int) -> bool:
-        """Extend the lease, or take it back if Redis lost it, and publish where this worker is.
+        """Extend the lease, or reacquire it if Redis lost it, and publish this worker's address.
 
-        Returns False if another worker has it or had it since: this worker must stop.
+        Returns False if another worker holds the lease or has held it in the meantime. This worker
+        must then stop.
         """
         sent, again = self._clock(), "again" if self._renewed else ""
         ours = await self._renew(self._keys, self._value, self._milliseconds, epoch, address, again)
         self._renewed = self._renewed or bool(ours)
         self._sent = sent if ours else None
-        self.has_standby = ours == 2  # see the script
+        self.has_standby = ours == 2  # `_RENEW` returns 2 if a standby is polling
         return bool(ours)
 
     async def release(self) -> None:
-        """Release the lease, so that a standby gets it at once. Does nothing if it is not ours."""
+        """Release the lease if we hold it, so that a standby can acquire it immediately."""
         self._sent = None
         await self._release(self._keys[:1], self._value)
 
@@ -193,7 +218,8 @@ class Lease:
             return True
         holder, milliseconds = found
         before, self._ends = self._ends, sent + milliseconds / 1000
-        # The lease of a worker that was killed is still there for a while, and then ends.
+        # Count as a standby only after seeing a renewal. The lease of a killed worker also remains
+        # for a while, but its expiry time doesn't move.
         self.stood_by = self.stood_by or self._ends - before > RENEWED * self.term
         self._free_from = self._ends - LEFT * self.term
         self._check_node(holder)
@@ -212,21 +238,24 @@ class Lease:
 
 
 def _key(prefix: str, name: str) -> str:
-    """Return the key with the hash tag that keeps all of them on one shard, as a script needs."""
+    """Return a Redis key with a hash tag, which keeps all keys on one shard as scripts require."""
     return f"{{{prefix}}}:{name}"
 
 
 async def worker_address(redis: Redis, prefix: str) -> bytes | None:
-    """Return what the active worker published with its last renewal, for a term.
+    """Return the active worker's encoded address, or None if it wasn't renewed in the last term.
 
     Raises `RedisUnavailable`.
     """
     async with redis_timeout():
-        # Our clients decode nothing.
+        # Our Redis clients don't decode responses, so the result is bytes.
         return cast("bytes | None", await redis.get(_key(prefix, "place")))
 
 
 async def is_vacant(redis: Redis, prefix: str) -> bool:
-    """Whether the lease has expired or is lost, but was not released. Raises `RedisUnavailable`."""
+    """Return True if the lease has expired or was lost, as opposed to being held or released.
+
+    Raises `RedisUnavailable`.
+    """
     async with redis_timeout():
         return await redis.get(_key(prefix, "lease")) is None

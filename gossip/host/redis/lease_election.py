@@ -1,6 +1,7 @@
-"""The election among the workers of a node with Redis, by a lease that has the winner's address.
+"""Elects the active worker of a node through a lease in Redis, and publishes its address.
 
-The workers may be on several machines. The database's epoch is the fencing token (`lease_guard`).
+The workers may be on different machines. The database's epoch is the fencing token that stops a
+former worker (see `lease_guard`).
 """
 
 import asyncio
@@ -42,19 +43,20 @@ from gossip.stores.rows import stored_epoch
 from gossip.utils.log import Outage, get_logger
 
 STANDBY_TIMEOUT_TERMS: Final = 2
-"""Terms of the lease without a sign of a standby after which it counts as lost."""
+"""How many lease terms can pass without a poll from the standby before it counts as lost."""
 RELEASE_TIMEOUT: Final = 0.3
-"""Seconds that a stop waits for Redis, which may hang: a stop has five in all."""
+"""Seconds to wait for Redis to release the lease. The whole stop may take only 5 seconds."""
 
 _log = get_logger()
 
 
 @asynccontextmanager
 async def by_lease(settings: NodeSettings, url: str) -> AsyncIterator[Election]:
-    """Stand for election during this block."""
+    """Yield an election that uses a lease in Redis, and release the lease afterwards."""
     async with AsyncExitStack() as held:
         data_dir.prepare(settings)
-        # Workers share the directory, and keep out a node without Redis.
+        # Take a shared lock. Several workers can then use the directory, but a node without Redis
+        # can't.
         lock = EngineLock(settings.data_dir)
         lock.acquire(settings.port, shared=True)
         held.callback(lock.release)
@@ -67,7 +69,7 @@ async def by_lease(settings: NodeSettings, url: str) -> AsyncIterator[Election]:
 
 
 class LeaseElection:
-    """Implements `Election` by a lease in Redis."""
+    """Implements `Election` with a lease in Redis."""
 
     def __init__(
         self, settings: NodeSettings, redis: Redis, layer: RedisPubSubChannelLayer, node_id: str
@@ -87,7 +89,7 @@ class LeaseElection:
         self._outage = Outage("lease")
         self.why_lost = RUNS_ELSEWHERE
         self._keeping: list[asyncio.Task[None]] = []
-        """Keeps the lease while the state is loaded."""
+        """The task that renews the lease while the node loads its data."""
 
     @property
     def last_epoch(self) -> int:
@@ -95,7 +97,8 @@ class LeaseElection:
 
     @property
     def has_successor(self) -> bool:
-        # Without a lease nobody can take over now; a later worker finds the members in the store.
+        # If our lease has expired, don't expect an immediate takeover. A worker that starts later
+        # will find the members in the database.
         return self._lease.held and self._lease.has_standby
 
     async def campaign(self) -> bool:
@@ -117,7 +120,8 @@ class LeaseElection:
         checked = False
         try:
             while not await self._is_ours(self._lease.try_acquire()):
-                # Only a live worker counts: the operator may have replaced the store of a dead one.
+                # Compare databases only with a worker that is known to be alive. If the worker is
+                # dead, the operator may have replaced its database on purpose.
                 if self._lease.stood_by and not checked:
                     checked = await self._check_store()
                 with suppress(TimeoutError):
@@ -129,9 +133,9 @@ class LeaseElection:
         self._won()
 
     async def _check_store(self) -> bool:
-        """Return whether we surely have the active worker's store.
+        """Return True if we certainly use the same database as the active worker, False if unsure.
 
-        Raises `ConfigurationError` if we have another, with which a takeover would lose writes.
+        Raises `ConfigurationError` if the databases differ, because a takeover would lose writes.
         """
         settings, alias = self._settings, self._settings.database_alias
         try:
@@ -157,7 +161,7 @@ class LeaseElection:
             await self._is_ours(self._lease.acquire())
 
     async def _is_ours(self, attempt: Awaitable[bool]) -> bool:
-        """Return whether the lease is ours; False if Redis does not respond."""
+        """Return the result of an attempt to acquire the lease, or False if Redis is down."""
         try:
             ours = await attempt
         except RedisUnavailable as error:
@@ -168,9 +172,10 @@ class LeaseElection:
 
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:
-        """Serve on a port that the lease names, and on the socket of the data directory.
+        """Serve other processes on a TCP port that is published in Redis, and on a Unix socket.
 
-        Processes of this machine find the socket while Redis is away, or without its URL.
+        The Unix socket is in the data directory. Processes on this machine use it while Redis is
+        unavailable, or if they don't have the Redis URL.
         """
         settings = self._settings
         _log.info("taking_over", epoch=epoch)
@@ -222,7 +227,7 @@ class LeaseElection:
             await remote.close()
 
     async def resign(self) -> None:
-        """Release the lease, so that a standby gets it at once."""
+        """Release the lease, so that a standby can acquire it immediately."""
         await cancel(*self._keeping)
         with suppress(RedisUnavailable, TimeoutError):
             async with asyncio.timeout(RELEASE_TIMEOUT):
@@ -231,7 +236,11 @@ class LeaseElection:
 
 
 class StandbyMonitor:
-    """Tracks whether the active worker has a standby. `stood_by`: it was the standby itself."""
+    """Tracks whether the active worker has a standby.
+
+    Pass `stood_by=True` if this worker was the standby before it took over. The missing standby is
+    then reported from the start.
+    """
 
     def __init__(
         self,
@@ -247,7 +256,7 @@ class StandbyMonitor:
 
     @property
     def since(self) -> int | None:
-        """Wall time, in milliseconds, since which a standby is there."""
+        """The Unix time in milliseconds since which there has been a standby, or None."""
         now = self._wall()
         if self._lease.has_standby:
             self._seen = now
@@ -264,7 +273,7 @@ class StandbyMonitor:
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """The problems, for people. A worker that never had a standby misses none."""
+        """The health warning about a lost standby. There is none if there never was a standby."""
         if self.since is not None or self._seen is None:
             return ()
         lost = datetime.fromtimestamp(self._seen / 1000, UTC)
@@ -276,7 +285,7 @@ class StandbyMonitor:
 
 
 async def _epoch_holds(epoch: int, alias: str) -> bool:
-    """Return whether the database still has this epoch. Waits while it does not respond."""
+    """Return True if the database's epoch is still this one. Retries while the database fails."""
     while True:
         try:
             return await in_thread(lambda: _stored_epoch(alias)) == epoch

@@ -1,13 +1,15 @@
-"""Renews the lease in Redis, and fences off a worker that has lost it or the database's epoch.
+"""Renews the lease in Redis, and stops a worker that has lost the lease or the database's epoch.
 
-The worker renews the lease several times in its term. A worker that was paused, by a signal, a
-virtual machine or a disk, may have lost the lease without noticing. So if it was last confirmed
-more than a third of the term ago, the node does nothing before the lease is renewed, or the
-database says that the epoch is still ours. While Redis does not respond, nobody can take the lease,
-unless only this worker is cut off from Redis. So the epoch decides then.
+The worker renews the lease several times per term. A worker that was paused, for example by a
+signal, a suspended virtual machine or a slow disk, may have lost the lease without noticing. So if
+its ownership was last confirmed more than a third of a term ago, the node does nothing until either
+the lease is renewed or the database confirms that the epoch is unchanged.
 
-The journal refuses a worker with an old epoch anyway; this guard also keeps it from speaking to
-peers, and from serving reads. A worker that lost the right never gets it back.
+While Redis is unreachable, the epoch decides. Normally no other worker can acquire the lease then,
+but it is possible that only this worker is cut off from Redis.
+
+The journal already rejects writes from a worker with an old epoch. This guard also prevents such a
+worker from talking to peers and from serving reads. A worker that has been replaced never resumes.
 """
 
 import asyncio
@@ -22,16 +24,17 @@ from gossip.runtime.tasks import cancel
 from gossip.utils.log import Outage
 
 RENEWALS: Final = 6
-"""Renewals in the term of a lease."""
+"""How many times the lease is renewed per term."""
 TRUSTED: Final = 3
-"""The lease is trusted without a check for its term divided by this."""
+"""After a confirmation, the lease is trusted without another check for `term / TRUSTED` seconds."""
 
 
 class LeaseGuard:
-    """Implements `gossip.runtime.ports.OwnershipGuard`.
+    """Confirms that this worker still owns the node (see `gossip.runtime.ports.OwnershipGuard`).
 
-    `outage` is the lease's, and may have begun before the takeover. `epoch_holds` queries the
-    database, and waits until it knows. `announce` is called once the lease has our address.
+    `outage` logs Redis failures for the lease, and may have begun before the takeover.
+    `epoch_holds` checks the epoch in the database, and waits until the database responds.
+    `announce` is called once our address has been published in Redis.
     """
 
     def __init__(
@@ -47,7 +50,7 @@ class LeaseGuard:
         self._lease = lease
         self.epoch = epoch
         self.address = b""
-        """The encoded address that the lease publishes."""
+        """This worker's encoded address, which is published with each renewal of the lease."""
         self._outage = outage
         self._epoch_holds = epoch_holds
         self._announce = announce
@@ -58,14 +61,15 @@ class LeaseGuard:
 
     @property
     def late(self) -> bool:
-        """Whether `check` must come before anything else."""
+        """Whether the worker must call `check` to confirm its ownership before it does anything."""
         return self._taken_over or self._clock() - self._confirmed_at > self._lease.term / TRUSTED
 
     async def check(self) -> None:
         """Return once it is certain that this worker still runs the node. Raises `TakenOver`."""
         called = self._clock()
         while not self._taken_over and self._confirmed_at < called:
-            # Either may hang. A check that began before this call may also have a stale result.
+            # Ask both Redis and the database, because either may hang. Repeat if the check that
+            # finished had started before this call, because its result may be stale.
             checks = self._start_check(self._renew), self._start_check(self._check_epoch)
             done, _ = await asyncio.wait(checks, return_when=asyncio.FIRST_COMPLETED)
             for each in done:
@@ -73,9 +77,10 @@ class LeaseGuard:
         self._raise_if_taken_over()
 
     async def check_call(self) -> None:
-        """Raise `Unavailable` if another worker may have taken over, and serves calls.
+        """Check before serving a call from another process that this worker still owns the node.
 
-        Without a valid lease, that may be at any time.
+        Without a valid lease, another worker can take over at any time, so every call is checked.
+        Raises `Unavailable` if another worker has taken over.
         """
         if not self._lease.held:
             try:
@@ -104,7 +109,7 @@ class LeaseGuard:
             )
 
     def _start_check(self, check: Callable[[], Coroutine[Any, Any, None]]) -> asyncio.Task[None]:
-        """Return the task of this check if it is under way; otherwise start it."""
+        """Return the task that is running this check, and start one if there is none."""
         started = self._checks.get(check)
         if started is None or started.done():
             started = self._checks[check] = asyncio.create_task(check())

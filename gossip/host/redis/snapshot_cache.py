@@ -1,7 +1,8 @@
-"""Shares the worker's snapshot of the cluster with the other processes, through the cache `node`.
+"""Shares the worker's snapshot of the cluster with the other processes, through the `node` cache.
 
-They call the worker while it responds, and read the cache only while it does not. Both sides use
-the cache in a thread for which no request waits, so a Redis that hangs holds up nothing.
+The other processes normally call the worker, and read the cache only while the worker doesn't
+respond. Both sides access the cache in a background thread that no request waits for, so a hanging
+Redis doesn't delay requests.
 """
 
 import asyncio
@@ -27,31 +28,36 @@ KEY: Final = "view"
 """The cache key of the snapshot. It is a single one, so that a reader never gets parts of two
 snapshots."""
 LIFETIME: Final = 86_400
-"""Seconds after which the snapshot of a node that is gone leaves the cache."""
+"""Seconds until a cached snapshot expires, so that it disappears after its node is gone."""
 POLL_INTERVAL: Final = 1.0
-"""Seconds between two polls for a change; all changes between them cost one write."""
+"""Seconds between checks for changes. All changes in one interval cause a single cache write."""
 LOCAL_POLL_INTERVAL: Final = 9.0
-"""The same for a cache in this process's memory. It leaves a second to keep `REFRESH`."""
+"""The polling interval in seconds for an in-memory cache. It is a second less than `REFRESH`."""
 REFRESH: Final = 10.0
-"""Seconds after which the snapshot is written without a change: the cache may have lost it."""
+"""Seconds after which an unchanged snapshot is written again, in case the cache has lost it."""
 REST: Final = 100
-"""The pause after a snapshot is this many times the processor time that it took, between
-`POLL_INTERVAL` and `REFRESH`: a large cluster costs a hundredth of the event loop."""
+"""After a snapshot, pause for this many times the CPU time that listing the members took.
+
+This limits a large cluster's snapshots to 1% of the event loop's time. The pause is at least
+`POLL_INTERVAL` and at most `REFRESH`.
+"""
 
 
 @asynccontextmanager
 async def publish_snapshots(
     settings: NodeSettings, engine: Engine, in_doubt: Callable[[], bool] = lambda: False
 ) -> AsyncIterator[None]:
-    """Keep the snapshot of this engine in the cache during the block.
+    """Keep an up-to-date snapshot of this engine in the cache during the block.
 
-    `in_doubt` says whether another worker may have taken over, whose snapshot must stay.
+    `in_doubt` returns True if another worker may have taken over. Nothing is written then, so that
+    the other worker's snapshot isn't overwritten.
     """
     if settings.embedded and settings.redis_url is None:
-        # No other process could read it, and the caches of a site are not ours to fill.
+        # Don't publish. No other process could read the snapshot, and the node shouldn't fill the
+        # site's caches.
         yield
         return
-    # Without Redis no other process reads the snapshot, so nothing waits for its changes.
+    # Poll less often without Redis, because no other process reads the snapshot.
     poll = POLL_INTERVAL if settings.redis_url else LOCAL_POLL_INTERVAL
     task = asyncio.create_task(_publish(_Cache(settings), engine, in_doubt, poll), name="view")
     task.add_done_callback(report_failure)
@@ -62,13 +68,13 @@ async def publish_snapshots(
 
 
 class _Listed(NamedTuple):
-    """The members of a snapshot, which later ones repeat until they are outdated."""
+    """An encoded member list, which is reused in later snapshots until it is outdated."""
 
     members: snapshot.EncodedMembers
     overview: Overview
     at: float
     took: float
-    """Seconds of processor time."""
+    """The CPU time in seconds that it took to list and encode the members."""
 
 
 async def _publish(
@@ -80,7 +86,8 @@ async def _publish(
     while True:
         await asyncio.sleep(pause)
         pause = POLL_INTERVAL
-        # The last snapshot shows the node as it ran, not as it closed its links.
+        # Don't publish while the node is stopping, so that the last snapshot shows the node as it
+        # was before it closed its connections.
         if registry.running() is not engine or Problem.STOPPING in engine.reasons or in_doubt():
             continue
         began, used = monotonic(), thread_time()
@@ -100,14 +107,14 @@ async def _publish(
 def _fingerprint(now: Overview) -> object:
     """Return a value that changes with each gossip round and each change of a member.
 
-    A watch would detect that as well, but makes the node record every write.
+    A watch could detect changes too, but would make the node record every write.
     """
     links = now.stats.links_opened, now.stats.links_closed
     return now.stats.gossip_rounds, now.listed, now.active, now.suspected, links, now.reasons
 
 
 async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
-    """Give the node the snapshot from the cache while no worker responds, until cancelled."""
+    """Copy the cached snapshot to `node` whenever no worker is connected. Runs until cancelled."""
     cache = _Cache(settings)
     while True:
         if not node.client.connected and (found := await cache.read()) is not None:
@@ -116,7 +123,7 @@ async def poll_snapshots(settings: NodeSettings, node: RemoteNode) -> None:
 
 
 class _Cache:
-    """The cache, for one task. Logs failures as an outage, and raises none."""
+    """Accesses the cached snapshot for a single task. Errors are logged instead of raised."""
 
     def __init__(self, settings: NodeSettings) -> None:
         self._settings = settings
@@ -129,7 +136,7 @@ class _Cache:
         return await self._use(lambda backend: backend.set(KEY, plain, LIFETIME))
 
     async def read(self) -> snapshot.ClusterSnapshot | None:
-        """Return the snapshot; None if there is none, or no new one."""
+        """Return the cached snapshot, or None if it is missing or unchanged since the last read."""
         found: list[snapshot.ClusterSnapshot] = []
 
         def get(backend: BaseCache) -> None:
@@ -142,14 +149,15 @@ class _Cache:
 
     async def _use(self, call: Callable[[BaseCache], object]) -> bool:
         def run() -> None:
-            # Kept, because each thread would get an instance and a connection of its own.
+            # Reuse the backend, because Django would create a new instance and connection for each
+            # thread.
             self._backend = self._backend or node_cache(self._settings)
             call(self._backend)
 
         try:
             await in_thread(run)
         except Exception as error:  # noqa: BLE001  # Django's caches have no common exception
-            # The connection may lead to a server that has become a replica.
+            # Reconnect next time, because the server may have become a replica.
             self._backend = None
             self._outage.begin(str(error)[:200])
             return False

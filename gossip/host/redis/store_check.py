@@ -1,8 +1,9 @@
-"""Whether this process has the store of the worker that Redis names, which may be another node's.
+"""Checks that this process uses the same database as the worker that it found through Redis.
 
-Names do not tell: containers have different files at one path, and a server has several addresses.
-But a worker writes its id and incarnation into its store before it publishes them, so a process
-with the same store finds them there.
+If it doesn't, the worker may belong to another node. Comparing database names isn't enough:
+containers can have different files at the same path, and one server can have several addresses.
+However, a worker writes its node ID and incarnation to its database before it publishes them, so a
+process with the same database finds them there.
 """
 
 import asyncio
@@ -30,29 +31,29 @@ _log = get_logger()
 
 
 class Match(Enum):
-    """What the database of this process is to the worker's."""
+    """The result of comparing this process's database with the worker's."""
 
     SAME = auto()
     OTHER = auto()
     UNUSED = auto()
-    """No node has ever run on it."""
+    """No node has ever run on this process's database."""
     UNKNOWN = auto()
-    """It does not respond."""
+    """This process's database can't be read at the moment."""
 
 
 def describe(settings: NodeSettings, node_id: str, incarnation: int) -> Store:
-    """Return what a worker publishes about its store."""
+    """Return the description of its database that a worker publishes in Redis."""
     name = database_name(settings.database_alias)
     return Store(node_id, incarnation, socket.gethostname(), str(settings.data_dir), name)
 
 
 def is_nearby(theirs: Store) -> bool:
-    """Whether the worker's paths are valid here: it is on no other machine, and in no container."""
+    """Return True if the worker shares our host and file system, so its paths are valid here."""
     return theirs.host == socket.gethostname() and local_address(Path(theirs.data_dir)) is not None
 
 
 async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
-    """Compare the worker's store with the database `alias`, which `stored` reads."""
+    """Compare the worker's database with our database `alias`, reading ours through `stored`."""
     name, nearby = database_name(alias), is_nearby(theirs)
     if nearby and name == theirs.database:
         return Match.SAME
@@ -62,16 +63,17 @@ async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
     except Unavailable:
         return Match.UNKNOWN
     with suppress(OSError):
-        # A copy that was made while the worker ran has its incarnation too.
+        # Compare the files too, because a copy made while the worker was running has the same
+        # incarnation.
         if nearby and not await in_thread(lambda: Path(name).samefile(theirs.database)):
             return Match.OTHER
-    # A later incarnation is that of a standby which is taking over.
+    # Accept a greater incarnation, which means that a standby is taking over.
     same = ours.node_id == theirs.node_id and ours.incarnation >= theirs.incarnation
     return Match.SAME if same else Match.OTHER
 
 
 def advice(settings: NodeSettings) -> str:
-    """Return the fault and its cure. Clients may get this text, so it names no path."""
+    """Return an error message about mismatched databases. It omits paths, as clients may see it."""
     return (
         f"the worker with GOSSIP_REDIS_PREFIX={settings.redis_prefix!r} has another database than"
         " this process: give each node its own prefix, or give the processes of one node the same"
@@ -90,7 +92,7 @@ class WorkerCheck:
         self._settings = settings
         self._node = node
         self._theirs: Store | None = None
-        """The store of the worker that was found last."""
+        """The database description that the most recently found worker published."""
         self._match = Match.SAME
 
     async def verify(self, theirs: Store | None) -> None:

@@ -1,8 +1,9 @@
-"""Daphne's server with limits that bound the memory of a standalone node.
+"""A subclass of Daphne's server, with limits on the memory that clients can make a node use.
 
-Daphne stores a whole body, all output that a client has not read, and all frames that the
-application has not taken. These wrappers count them and parse nothing. They also prevent clients
-from choosing the application's `root_path`. `daphne_command` installs the server.
+Daphne buffers whole request bodies, all output that a client hasn't read, and all WebSocket frames
+that the application hasn't received. The wrappers in this module limit those buffers without
+parsing anything. They also prevent clients from choosing the application's `root_path`.
+`daphne_command` installs the server.
 """
 
 import asyncio
@@ -29,16 +30,23 @@ from gossip.utils.asgi import Application, Message
 from gossip.utils.stderr import unblocked
 
 READ_SIZE: Final = 4_096
-"""Bytes read from one socket before others get a turn. While eight links flood the node, a request
-waits a fifth as long as with the 64 KiB of Twisted."""
+"""Bytes to read from one socket before moving on to the other sockets.
+
+When eight peers flood the node, a request waits a fifth as long as with Twisted's default of 64
+KiB.
+"""
 UNREAD_WRITES: Final = 1_000
-"""How many writes a socket with a full buffer may get. The application waits while it is full, so
-these can only be pongs."""
+"""How many writes to a socket with a full send buffer are allowed before it is dropped.
+
+The application waits while the buffer is full, so these writes can only be WebSocket pongs.
+"""
 RECHECK: Final = 0.02
-"""Seconds between two checks whether the consumer has caught up with a paused link."""
+"""Seconds between checks of whether a paused WebSocket's consumer has processed its backlog."""
 CLOSE_TIMEOUT: Final = 2
-"""Seconds for a closing handshake. Autobahn's timers fire up to a second early, so its default of 1
-sometimes cuts off our close frame."""
+"""Seconds allowed for a WebSocket closing handshake.
+
+Autobahn's timers fire up to a second early, so its default of 1 sometimes cuts off our close frame.
+"""
 ROOT_PATH_HEADER: Final = b"Daphne-Root-Path"
 WRONG_ROOT_PATH: Final = (
     "The Daphne-Root-Path header must equal the path of PUBLIC_URL. Remove the header, or set"
@@ -47,7 +55,7 @@ WRONG_ROOT_PATH: Final = (
 
 
 class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
-    """Daphne's server, whose application waits for clients that do not read."""
+    """Daphne's server, with a socket limit and backpressure for clients that read slowly."""
 
     def __init__(self, application: Application, endpoints: list[str], **options: Any) -> None:
         options |= _link_options()
@@ -55,7 +63,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         super().__init__(application, endpoints, ready_callable=self._guard, **options)
 
     def _guard(self) -> None:
-        """Wrap each socket that the server will accept."""
+        """Wrap each accepted socket in `_Socket`, and refuse sockets over the limit."""
         self.ws_factory.setProtocolOptions(closeHandshakeTimeout=CLOSE_TIMEOUT)
         build = self.http_factory.buildProtocol
         sockets = WrappingFactory(self.http_factory)
@@ -71,7 +79,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         self.http_factory.buildProtocol = build_guarded
 
     def listen_error(self, failure: Any) -> None:
-        """Add the remedy to Daphne's error if the port is taken."""
+        """Report Daphne's error, followed by advice if the port is already in use."""
         super().listen_error(failure)
         cause = failure.value.socketError if failure.check(CannotListenError) else None
         if isinstance(cause, OSError) and cause.errno == errno.EADDRINUSE:
@@ -81,7 +89,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
             )
 
     async def handle_reply(self, protocol: Any, message: Message) -> None:
-        """Send a message of the application, once the client has read the earlier ones."""
+        """Send an ASGI message to the client, once the socket's send buffer has room."""
         socket = getattr(protocol, "transport", None)
         if isinstance(socket, _Socket) and message["type"] != "websocket.close":
             await socket.output.has_room.wait()
@@ -93,15 +101,16 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
 
 
 def _with_backlog(endpoint: str) -> str:
-    """Raise the backlog of a socket. With Twisted's 50, a burst of connections waits long."""
+    """Add our listen backlog to a TCP endpoint. Twisted's 50 delays bursts of connections."""
     unset = endpoint.startswith("tcp:port=") and "backlog=" not in endpoint
     return f"{endpoint}:backlog={BACKLOG}" if unset else endpoint
 
 
 def _link_options() -> dict[str, int]:
-    """Return Daphne's options for WebSockets, with defaults that suit links. A flag still wins.
+    """Return Daphne's WebSocket options, with defaults that suit connections between nodes.
 
-    With Daphne's own defaults, a link ends after a day, and a legacy node cannot send its state.
+    Command-line flags override these defaults. With Daphne's own defaults, a connection would be
+    closed after a day, and a legacy node's data wouldn't fit into a message.
     """
     limit = message_limit(settings.GOSSIP.admission)
     defaults = {
@@ -144,7 +153,7 @@ class _Request(WebRequest):  # type: ignore[misc] # Daphne has no types
         return self.finish()
 
     def handleContentChunk(self, data: bytes) -> None:  # noqa: N802
-        """Store only so much of a body that the application will refuse it with 413."""
+        """Stop buffering the body once it is over the limit. The application then returns 413."""
         limit = getattr(settings, "DATA_UPLOAD_MAX_MEMORY_SIZE", None)
         if limit is None or self._stored <= limit:
             self._stored += len(data)
@@ -155,7 +164,8 @@ class _Request(WebRequest):  # type: ignore[misc] # Daphne has no types
         try:
             super().handle_exception(exception)
         except ValueError:
-            # Daphne tries to send a 500. This error would end its periodic clean-up for good.
+            # Daphne tried to send a 500 after the response had started. If this error propagated,
+            # it would permanently stop Daphne's periodic cleanup task.
             self.loseConnection()
 
 
@@ -176,7 +186,7 @@ class _Output:
 
 
 class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not read
-    """Stands between a socket and Daphne's protocol for it, before and after an upgrade."""
+    """Wraps Daphne's protocol for one socket to apply our limits, both for HTTP and WebSocket."""
 
     def __init__(self, factory: WrappingFactory, channel: object) -> None:
         super().__init__(factory, channel)
@@ -187,18 +197,19 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
     def connectionMade(self) -> None:  # noqa: N802
         self.transport.bufferSize = READ_SIZE
         self.transport.registerProducer(self.output, True)
-        # Autobahn refuses a transport that claims TLS and is not of Twisted's own class.
+        # Hide `ISSLTransport`, because Autobahn rejects a TLS transport that isn't an instance of
+        # Twisted's own class.
         directlyProvides(self, providedBy(self.transport) - ISSLTransport)
 
     def __conform__(self, interface: Any) -> object:
-        """Let a request still find out that it came by TLS."""
+        """Adapt to `ISSLTransport` on demand, so that a request can still detect TLS."""
         return interface(self.transport, None) if interface is ISSLTransport else None
 
     def registerProducer(self, producer: object, streaming: bool) -> None:  # noqa: N802
-        """Keep our own producer. Twisted's would go on reading while a response waits."""
+        """Keep our own producer. With Twisted's, reading would continue while output waits."""
 
     def loseConnection(self) -> None:  # noqa: N802
-        # A transport does not close while it has a producer.
+        # Unregister our producer first, because a transport doesn't close while it has one.
         self.transport.unregisterProducer()
         self.output.stopProducing()
         super().loseConnection()
@@ -228,6 +239,6 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
             self.transport.resumeProducing()
 
     def _consumer_is_behind(self) -> bool:
-        """Whether frames of an earlier read still wait. Only a WebSocket has this queue."""
+        """Return True if the application hasn't yet received WebSocket frames that were read."""
         frames = getattr(self.wrappedProtocol, "application_queue", None)
         return frames is not None and not frames.empty()

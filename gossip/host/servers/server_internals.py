@@ -1,8 +1,9 @@
-"""Checks at the start that uvicorn and Daphne still have the internals that our bounds rely on.
+"""Checks at startup that uvicorn and Daphne still have the private APIs that our limits rely on.
 
-Our requirements admit later versions, and these may rename what they never documented. Python does
-not complain of an override that nobody calls, or of an attribute that nobody reads: the node would
-run without that bound. So we look for each name first, before our subclasses are imported.
+Our requirements allow newer versions, which may rename anything that is undocumented. Python
+doesn't complain about an override that is never called or an attribute that is never read, so the
+node would silently run without that limit. We therefore look for each name before our subclasses
+are imported.
 """
 
 from collections.abc import Iterator, Mapping
@@ -15,18 +16,18 @@ from gossip.core.errors import ConfigurationError
 
 
 class Needs(NamedTuple):
-    """What we need of one class or module, as names with spaces between them."""
+    """The names that we require of one class or module. Each field is a space-separated list."""
 
     has: str = ""
-    """What we override, call or import."""
+    """Attributes that must exist, because we override, call or import them."""
     uses: str = ""
-    """What the class's own methods must refer to: our hooks, and attributes of its instances."""
+    """Names that the class's own methods must refer to: our hooks, and instance attributes."""
     accepts: str = ""
     """The keyword arguments that we pass to the class, and that older versions don't accept."""
 
 
 TESTED: Final = {"daphne": "4.2.3", "twisted": "26.10.0", "uvicorn": "0.58.0"}
-"""The versions of `constraints.txt`, which an installed package lacks."""
+"""The versions from `constraints.txt`, repeated here because that file isn't installed."""
 UVICORN: Final = {
     "uvicorn:Server": Needs(has="main_loop capture_signals", uses="main_loop capture_signals"),
     "uvicorn.protocols.utils": Needs(has="ClientDisconnected"),

@@ -1,11 +1,12 @@
-"""uvicorn's protocols, with the bounds that it has no option for.
+"""Subclasses of uvicorn's protocols that add limits for which uvicorn has no options.
 
-httptools is the parser that makes a request cheap, but uvicorn gives it every byte that arrives. So
-a head may have any size, and pipelined requests pile up. `HttpProtocol` stands in front: it passes
-on one head, line or body at a time, counts, and holds the next request back until the last one has
-its response. Only the parser decides what is valid and where a request ends.
+uvicorn parses requests quickly with httptools, but passes that parser every byte that arrives. As a
+result, a request's *head* (its request line and headers) can have any size, and pipelined requests
+pile up. `HttpProtocol` feeds the parser one head, line or body at a time, counts the bytes, and
+holds back the next request until the previous one has been answered. The parser alone decides what
+is valid and where a request ends.
 
-The classes override methods of asyncio's protocols and callbacks of httptools, and nothing else.
+These classes override only methods of asyncio's protocols and callbacks of httptools.
 """
 
 import asyncio
@@ -28,41 +29,46 @@ from gossip.transport.tls import FollowedTls
 from gossip.utils.log import ThrottledWarnings
 
 LINKS: Final = 0.4
-"""The fraction of the sockets that may be WebSockets, so that clients keep the rest whatever peers
-do. At the default of 3,000 sockets it allows more than `Limits.links`, so the node itself decides
-which link to close."""
+"""The fraction of the sockets that may be WebSockets. The rest is reserved for HTTP clients.
+
+With the default of 3,000 sockets, this allows more than `Limits.links`, so the node reaches its own
+limit first and decides which connection to close.
+"""
 IDLE_ENOUGH: Final = 30.0
-"""Seconds without a request after which a full server closes a socket to accept another."""
+"""Seconds that a socket must be idle before a full server may close it to accept another."""
 READS: Final = 8 * 1_048_576
-"""Bytes that all sockets may read in one event loop iteration, before any request sees them."""
+"""Total bytes that all sockets may read in one event loop iteration, before any are processed."""
 LONGEST_READ: Final = 262_144
-"""The most bytes of one read, as in asyncio."""
+"""The maximum number of bytes in one read, which is the same as asyncio's."""
 MAX_BLOCKED: Final = 128
-"""Responses that may wait for their clients to read. Each holds a value or two."""
+"""How many responses may be waiting for slow clients. Each keeps one or two values in memory."""
 REQUEST_TIMEOUT: Final = 30.0
-"""Seconds to send a whole request, or a handshake. Only `PROGRESS` extends them."""
+"""Seconds that a client has to send a whole request or handshake. See also `PROGRESS`."""
 PROGRESS: Final = 65_536
-"""Bytes of a body after which these seconds begin anew. A line of 20 kbit/s is fast enough."""
+"""`REQUEST_TIMEOUT` restarts after this many bytes of a body, so 20 kbit/s is fast enough."""
 CLOSE_TIMEOUT: Final = 2.0
-"""Seconds that a client has to read our last bytes before a close."""
+"""Seconds that a client has to read our remaining output before the socket is dropped."""
 HEAD_LIMIT: Final = 16_384
-"""Bytes of a request's URL and headers."""
+"""The maximum total size in bytes of a request's URL and headers."""
 HEADERS_LIMIT: Final = 500
-"""Headers of a request."""
+"""The maximum number of headers in a request."""
 UNSENT_LIMIT: Final = 16_384
-"""Bytes that may wait for room in the kernel before a response has to wait too."""
+"""How many unsent bytes a socket may buffer before writing the response is paused."""
 PONGS_LIMIT: Final = 16_384
-"""Bytes of pongs that may wait for a peer. An honest one sends a ping in 20 seconds."""
+"""How many bytes of unsent pongs a peer may cause. A normal peer pings every 20 seconds."""
 
 _SHORT_HEAD: Final = re.compile(rb"(?:[^\r\n]+\r\n){1,100}\r\n")
-"""A whole head with fewer lines than `HEADERS_LIMIT`."""
+"""Matches a complete request line and headers, with fewer lines than `HEADERS_LIMIT`."""
 _OTHER_UPGRADE: Final = re.compile(rb"upgrade:(?!\s*websocket\s*$)", re.IGNORECASE)
-"""`curl --http2` and Java's client offer `Upgrade: h2c`. httptools then skips the body, although
-uvicorn declines the offer. So the parser never sees this line."""
+"""Matches an `Upgrade` header for anything but WebSocket, which we hide from the parser.
+
+`curl --http2` and Java's client send `Upgrade: h2c`. httptools would then skip the request body,
+even though uvicorn declines the upgrade.
+"""
 
 
 class Socket:
-    """One connection, from its accept to its close, whatever its protocol."""
+    """The state of one accepted connection, which is kept if it upgrades from HTTP to WebSocket."""
 
     def __init__(self, transport: asyncio.Transport, admission: Admission) -> None:
         self.transport = transport
@@ -70,20 +76,20 @@ class Socket:
         self._deadline: asyncio.TimerHandle | None = None
 
     def set_deadline(self, seconds: float, drop: Callable[[], None] | None = None) -> None:
-        """Drop the connection after this time. A deadline that is set already stays as it is."""
+        """Drop the connection after this many seconds, unless a deadline is already set."""
         if self._deadline is None:
             loop = asyncio.get_running_loop()
             self._deadline = loop.call_later(seconds, drop or self.transport.abort)
 
     def clear_deadline(self) -> None:
-        """Keep the connection."""
+        """Cancel the deadline, so that the connection stays open."""
         if self._deadline is not None:
             self._deadline.cancel()
             self._deadline = None
 
 
 class Sockets:
-    """All open sockets of one server."""
+    """Tracks the open sockets of one server, and enforces the limits on their number."""
 
     def __init__(self, limit: int, admission: Admission) -> None:
         self.admission = admission
@@ -91,9 +97,9 @@ class Sockets:
         self._open: set[Socket] = set()
         self._links: set[Socket] = set()
         self._idle_since: dict[Socket, float] = {}
-        """The sockets between two requests, oldest first."""
+        """The time at which each idle keep-alive socket became idle, oldest first."""
         self._blocked: dict[Socket, None] = {}
-        """The sockets whose response waits for the client, longest first."""
+        """The sockets whose response is waiting for the client to read, longest wait first."""
         self._buffer = memoryview(bytearray(LONGEST_READ))
         self._warnings = ThrottledWarnings()
 
@@ -112,19 +118,19 @@ class Sockets:
         return True
 
     def mark_idle(self, socket: Socket) -> None:
-        """Note that a socket waits for its next request."""
+        """Record that a socket is idle, waiting for its next request."""
         self._idle_since[socket] = monotonic()
 
     def mark_busy(self, socket: Socket) -> None:
-        """Note that a request has begun."""
+        """Record that a socket is no longer idle, because a request has started."""
         self._idle_since.pop(socket, None)
 
     def read_buffer(self) -> memoryview:
-        """Return where a socket reads its share of `READS` to. The next socket overwrites it."""
+        """Return a buffer for one socket's share of `READS`. All sockets reuse the same memory."""
         return self._buffer[: READS // max(1, len(self._open))]
 
     def mark_blocked(self, socket: Socket) -> None:
-        """Note that a response waits. Of too many, drop the one that has waited longest."""
+        """Record that a client isn't reading. Above `MAX_BLOCKED`, drop the longest-waiting one."""
         self._blocked[socket] = None
         if len(self._blocked) > MAX_BLOCKED:
             longest = next(iter(self._blocked))
@@ -133,7 +139,7 @@ class Sockets:
             self.warn("slow_readers_dropped", waiting=MAX_BLOCKED)
 
     def mark_flowing(self, socket: Socket) -> None:
-        """Note that the client has read what waited for it."""
+        """Record that a socket's response is no longer waiting for the client to read."""
         self._blocked.pop(socket, None)
 
     def remove(self, socket: Socket) -> None:
@@ -145,7 +151,7 @@ class Sockets:
         self._idle_since.pop(socket, None)
 
     def warn(self, event: str, **details: object) -> None:
-        """Log a warning about clients, unless one of its kind was logged lately."""
+        """Log a warning about clients, unless the same event was logged recently."""
         self._warnings.warn(event, **details)
 
     def _close_idle(self) -> bool:
@@ -162,18 +168,21 @@ class Sockets:
 
 
 class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
-    """One connection until it closes or becomes a WebSocket. Scopes have it in their `state`."""
+    """Handles one connection until it closes or is upgraded to a WebSocket.
+
+    The application finds this object in `scope["state"]["connection"]`.
+    """
 
     def __init__(self, sockets: Sockets, tls: FollowedTls | None, **options: Any) -> None:
         self._state = {"connection": self}
         super().__init__(**options | {"app_state": self._state})
         self.sockets = sockets
         self.in_body = False
-        """Whether the head of a request has arrived, but not yet the end of its body."""
+        """Whether a request's headers have arrived, but its body is still incomplete."""
         self.answered = False
         """Whether the response to the current request has begun."""
         self.streams_events = False
-        """Whether the response is a stream of events. These have a bound of their own."""
+        """Whether the response is an event stream, which has its own limit for slow clients."""
         self._tls = tls
         self._serving = False
         self._responding = False
@@ -194,7 +203,8 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             self._handshake = asyncio.create_task(self._serve_tls(transport, self._tls.context))
 
     async def _serve_tls(self, plain: asyncio.Transport, tls: ssl.SSLContext) -> None:
-        # With uvicorn's own option, we would not learn of a socket until its handshake has ended.
+        # Start TLS here instead of using uvicorn's option, with which we couldn't count or time out
+        # a socket until its handshake had finished.
         secure = None
         with suppress(OSError):
             secure = await asyncio.get_running_loop().start_tls(plain, self, tls, server_side=True)
@@ -210,44 +220,45 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         self._feed()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
-        """Free the socket's place and the connection, however it has ended."""
+        """Stop counting the socket and release its resources, however the connection ended."""
         self.sockets.remove(self.socket)
-        # Without this cycle, the buffers are freed at once and not by the garbage collector.
+        # Break the reference cycle, so that the buffers are freed immediately rather than by the
+        # garbage collector.
         self._state.clear()
         if self._serving:
-            # After an error, such as a reset, uvicorn would leave its keep-alive timer running,
-            # which holds the connection for ten minutes.
+            # Don't pass the exception on. After an error such as a reset, uvicorn would leave its
+            # keep-alive timer running, which keeps this object in memory for ten minutes.
             super().connection_lost(None)
 
     def pause_writing(self) -> None:
-        """Count the response among those that wait."""
+        """Pause the response, and count it towards `MAX_BLOCKED` unless it is an event stream."""
         super().pause_writing()
         if not self.streams_events:
             self.sockets.mark_blocked(self.socket)
 
     def resume_writing(self) -> None:
-        """Let the response go on."""
+        """Resume the response, now that the client has read the buffered output."""
         self.sockets.mark_flowing(self.socket)
         super().resume_writing()
 
     def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002
-        """Return where to read to."""
+        """Return the buffer that asyncio should read the next bytes into."""
         self._read_into = self.sockets.read_buffer()
         return self._read_into
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Pass on a copy of what was read."""
+        """Pass a copy of the received bytes to `data_received`, since the buffer is shared."""
         self.data_received(bytes(self._read_into[:nbytes]))
 
     def data_received(self, data: bytes) -> None:
-        """Pass on what belongs to the current request, and keep the rest."""
+        """Parse the bytes of the current request, and buffer those of later requests."""
         self.sockets.mark_busy(self.socket)
         self._unread += data
         if self._serving:
             self._feed()
 
     def on_response_sent(self) -> None:
-        """Go on to the next request. The application calls this when it has ended."""
+        """Continue with the next request. `RequestGuard` calls this after each response."""
         self._responding = False
         if self._transport.is_closing():
             return
@@ -278,7 +289,10 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
             self._transport.pause_reading()
 
     def _plain_head(self, data: bytes, start: int) -> int:
-        """Return the size of a whole head at `start` whose lines need no checks; otherwise 0."""
+        """Return the size of the request head at `start` if it can be parsed in one piece, or 0.
+
+        The head must be complete, be within the limits, and not contain the word "upgrade".
+        """
         found = None if self._head_size else _SHORT_HEAD.match(data, start, start + HEAD_LIMIT)
         return 0 if found is None or b"upgrade" in found[0].lower() else len(found[0])
 
@@ -287,7 +301,8 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         if self.in_body:
             super().data_received(piece)
             if self._head_size > HEAD_LIMIT:
-                # These bytes are no body: they are trailers, or extensions of a chunk.
+                # Too many bytes arrived that aren't body data, such as HTTP trailers or chunk
+                # extensions.
                 self._transport.close()
         elif not _OTHER_UPGRADE.match(piece):
             self._head_lines += 1
@@ -300,11 +315,12 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
                 )
 
     def _refuse_if_too_large(self, line: bytes) -> bool:
-        """Refuse the request if its head is over a limit with this line."""
+        """Reject the request and return True if this line puts its URL or headers over a limit."""
         if self._head_size + len(line) <= HEAD_LIMIT and self._head_lines <= 1 + HEADERS_LIMIT:
             return False
         self._send_refusal(HTTPStatus(431 if self._head_size else 414))
-        # Closing at once would reset a client that still sends, and it might lose the response.
+        # Close only after a delay. Closing now would reset a client that is still sending, and the
+        # client might lose the response.
         self._responding = True
         self.socket.clear_deadline()
         self.socket.set_deadline(CLOSE_TIMEOUT)
@@ -327,25 +343,26 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         )
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        """Note the size of the body. Drop a trailer, which uvicorn would pass off as a header."""
+        """Record the body's length. Ignore HTTP trailers, which uvicorn would treat as headers."""
         if not self.in_body:
             if name.lower() == b"content-length":
                 self._body_left = int(value)
             super().on_header(name, value)
 
     def on_headers_complete(self) -> None:
-        """Note that the application starts."""
+        """Record that the headers are complete and the application is handling the request."""
         super().on_headers_complete()
         self.in_body = self._responding = True
         self.answered = False
         self._head_size = self._progress = 0
 
     def on_body(self, body: bytes) -> None:
-        """Count a part of the body."""
+        """Count a chunk of the body, and extend the deadline if the upload is making progress."""
         self._body_left -= len(body)
         self._head_size = 0
         self._progress += len(body)
-        # The rest of a refused body has no bound on its size, so it gains no time.
+        # Don't extend the deadline once the response has started. The rest of a rejected body has
+        # no size limit, so the client could keep sending forever.
         if self._progress >= PROGRESS and not self.answered:
             self._progress = 0
             self.socket.clear_deadline()
@@ -353,7 +370,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         super().on_body(body)
 
     def on_message_complete(self) -> None:
-        """Note that the request has arrived in time."""
+        """Reset the counters and cancel the deadline, because the whole request has arrived."""
         self.in_body = False
         self._head_size = self._head_lines = self._body_left = 0
         self.socket.clear_deadline()
@@ -361,7 +378,7 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
 
 
 class WebSocketProtocol(BudgetedReads, WebSocketsSansIOProtocol, asyncio.BufferedProtocol):
-    """What an `HttpProtocol` becomes by an upgrade."""
+    """The protocol that replaces `HttpProtocol` when a connection is upgraded to a WebSocket."""
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
@@ -370,18 +387,18 @@ class WebSocketProtocol(BudgetedReads, WebSocketsSansIOProtocol, asyncio.Buffere
         self._pongs = 0
 
     def connection_made(self, transport: Any) -> None:
-        """Start a deadline: uvicorn leaves a handshake unanswered if it cannot read it."""
+        """Set a handshake deadline, since uvicorn never answers a handshake it can't parse."""
         self._transport: asyncio.Transport = transport
-        # A link has asyncio's own limits, and the node's bounds.
+        # Restore asyncio's default buffer limits. The node has its own limits for peers.
         self._transport.set_write_buffer_limits()
         self._sockets.mark_flowing(self._socket)
         self._socket.set_deadline(REQUEST_TIMEOUT)
         super().connection_made(transport)
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Pass on what was read, unless a stranger sends too much.
+        """Process the received bytes, but drop an unauthenticated peer that sends too much.
 
-        Also drop a peer that pings but does not read: its pongs pile up.
+        Also drop a peer that sends pings without reading, because our pongs would pile up.
         """
         if not self._socket.unproven.admit(nbytes):
             self._socket.transport.abort()
@@ -396,6 +413,6 @@ class WebSocketProtocol(BudgetedReads, WebSocketsSansIOProtocol, asyncio.Buffere
             self._socket.transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Free the socket's place."""
+        """Stop counting the socket towards the server's limits."""
         self._sockets.remove(self._socket)
         super().connection_lost(exc)

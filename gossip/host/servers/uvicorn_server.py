@@ -32,13 +32,19 @@ from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
 
 STARTS: Final = 64
-"""GET requests that begin in one iteration of the event loop. Each builds a response, and the
-memory of one that is dropped because nobody reads it is free only some iterations later."""
+"""How many GET requests may start in one iteration of the event loop.
+
+Each builds a response in memory. If a response is dropped because its client doesn't read, that
+memory is only freed a few iterations later.
+"""
 IDLE_TIMEOUT: Final = 620
-"""Seconds between two requests. Proxies keep a connection for up to 600, and a request that arrives
-while we close is lost."""
+"""Seconds that an idle keep-alive connection stays open.
+
+This is longer than the 600 seconds for which proxies may keep a connection, because a request that
+arrives while we close the connection is lost.
+"""
 STALLED: Final = 60
-"""Seconds after which the kernel drops a client that reads nothing. Only Linux can."""
+"""Seconds after which the kernel drops a client that isn't reading. This works only on Linux."""
 CLOSE_WITHIN: Final = 0.5
 """Seconds to finish pending requests once the node has stopped."""
 
@@ -52,10 +58,12 @@ _log = get_logger()
 def run(main: Coroutine[Any, Any, int]) -> NoReturn:
     """Run this coroutine, and exit with its result.
 
-    The loop is asyncio's own. uvloop saves little, and lets floods delay requests longer.
+    This uses asyncio's own event loop. uvloop is only slightly faster, and with it a flood of
+    traffic delays requests for longer.
     """
     with asyncio.Runner() as runner:
-        # Before the runner closes: it joins its threads, and one may wait for a database.
+        # Call `force_exit` before the runner closes. Closing waits for the runner's threads, and
+        # one of them may be blocked on a database.
         force_exit(runner.run(main))
 
 
@@ -99,9 +107,9 @@ def _config(
         ws_ping_timeout=PING_TIMEOUT,
         ws_per_message_deflate=False,
         lifespan="off",
-        # The node reads the headers of proxies itself, and must see who really connected.
+        # The node interprets proxy headers itself, and needs the address of the direct client.
         proxy_headers=False,
-        # Otherwise uvicorn reads `WEB_CONCURRENCY`.
+        # Set this explicitly, or uvicorn would read it from `WEB_CONCURRENCY`.
         workers=1,
         log_config=None,
         log_level=logging.ERROR,
@@ -115,11 +123,11 @@ class _Server(uvicorn.Server):
         self.stopping = asyncio.Event()
 
     async def main_loop(self) -> None:
-        """Wait for the stop. uvicorn polls ten times a second, which triples the idle cost."""
+        """Wait for `stopping`. uvicorn's own loop polls at 10 Hz, which triples idle CPU usage."""
         await self.stopping.wait()
 
     def capture_signals(self) -> AbstractContextManager[None]:  # type: ignore[override]
-        """Leave the signals to the caller: the node must leave before its sockets close."""
+        """Don't install signal handlers, since the node must send `leave` before sockets close."""
         return nullcontext()
 
 
@@ -146,8 +154,9 @@ class RequestGuard:
                 connection.answered = True
                 connection.streams_events = _EVENTS in message["headers"]
             elif connection.in_body and not message.get("more_body"):
-                # The end of the response may close the socket. That would reset a client that still
-                # sends, and it would never read its 413. So discard the rest of the body first.
+                # Read and discard the rest of the request body before ending the response. Ending
+                # it may close the socket, which would reset a client that is still sending, and
+                # that client would never see its 413.
                 await send({**message, "more_body": True})
                 while (await receive()).get("more_body"):
                     pass
@@ -160,7 +169,8 @@ class RequestGuard:
                 asyncio.get_running_loop().call_soon(self._release_starts)
             self._started += 1
         await self._application(scope, receive, respond)
-        # After an exception, uvicorn closes the connection.
+        # If the application raises an exception, uvicorn closes the connection, so this call isn't
+        # needed.
         connection.on_response_sent()
 
     def _release_starts(self) -> None:
@@ -180,11 +190,11 @@ class RequestGuard:
 
         async def send_or_close(message: Message) -> None:
             if message["type"] == "websocket.accept" and socket.transport.is_closing():
-                # A server that stops has refused the handshake. uvicorn would ignore this message,
-                # and fail at the next one.
+                # The server is stopping and has already rejected the handshake. uvicorn would
+                # ignore this message and fail on the next one, so report a disconnect instead.
                 raise ClientDisconnected
             if message["type"] == "websocket.close":
-                # uvicorn would wait for as long as the peer does not read.
+                # Set a deadline, or uvicorn would wait forever for a peer that doesn't read.
                 socket.set_deadline(CLOSE_TIMEOUT)
             elif NOT_A_LINK in message:
                 socket.unproven.waive()
@@ -198,18 +208,19 @@ class RequestGuard:
 
 @lru_cache(maxsize=1)
 def _date_header(second: int) -> tuple[bytes, bytes]:
-    """Return the header that uvicorn renews in its main loop, which our server does not run."""
+    """Return the `Date` header. uvicorn normally updates it in its main loop, which we replace."""
     return b"date", formatdate(second, usegmt=True).encode()
 
 
 def _is_a_defect(record: logging.LogRecord) -> bool:
-    """Whether an error that uvicorn logs deserves its traceback."""
+    """Filter uvicorn's log: return False for expected errors, which don't need a traceback."""
     error = record.exc_info[1] if record.exc_info else None
     if isinstance(error, GossipError):
-        # The node went away in the middle of a response. uvicorn closes the connection.
+        # The node became unavailable in the middle of a response. uvicorn closes the connection.
         _log.warning("answer_broken_off", error=str(error))
         return False
-    # Our stop cancels requests, and any stranger can send a text frame that is not UTF-8.
+    # These errors aren't bugs: stopping the server cancels requests, and any client can send a text
+    # frame that isn't valid UTF-8.
     cancelled = isinstance(error, asyncio.CancelledError)
     return not (cancelled or str(record.msg).startswith("Invalid UTF-8"))
 
@@ -218,7 +229,8 @@ def _listen(settings: NodeSettings) -> socket.socket:
     """Open the listening socket. Raises `ConfigurationError`, with the variable to change."""
     host, port = settings.host, settings.port
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    # Without the protocol's number, asyncio does not set TCP_NODELAY: 40 ms for each response.
+    # Pass `IPPROTO_TCP` explicitly. Otherwise asyncio doesn't set `TCP_NODELAY`, and each response
+    # is delayed by 40 ms.
     listening = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     if hasattr(socket, "TCP_USER_TIMEOUT"):

@@ -1,4 +1,4 @@
-"""Where a worker listens, and what it announces."""
+"""Tests for the addresses that a worker listens on and announces."""
 
 import socket
 from pathlib import Path
@@ -10,7 +10,7 @@ from gossip.host.redis.addresses import worker_hosts
 
 
 class Debian(socket.socket):
-    """A socket of a machine that knows its own name, `one`, as 127.0.1.1."""
+    """A socket on a machine whose own host name, `one`, resolves to 127.0.1.1, as on Debian."""
 
     def connect(self, address) -> None:
         super().connect(("127.0.1.1" if address[0] == "one" else address[0], address[1]))
@@ -27,7 +27,7 @@ class Debian(socket.socket):
         ("unix:///r", {"GOSSIP_WORKER_HOST": "one"}, ("0.0.0.0", "one")),
     ],
 )
-def test_a_worker_announces_an_address_that_its_web_processes_reach(
+def test_worker_announces_address_reachable_by_web_processes(
     redis: str, variables: dict[str, str], hosts: tuple[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("gossip.host.redis.addresses.socket", Debian)

@@ -1,4 +1,4 @@
-"""Announcements of workers, over a real Redis."""
+"""Tests for announcing a change of worker, through a real Redis server."""
 
 import asyncio
 import gc
@@ -19,7 +19,7 @@ from tests.support.valkey import Valkey, replicated
 
 
 class Ears:
-    """A process that listens."""
+    """Counts the announcements that one listener receives."""
 
     def __init__(self) -> None:
         self.heard = 0
@@ -55,24 +55,24 @@ async def announce_until_heard(layer: Any, *listeners: Ears) -> None:
             await asyncio.sleep(0.05)
 
 
-async def test_all_processes_hear_an_announcement(layer: Any, server: Valkey) -> None:
+async def test_all_listeners_receive_announcement(layer: Any, server: Valkey) -> None:
     async with listening(server.url) as one, listening(server.url) as other:
         await announce_until_heard(layer, one, other)
 
 
-async def test_a_listener_survives_a_restart_of_redis(layer: Any, server: Valkey) -> None:
+async def test_listener_survives_redis_restart(layer: Any, server: Valkey) -> None:
     async with listening(server.url) as ears:
         await announce_until_heard(layer, ears)
         server.restart()
         await announce_until_heard(layer, ears)
 
 
-async def test_a_listener_waits_for_redis_and_logs_that_once(server: Valkey) -> None:
+async def test_listener_waits_for_redis_and_logs_outage_once(server: Valkey) -> None:
     with capture_logs() as logs:
         server.kill()
         async with layer_at(server.url) as layer, listening(server.url) as ears:
             await until(lambda: logs != [])
-            # Nobody waits for it.
+            # Announcing while Redis is down neither blocks nor raises an error.
             await announcements.announce(layer)
             await asyncio.sleep(2 * announcements.RETRY)
             server.start()
@@ -82,8 +82,8 @@ async def test_a_listener_waits_for_redis_and_logs_that_once(server: Valkey) -> 
 
 @pytest.fixture
 def collected(caplog: pytest.LogCaptureFixture) -> Iterator[None]:
-    """channels-redis leaves its connections to Sentinels to the garbage collector."""
-    # As in a node. Captured tracebacks would keep the connections alive.
+    """Collect garbage afterwards, since channels-redis doesn't close its Sentinel connections."""
+    # Silence this logger, as a node does. Captured tracebacks would keep the connections alive.
     caplog.set_level("CRITICAL", "channels_redis.pubsub")
     yield
     gc.collect()
@@ -91,7 +91,7 @@ def collected(caplog: pytest.LogCaptureFixture) -> Iterator[None]:
 
 @pytest.mark.usefixtures("collected")
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
-async def test_a_listener_follows_sentinels_to_another_server(tmp_path: Path) -> None:
+async def test_listener_follows_sentinel_failover(tmp_path: Path) -> None:
     with replicated(tmp_path, "secret") as (master, _, sentinel):
         url = f"redis+sentinel://:secret@127.0.0.1:{sentinel.port}/{sentinel.SERVICE}"
         async with layer_at(url) as layer, listening(url) as ears:
@@ -100,14 +100,14 @@ async def test_a_listener_follows_sentinels_to_another_server(tmp_path: Path) ->
             await announce_until_heard(layer, ears)
 
 
-async def test_a_listener_survives_what_is_no_message(layer: Any, server: Valkey) -> None:
+async def test_listener_survives_undecodable_message(layer: Any, server: Valkey) -> None:
     async with listening(server.url) as ears:
         await announce_until_heard(layer, ears)
         assert server.call("PUBLISH", f"gossip__group__{announcements.GROUP}", b"\xc1") == 1
         await announce_until_heard(layer, ears)
 
 
-async def test_others_keep_their_groups_when_a_listener_ends(layer: Any) -> None:
+async def test_stopping_listener_does_not_affect_other_groups(layer: Any) -> None:
     channel, ears = await layer.new_channel(), Ears()
     await layer.group_add("other", channel)
     task = asyncio.create_task(announcements.listen(layer, ears.hear))

@@ -1,4 +1,4 @@
-"""The lease on a real Redis, with a clock that the tests move; expiry itself is Redis's own."""
+"""Tests for the lease, with a real Redis and a fake clock. Redis expires keys by its own clock."""
 
 import asyncio
 import json
@@ -14,11 +14,11 @@ from tests.support.valkey import Valkey
 
 EPOCH, LEASE, PLACE = "{p}:epoch", "{p}:lease", "{p}:place"
 TERM = 30.0
-"""Long, because Redis's clock goes on while the tests' own stands still."""
+"""A long lease term, because Redis's clock keeps running while the fake clock stands still."""
 
 
 class Clock:
-    """A clock that stands still."""
+    """A fake clock that only advances when a test changes `now`."""
 
     now = 100.0
 
@@ -42,19 +42,19 @@ def standby(redis: Redis, clock: Clock) -> Lease:
 
 
 async def hold(active: Lease, standby: Lease) -> None:
-    """Let the active worker hold the lease, and the standby see that."""
+    """Make the active worker hold the lease, and make the standby poll it once."""
     assert await active.acquire()
     assert await active.renew(b"", 1)
     assert not await standby.try_acquire()
 
 
 async def expire(redis: Redis, clock: Clock) -> None:
-    """Let the lease expire."""
+    """Simulate the lease's expiry by deleting it and advancing the clock by one term."""
     await redis.delete(LEASE)
     clock.now += TERM
 
 
-async def test_only_one_worker_holds_the_lease(active: Lease, standby: Lease) -> None:
+async def test_only_one_worker_holds_lease(active: Lease, standby: Lease) -> None:
     assert await active.acquire()
     assert await active.acquire()
     assert not await standby.acquire()
@@ -62,7 +62,7 @@ async def test_only_one_worker_holds_the_lease(active: Lease, standby: Lease) ->
     assert (active.held, standby.held) == (True, False)
 
 
-async def test_a_worker_that_takes_the_lease_learns_the_greatest_epoch(
+async def test_acquiring_lease_reports_greatest_previous_epoch(
     redis: Redis, active: Lease, standby: Lease
 ) -> None:
     assert await active.acquire()
@@ -77,13 +77,13 @@ async def test_a_worker_that_takes_the_lease_learns_the_greatest_epoch(
     assert standby.last_epoch == 41
 
 
-async def test_one_of_many_concurrent_workers_gets_the_lease(redis: Redis) -> None:
+async def test_exactly_one_of_many_concurrent_workers_acquires_lease(redis: Redis) -> None:
     leases = [Lease(redis, "p", str(number), node_id="0x1", term=TERM) for number in range(20)]
     assert sum(await asyncio.gather(*(lease.acquire() for lease in leases))) == 1
     assert sum(lease.held for lease in leases) == 1
 
 
-async def test_redis_expires_the_lease_unless_it_is_renewed(redis: Redis, active: Lease) -> None:
+async def test_lease_has_expiry_that_renewal_extends(redis: Redis, active: Lease) -> None:
     await active.acquire()
     assert 0 < await redis.pttl(LEASE) <= TERM * 1000
     await redis.pexpire(LEASE, 20_000)
@@ -91,7 +91,7 @@ async def test_redis_expires_the_lease_unless_it_is_renewed(redis: Redis, active
     assert await redis.pttl(LEASE) > 20_000
 
 
-async def test_a_standby_takes_an_expired_lease_at_once(
+async def test_standby_acquires_expired_lease_immediately(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     await hold(active, standby)
@@ -100,23 +100,21 @@ async def test_a_standby_takes_an_expired_lease_at_once(
     assert not await active.renew(b"", 1)
 
 
-async def test_a_standby_that_never_saw_a_holder_takes_the_lease_at_once(
+async def test_standby_that_never_saw_holder_acquires_lease_immediately(
     redis: Redis, standby: Lease
 ) -> None:
     await redis.set(EPOCH, 7)
     assert await standby.try_acquire()
 
 
-async def test_a_standby_takes_a_released_lease_at_its_next_poll(
-    active: Lease, standby: Lease
-) -> None:
+async def test_standby_acquires_released_lease_at_next_poll(active: Lease, standby: Lease) -> None:
     await hold(active, standby)
     await active.release()
     assert not active.held
     assert await standby.try_acquire()
 
 
-async def test_a_worker_that_only_waits_for_the_lease_of_a_killed_one_does_not_stand_by(
+async def test_worker_counts_as_standby_only_after_seeing_lease_renewed(
     redis: Redis, active: Lease, standby: Lease
 ) -> None:
     await active.acquire()
@@ -129,14 +127,14 @@ async def test_a_worker_that_only_waits_for_the_lease_of_a_killed_one_does_not_s
     assert standby.stood_by
 
 
-async def test_only_the_holder_can_release_the_lease(active: Lease, standby: Lease) -> None:
+async def test_only_holder_can_release_lease(active: Lease, standby: Lease) -> None:
     await active.acquire()
     await standby.release()
     assert await active.renew(b"", 1)
     assert not await standby.acquire()
 
 
-async def test_a_renewal_that_arrives_late_does_not_take_a_released_lease(
+async def test_late_renewal_does_not_reacquire_released_lease(
     active: Lease, standby: Lease
 ) -> None:
     await active.acquire()
@@ -145,7 +143,7 @@ async def test_a_renewal_that_arrives_late_does_not_take_a_released_lease(
     assert await standby.acquire()
 
 
-async def test_a_worker_takes_its_lease_back_from_a_snapshot_of_an_earlier_release(
+async def test_renewal_reacquires_lease_marked_released_in_old_redis_snapshot(
     redis: Redis, active: Lease
 ) -> None:
     await active.acquire()
@@ -156,7 +154,7 @@ async def test_a_worker_takes_its_lease_back_from_a_snapshot_of_an_earlier_relea
     assert not await active.renew(b"", 2)
 
 
-async def test_the_age_of_a_lease_counts_from_when_the_call_was_sent(
+async def test_lease_age_counts_from_when_request_was_sent(
     server: Valkey, clock: Clock, active: Lease
 ) -> None:
     assert (active.age, active.held) == (inf, False)
@@ -175,7 +173,7 @@ async def test_the_age_of_a_lease_counts_from_when_the_call_was_sent(
     assert active.age == 0.5
 
 
-async def test_a_worker_that_lost_the_lease_learns_it_at_the_next_renewal(
+async def test_renewal_fails_after_another_worker_acquires_lease(
     active: Lease, standby: Lease, redis: Redis
 ) -> None:
     await active.acquire()
@@ -185,9 +183,7 @@ async def test_a_worker_that_lost_the_lease_learns_it_at_the_next_renewal(
     assert not active.held
 
 
-async def test_the_active_worker_takes_back_a_lease_that_redis_lost(
-    redis: Redis, active: Lease
-) -> None:
+async def test_active_worker_reacquires_lease_that_redis_lost(redis: Redis, active: Lease) -> None:
     await active.acquire()
     await active.renew(b"", 4)
     await redis.flushall()
@@ -195,7 +191,7 @@ async def test_the_active_worker_takes_back_a_lease_that_redis_lost(
     assert await redis.get(EPOCH) == b"4"
 
 
-async def test_a_worker_of_an_earlier_epoch_neither_renews_nor_publishes(
+async def test_worker_with_older_epoch_cannot_renew_lease_or_publish_address(
     redis: Redis, active: Lease, standby: Lease
 ) -> None:
     await standby.acquire()
@@ -207,7 +203,7 @@ async def test_a_worker_of_an_earlier_epoch_neither_renews_nor_publishes(
     assert await redis.get(EPOCH) == b"5"
 
 
-async def test_a_worker_without_the_lease_does_not_publish(
+async def test_worker_without_lease_does_not_publish_address(
     redis: Redis, active: Lease, standby: Lease
 ) -> None:
     await active.acquire()
@@ -215,7 +211,9 @@ async def test_a_worker_without_the_lease_does_not_publish(
     assert await redis.exists(PLACE, EPOCH) == 0
 
 
-async def test_what_only_release_0_1_kept_is_deleted(redis: Redis, active: Lease) -> None:
+async def test_acquiring_lease_deletes_obsolete_keys_of_version_0_1(
+    redis: Redis, active: Lease
+) -> None:
     await redis.hset("{p}:entries", "k", "1")
     await redis.zadd("{p}:order", {"k": 0})
     await redis.set("{p}:report", "1")
@@ -223,7 +221,7 @@ async def test_what_only_release_0_1_kept_is_deleted(redis: Redis, active: Lease
     assert await redis.keys("*") == [LEASE.encode()]
 
 
-async def test_a_standby_waits_two_terms_after_redis_lost_its_data(
+async def test_standby_waits_two_terms_after_redis_loses_all_data(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     await hold(active, standby)
@@ -235,7 +233,7 @@ async def test_a_standby_waits_two_terms_after_redis_lost_its_data(
     assert await standby.try_acquire()
 
 
-async def test_an_active_worker_that_renews_within_two_terms_keeps_its_role(
+async def test_active_worker_keeps_lease_by_renewing_within_two_terms_of_redis_data_loss(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     await hold(active, standby)
@@ -245,15 +243,15 @@ async def test_an_active_worker_that_renews_within_two_terms_keeps_its_role(
     assert await active.renew(b"", 1)
     clock.now += TERM
     assert not await standby.try_acquire()
-    # From here on the usual rules apply again.
+    # After the renewal, the standby can again acquire an expired lease immediately.
     await expire(redis, clock)
     assert await standby.try_acquire()
 
 
-async def test_a_standby_waits_two_terms_after_redis_lost_only_the_lease(
+async def test_standby_waits_two_terms_after_redis_loses_only_lease(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
-    """Redis may have loaded an old copy of its data, or another server has taken its place."""
+    """This can happen if Redis loads an old snapshot, or fails over to another server."""
     await hold(active, standby)
     await redis.delete(LEASE)
     clock.now += TERM / 3
@@ -262,7 +260,7 @@ async def test_a_standby_waits_two_terms_after_redis_lost_only_the_lease(
     assert await standby.try_acquire()
 
 
-async def test_a_standby_waits_two_terms_after_an_outage_of_redis(
+async def test_standby_waits_two_terms_after_redis_outage(
     redis: Redis, server: Valkey, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     await hold(active, standby)
@@ -273,17 +271,17 @@ async def test_a_standby_waits_two_terms_after_an_outage_of_redis(
     clock.now += 2 * TERM - 0.25
     with server.paused(), pytest.raises(RedisUnavailable):
         await standby.try_acquire()
-    # The two terms count only while Redis answers.
+    # The second outage restarts the wait of two terms.
     clock.now += 1
     assert not await standby.try_acquire()
     clock.now += 2 * TERM
     assert await standby.try_acquire()
 
 
-async def test_a_standby_does_not_get_a_lease_that_expired_while_redis_hung(
+async def test_standby_does_not_acquire_lease_that_expired_while_redis_hung(
     redis: Redis, server: Valkey
 ) -> None:
-    """With Redis's own clock: the lease expires while the standby's request waits in Redis."""
+    """This uses real time, so the lease expires while the standby's request is queued in Redis."""
     active, standby = (Lease(redis, "p", owner, node_id="0x1", term=2.0) for owner in "as")
     await hold(active, standby)
     with server.paused():
@@ -295,7 +293,7 @@ async def test_a_standby_does_not_get_a_lease_that_expired_while_redis_hung(
     assert await active.renew(b"", 1)
 
 
-async def test_a_restarted_redis_serves_the_lease_as_before(
+async def test_lease_works_normally_after_redis_restart(
     server: Valkey, redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     server.kill()
@@ -308,23 +306,21 @@ async def test_a_restarted_redis_serves_the_lease_as_before(
     assert await standby.try_acquire()
 
 
-async def test_a_lease_that_vanishes_near_its_end_counts_as_expired(
+async def test_lease_that_disappears_near_end_of_term_counts_as_expired(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
-    """A standby knows the end of a lease only roughly, and a healthy worker renews it earlier."""
+    """A standby knows the expiry time only roughly, and a healthy worker renews earlier."""
     await hold(active, standby)
     await redis.delete(LEASE)
     clock.now += TERM * 3 / 4
     assert await standby.try_acquire()
 
 
-async def test_the_first_worker_acquires_the_lease_without_waiting(active: Lease) -> None:
+async def test_first_worker_acquires_lease_without_waiting(active: Lease) -> None:
     assert await active.acquire()
 
 
-async def test_a_redis_prefix_in_use_by_another_node_is_refused(
-    redis: Redis, active: Lease
-) -> None:
+async def test_redis_prefix_used_by_another_node_is_rejected(redis: Redis, active: Lease) -> None:
     await active.acquire()
     other = Lease(redis, "p", "other", node_id="0x2", term=TERM)
     for attempt in (other.acquire, other.try_acquire):
@@ -335,7 +331,7 @@ async def test_a_redis_prefix_in_use_by_another_node_is_refused(
     assert await Lease(redis, "q", "other", node_id="0x2", term=TERM).acquire()
 
 
-async def test_a_redis_prefix_in_use_by_another_program_is_refused(
+async def test_redis_prefix_used_by_another_program_is_rejected(
     redis: Redis, active: Lease
 ) -> None:
     await redis.set(LEASE, "something")
@@ -343,12 +339,12 @@ async def test_a_redis_prefix_in_use_by_another_program_is_refused(
         await active.acquire()
 
 
-async def test_the_lease_in_redis_names_its_node_and_owner(redis: Redis, active: Lease) -> None:
+async def test_lease_value_contains_node_id_and_owner(redis: Redis, active: Lease) -> None:
     await active.acquire()
     assert json.loads(await redis.get(LEASE) or "") == {"node_id": "0x1", "owner": "active"}
 
 
-async def test_every_call_fails_while_redis_is_down(server: Valkey, active: Lease) -> None:
+async def test_every_lease_call_fails_while_redis_is_down(server: Valkey, active: Lease) -> None:
     server.kill()
     for call in (active.acquire, active.try_acquire, lambda: active.renew(b"", 1), active.release):
         with pytest.raises(RedisUnavailable):
@@ -357,7 +353,7 @@ async def test_every_call_fails_while_redis_is_down(server: Valkey, active: Leas
     assert await active.acquire()
 
 
-async def test_the_worker_of_another_node_is_no_standby(redis: Redis) -> None:
+async def test_worker_of_another_node_does_not_count_as_standby(redis: Redis) -> None:
     active, other = (Lease(redis, "p", name, node_id=name, term=60) for name in "ab")
     assert await active.acquire()
     with pytest.raises(ConfigurationError):

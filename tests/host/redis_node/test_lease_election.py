@@ -1,4 +1,4 @@
-"""An active worker: a real node, and its lease in a real Redis."""
+"""Tests for an active worker, with a real node and a lease in a real Redis."""
 
 import asyncio
 import os
@@ -95,7 +95,7 @@ async def world(
         await made.finish()
 
 
-async def test_other_processes_find_the_worker_and_learn_about_it(world: World) -> None:
+async def test_other_processes_find_worker_and_receive_its_vitals(world: World) -> None:
     upstream = RpcClient(world.find)
     await upstream.begin()
     vitals = upstream.last(RemotePort.vitals)
@@ -107,7 +107,7 @@ async def test_other_processes_find_the_worker_and_learn_about_it(world: World) 
 
 
 @pytest.mark.parametrize("how", ["lease", "epoch"])
-async def test_a_worker_that_was_taken_over_ends_without_leaving_the_cluster(
+async def test_worker_fails_with_taken_over_when_lease_or_epoch_changes(
     world: World, how: str
 ) -> None:
     if how == "lease":
@@ -118,14 +118,12 @@ async def test_a_worker_that_was_taken_over_ends_without_leaving_the_cluster(
         await asyncio.wait_for(world.engine.wait_failed(), 5)
 
 
-async def test_a_worker_that_another_one_replaced_answers_no_reads(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_replaced_worker_refuses_reads(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     await world.engine.port.write("k", b"1")
     upstream = RpcClient(world.find)
     await upstream.begin()
     assert await upstream.call(RemotePort.get, "k")
-    # It has not noticed yet.
+    # Simulate a worker whose lease has expired, but that hasn't noticed the takeover yet.
     monkeypatch.setattr(Lease, "held", False)
     monkeypatch.setattr(Lease, "renew", lambda *_: asyncio.Event().wait())
     world.epoch_holds = False
@@ -134,7 +132,7 @@ async def test_a_worker_that_another_one_replaced_answers_no_reads(
     await upstream.close()
 
 
-async def test_a_worker_that_has_lost_says_whether_to_a_worker_or_to_redis(
+async def test_lost_election_reports_whether_cause_is_other_worker_or_redis(
     world: World, server: Valkey, tmp_path: Path
 ) -> None:
     settings = load({"GOSSIP_REDIS_PREFIX": "p", "GOSSIP_REDIS_URL": server.url}, tmp_path)
@@ -145,7 +143,7 @@ async def test_a_worker_that_has_lost_says_whether_to_a_worker_or_to_redis(
             assert why in election.why_lost
 
 
-async def test_a_database_that_fails_for_a_while_does_not_count_as_a_takeover(alias: str) -> None:
+async def test_temporary_database_failure_does_not_count_as_takeover(alias: str) -> None:
     life = await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
     with capture_logs() as logs:
         await asyncio.to_thread(execute, alias, "ALTER TABLE gossip_node RENAME TO away")

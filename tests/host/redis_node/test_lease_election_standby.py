@@ -2,7 +2,7 @@ from gossip.host.redis.lease_election import StandbyMonitor
 
 
 class Standby:
-    """What the lease says, and the time."""
+    """A fake lease and a fake clock for `StandbyMonitor`."""
 
     term = 3.0
     has_standby = False
@@ -12,7 +12,7 @@ class Standby:
         return self.now
 
 
-def test_a_standby_that_stays_away_becomes_a_health_reason() -> None:
+def test_prolonged_absence_of_standby_causes_health_warning() -> None:
     lease = Standby()
     monitor = StandbyMonitor(lease, wall=lease.wall)
     assert (monitor.since, monitor.reasons) == (None, ())
@@ -30,7 +30,7 @@ def test_a_standby_that_stays_away_becomes_a_health_reason() -> None:
     assert (monitor.since, monitor.reasons) == (10_000, ())
 
 
-def test_a_standby_that_took_over_misses_a_new_standby() -> None:
+def test_former_standby_reports_missing_standby_until_new_one_appears() -> None:
     lease = Standby()
     monitor = StandbyMonitor(lease, stood_by=True, wall=lease.wall)
     assert len(monitor.reasons) == 1

@@ -1,4 +1,4 @@
-"""How a worker guards its right to run the node, with a real lease and a clock of the tests."""
+"""Tests for how `LeaseGuard` confirms a worker's ownership, with a real lease and a fake clock."""
 
 import asyncio
 
@@ -15,7 +15,7 @@ from tests.support.valkey import Valkey
 
 EPOCH = 7
 TERM = 30.0
-"""Long, because the clock of Redis runs on while that of the tests stands still."""
+"""A long lease term, because Redis's clock keeps running while the fake clock stands still."""
 
 
 class World:
@@ -26,7 +26,7 @@ class World:
         self.epoch_holds = True
         self.asked = 0
         self.database = asyncio.Event()
-        """The database answers while it is set."""
+        """The fake database responds only while this event is set."""
         self.database.set()
         self.lease = Lease(redis, "p", "active", node_id="0x1", term=term, clock=lambda: self.now)
         self.other = Lease(redis, "p", "other", node_id="0x1", term=term)
@@ -40,7 +40,7 @@ class World:
         )
         self.guard.address = b"place"
         self.announced: list[bytes | None] = []
-        """What the lease said when the other processes were told to look at it."""
+        """The worker address that was in Redis at the time of each announcement."""
         self._redis = redis
 
     async def _announce(self) -> None:
@@ -59,7 +59,7 @@ async def world(redis: Redis) -> World:
     return made
 
 
-async def test_a_check_is_due_after_a_third_of_the_lease_term(world: World) -> None:
+async def test_ownership_check_is_due_after_third_of_lease_term(world: World) -> None:
     late = []
     for passed in (0, TERM / TRUSTED, 0.1):
         world.now += passed
@@ -68,7 +68,7 @@ async def test_a_check_is_due_after_a_third_of_the_lease_term(world: World) -> N
     assert [*late, world.guard.late] == [False, False, True, False]
 
 
-async def test_the_lease_answers_a_check_while_the_database_hangs(
+async def test_lease_renewal_confirms_ownership_while_database_hangs(
     world: World, redis: Redis
 ) -> None:
     world.database.clear()
@@ -78,7 +78,9 @@ async def test_the_lease_answers_a_check_while_the_database_hangs(
     assert await redis.get("{p}:place") == b"place"
 
 
-async def test_the_database_answers_a_check_while_redis_hangs(world: World, server: Valkey) -> None:
+async def test_database_epoch_confirms_ownership_while_redis_hangs(
+    world: World, server: Valkey
+) -> None:
     with server.paused():
         for _ in range(20):
             world.now += TERM
@@ -87,13 +89,13 @@ async def test_the_database_answers_a_check_while_redis_hangs(world: World, serv
             assert not world.guard.late
 
 
-async def test_concurrent_checks_share_their_questions(world: World) -> None:
+async def test_concurrent_checks_share_one_database_query(world: World) -> None:
     world.now += TERM
     await asyncio.gather(*(world.guard.check() for _ in range(5)))
     assert world.asked == 1
 
 
-async def test_a_cancelled_check_does_not_stop_a_concurrent_one(world: World) -> None:
+async def test_cancelling_one_check_does_not_cancel_concurrent_check(world: World) -> None:
     world.now += TERM
     impatient, patient = (asyncio.create_task(world.guard.check()) for _ in range(2))
     await asyncio.sleep(0)
@@ -102,7 +104,7 @@ async def test_a_cancelled_check_does_not_stop_a_concurrent_one(world: World) ->
     assert impatient.cancelled()
 
 
-async def test_an_answer_from_before_a_pause_does_not_count(world: World) -> None:
+async def test_check_ignores_confirmation_requested_before_pause(world: World) -> None:
     world.database.clear()
     world.now += TERM
     first = asyncio.create_task(world.guard.check())
@@ -113,16 +115,14 @@ async def test_an_answer_from_before_a_pause_does_not_count(world: World) -> Non
     await first
 
 
-async def test_a_worker_that_lost_the_lease_never_takes_it_again(
-    world: World, redis: Redis
-) -> None:
+async def test_worker_that_lost_lease_never_reacquires_it(world: World, redis: Redis) -> None:
     world.database.clear()
     await world.lease.release()
     assert await world.other.acquire()
     world.now += TERM
     with pytest.raises(TakenOver):
         await world.guard.check()
-    # That holds even if the lease is free again.
+    # The worker stays stopped even if the lease becomes free again.
     await redis.flushdb()
     assert world.guard.late
     with pytest.raises(TakenOver):
@@ -130,13 +130,15 @@ async def test_a_worker_that_lost_the_lease_never_takes_it_again(
     assert await redis.keys() == []
 
 
-async def test_a_worker_with_an_old_epoch_stops(world: World, redis: Redis) -> None:
+async def test_worker_with_old_epoch_stops(world: World, redis: Redis) -> None:
     await redis.set("{p}:epoch", EPOCH + 1)
     with pytest.raises(TakenOver):
         await world.guard.run()
 
 
-async def test_the_database_decides_while_redis_is_down(world: World, server: Valkey) -> None:
+async def test_database_epoch_decides_ownership_while_redis_is_down(
+    world: World, server: Valkey
+) -> None:
     server.kill()
     try:
         with capture_logs() as logs:
@@ -155,7 +157,7 @@ async def test_the_database_decides_while_redis_is_down(world: World, server: Va
         server.start()
 
 
-async def test_the_worker_renews_the_lease_until_another_takes_over(redis: Redis) -> None:
+async def test_worker_renews_lease_until_another_worker_takes_over(redis: Redis) -> None:
     world = World(redis, term=0.3)
     assert await world.lease.acquire()
     running = asyncio.create_task(world.guard.run())

@@ -24,7 +24,7 @@ from tests.support.waiting import eventually
 
 @pytest.fixture
 def data_dir() -> Iterator[Path]:
-    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
+    # Don't use `tmp_path`, because the path of a Unix socket is limited to 107 bytes.
     with TemporaryDirectory(prefix="redis-") as directory:
         yield Path(directory) / "data"
 
@@ -65,7 +65,7 @@ def mode(path: Path) -> int:
 
 
 def put_in_path(directory: Path, monkeypatch: pytest.MonkeyPatch, script: str) -> Path:
-    """Install a server that runs this script; return the file that gets its process id."""
+    """Put a fake server that runs this script on `PATH`, and return the path of its PID file."""
     program, started = directory / "valkey-server", directory / "pid"
     program.write_text(f"#!/bin/sh\necho $$ > {shlex.quote(str(started))}\n{script}\n")
     program.chmod(0o700)
@@ -73,7 +73,7 @@ def put_in_path(directory: Path, monkeypatch: pytest.MonkeyPatch, script: str) -
     return started
 
 
-async def test_the_local_redis_listens_on_a_private_socket_and_stops_after_use(
+async def test_local_redis_listens_on_private_socket_and_stops_after_use(
     data_dir: Path,
 ) -> None:
     async with local_redis(data_dir):
@@ -87,7 +87,7 @@ async def test_the_local_redis_listens_on_a_private_socket_and_stops_after_use(
     assert files(data_dir) == [data_dir / ".gitignore"]
 
 
-async def test_the_data_directory_may_have_characters_that_are_special_in_a_url(
+async def test_data_directory_may_contain_url_special_characters(
     data_dir: Path,
 ) -> None:
     special = data_dir.with_name("a%41 #1?b")
@@ -95,7 +95,7 @@ async def test_the_data_directory_may_have_characters_that_are_special_in_a_url(
         assert await pid(special) in children(special)
 
 
-async def test_a_running_local_redis_is_shared_and_not_stopped_by_later_users(
+async def test_running_local_redis_is_shared_and_not_stopped_by_later_users(
     data_dir: Path,
 ) -> None:
     async with local_redis(data_dir):
@@ -113,7 +113,7 @@ async def test_concurrent_starts_share_one_local_redis(data_dir: Path) -> None:
         assert children(data_dir) == [process]
 
 
-async def test_the_socket_of_a_crashed_local_redis_does_not_block_a_new_one(data_dir: Path) -> None:
+async def test_stale_socket_of_crashed_local_redis_does_not_block_restart(data_dir: Path) -> None:
     async with local_redis(data_dir):
         process = await pid(data_dir)
         os.kill(process, signal.SIGKILL)
@@ -124,7 +124,7 @@ async def test_the_socket_of_a_crashed_local_redis_does_not_block_a_new_one(data
 
 
 def _has_ended(process: int) -> bool:
-    # A single read, because its parent may reap it at any time.
+    # Read the file without checking that it exists, because the process can be reaped at any time.
     try:
         stat = Path(f"/proc/{process}/stat").read_text()
     except (FileNotFoundError, ProcessLookupError):
@@ -132,7 +132,7 @@ def _has_ended(process: int) -> bool:
     return stat.rpartition(")")[2].split()[0] == "Z"
 
 
-async def test_a_data_directory_too_long_for_a_socket_path_is_refused(tmp_path: Path) -> None:
+async def test_data_directory_too_long_for_socket_path_is_rejected(tmp_path: Path) -> None:
     directory = tmp_path / ("d" * LONGEST_PATH)
     with pytest.raises(ConfigurationError, match="set a shorter GOSSIP_DATA_DIR"):
         async with local_redis(directory):
@@ -140,7 +140,7 @@ async def test_a_data_directory_too_long_for_a_socket_path_is_refused(tmp_path: 
     assert not directory.exists()
 
 
-async def test_a_server_that_exits_at_once_is_reported(
+async def test_server_that_exits_immediately_raises_configuration_error(
     data_dir: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     put_in_path(tmp_path, monkeypatch, "exit 1")
@@ -149,7 +149,7 @@ async def test_a_server_that_exits_at_once_is_reported(
             pass
 
 
-async def test_a_server_that_does_not_answer_is_reported_and_stopped(
+async def test_unresponsive_server_is_stopped_and_raises_configuration_error(
     data_dir: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(redis_server, "START_WITHIN", 0.5)
@@ -160,7 +160,7 @@ async def test_a_server_that_does_not_answer_is_reported_and_stopped(
     assert not is_running(int(started.read_text()))
 
 
-async def test_a_missing_redis_server_is_reported_with_the_package_to_install(
+async def test_missing_redis_server_error_suggests_package_to_install(
     data_dir: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
@@ -170,7 +170,7 @@ async def test_a_missing_redis_server_is_reported_with_the_package_to_install(
             pass
 
 
-async def test_a_cancelled_start_leaves_no_server_running(
+async def test_cancelled_start_leaves_no_server_running(
     data_dir: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     started = put_in_path(tmp_path, monkeypatch, "exec sleep 60")
@@ -189,7 +189,7 @@ async def test_a_cancelled_start_leaves_no_server_running(
     assert not is_running(int(started.read_text()))
 
 
-async def test_a_server_that_does_not_stop_is_killed(data_dir: Path) -> None:
+async def test_suspended_server_is_killed_on_stop(data_dir: Path) -> None:
     async with local_redis(data_dir):
         process = await pid(data_dir)
         suspend(process)

@@ -1,4 +1,4 @@
-"""When a real engine writes its view to the cache."""
+"""Tests for when a real engine writes its snapshot of the cluster to the cache."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -71,14 +71,14 @@ class PollCounter:
         await until(lambda: self.count > enough)
 
 
-async def test_a_change_of_a_member_is_written_before_the_next_round(engine: Engine) -> None:
+async def test_member_change_is_cached_without_waiting_for_gossip_round(engine: Engine) -> None:
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine):
         await until(lambda: caches["node"].get("view", {}).get("members"))
         await engine.port.forget("other")
         await until(lambda: caches["node"].get("view")["members"] == [])
 
 
-async def test_an_unchanged_view_is_written_only_now_and_then(
+async def test_unchanged_snapshot_is_rewritten_only_after_refresh_interval(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, polls := PollCounter()):
@@ -93,7 +93,7 @@ async def test_an_unchanged_view_is_written_only_now_and_then(
             await until(lambda: caches["node"].delete("view"))
 
 
-async def test_a_worker_that_may_have_been_replaced_writes_nothing(engine: Engine) -> None:
+async def test_worker_that_may_have_been_replaced_writes_no_snapshot(engine: Engine) -> None:
     async with snapshot_cache.publish_snapshots(
         settings.GOSSIP, engine, polls := PollCounter(in_doubt=True)
     ):
@@ -101,7 +101,7 @@ async def test_a_worker_that_may_have_been_replaced_writes_nothing(engine: Engin
     assert caches["node"].get("view") is None
 
 
-async def test_a_node_without_redis_rests_after_its_first_view(engine, monkeypatch) -> None:
+async def test_node_without_redis_polls_slowly_after_first_snapshot(engine, monkeypatch) -> None:
     monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 600.0)
     monkeypatch.setattr(snapshot_cache, "REST", 0)
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, polls := PollCounter()):
@@ -110,13 +110,13 @@ async def test_a_node_without_redis_rests_after_its_first_view(engine, monkeypat
     assert polls.count == 1
 
 
-async def test_a_site_without_redis_keeps_no_view(engine: Engine) -> None:
+async def test_site_without_redis_publishes_no_snapshots(engine: Engine) -> None:
     before = asyncio.all_tasks()
     async with snapshot_cache.publish_snapshots(replace(settings.GOSSIP, embedded=True), engine):
         assert asyncio.all_tasks() == before
 
 
-async def test_members_that_were_encoded_before_come_out_of_redis_as_any_others() -> None:
+async def test_pre_encoded_members_survive_cache_serializer_round_trip() -> None:
     port, redis = FakePort(), JsonSerializer()
     port.know("a", tags={"role": "wéb"})
     plain = await take(port, EncodedMembers(port.views))

@@ -1,4 +1,4 @@
-"""A process whose worker is on another machine, where names and paths say nothing."""
+"""Tests for comparing databases with a worker on another machine, where paths prove nothing."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -38,7 +38,7 @@ def store(tmp_path):
 
 @asynccontextmanager
 async def published(redis, store):
-    """Run a worker that has published this store."""
+    """Run a fake worker that has published `store` as the description of its database."""
     worker = RpcServer(Listening(), FakePort())
     address = Address(1, "127.0.0.1", await worker.open("127.0.0.1"), store=store)
     await redis.set("{gossip}:place", msgspec.msgpack.encode(address))
@@ -50,7 +50,7 @@ async def published(redis, store):
 
 @asynccontextmanager
 async def connected(redis, settings, store):
-    """Connect to a worker that has published this store."""
+    """Connect to a fake worker that has published `store` as the description of its database."""
     async with published(redis, store):
         node = await connect(settings)
         try:
@@ -64,7 +64,7 @@ async def connected(redis, settings, store):
     [(("a", 5), True), (("a", 6), True), (None, True), (("a", 4), False), (("b", 5), False)],
     ids=["same", "takeover", "no store", "old copy", "another node"],
 )
-async def test_the_content_of_the_store_decides(
+async def test_worker_is_refused_if_local_database_has_other_node_id_or_older_incarnation(
     redis, ours, store, alias, monkeypatch, last_start, serves
 ):
     monkeypatch.setattr(registry, "has_own_node", lambda: True)
@@ -76,7 +76,7 @@ async def test_the_content_of_the_store_decides(
 
 
 @pytest.mark.parametrize("is_server", [True, False], ids=["server", "shell"])
-async def test_a_process_whose_database_fails_trusts_the_worker_and_only_a_server_warns(
+async def test_process_with_unreadable_database_trusts_worker_and_only_server_warns(
     redis, ours, store, tmp_path, monkeypatch, is_server
 ):
     monkeypatch.setattr(registry, "has_own_node", lambda: is_server)
@@ -87,7 +87,7 @@ async def test_a_process_whose_database_fails_trusts_the_worker_and_only_a_serve
     assert any(line["event"] == "store_unchecked" for line in logs) == is_server
 
 
-async def test_a_standby_with_another_store_replaces_a_dead_worker(redis, ours, store):
+async def test_standby_with_different_database_replaces_dead_worker(redis, ours, store):
     assert await Lease(redis, "gossip", "dead", node_id="a", term=1).acquire()
     await redis.set("{gossip}:place", msgspec.msgpack.encode(Address(1, store=store)))
     async with open_layer(ours) as layer:

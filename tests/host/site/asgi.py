@@ -28,12 +28,12 @@ async def chat(scope, receive, send):
 
 routes = {"http": get_asgi_application(), "websocket": URLRouter([path("chat", chat)])}
 application = ProtocolTypeRouter(routes | {"lifespan": lifespan})
-# This backend makes a `mail.outbox`, as a test runner does.
+# Create `mail.outbox`, as a test runner does. The node must not mistake this for a test run.
 mail.send_mail("started", "", None, ["operator@site.example"])
 if os.environ.get("WITH_NODE"):
     application = gossip.embed(application)
 
 
 async def without_address(scope, receive, send):
-    """The site under a server that does not say where it listens, as ASGI allows."""
+    """Call the site without the server's address in the scope, which ASGI allows."""
     await application({**scope, "server": None}, receive, send)

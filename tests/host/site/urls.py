@@ -1,4 +1,4 @@
-"""Pages that show what a node might change in its site."""
+"""Views that expose the behavior and process state that an embedded node must not change."""
 
 import gc
 import logging
@@ -31,7 +31,7 @@ def process(request):
 
 
 def slow(request):
-    """Answers once the test lets it, with a flag of the node if there is one."""
+    """Wait until the test creates the file `go`, then respond. With a node, write a key first."""
     print("site: under way", flush=True)
     while not Path("go").exists():
         time.sleep(0.01)

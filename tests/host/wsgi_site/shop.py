@@ -1,4 +1,4 @@
-"""The app of the site: its receivers, and a page that shows what they did in this worker."""
+"""A test app with signal receivers, and a page that shows what they received in this process."""
 
 import asyncio
 import atexit
@@ -44,7 +44,7 @@ async def job():
 
 def write_last():
     services.set("last", 1)
-    # Time for an error that must not come.
+    # Keep the process alive long enough for an error to be logged, if there is one.
     time.sleep(0.5)
 
 
@@ -52,7 +52,7 @@ class Shop(AppConfig):
     name = "tests.host.wsgi_site"
 
     def ready(self):
-        # A busy machine must not turn a start into a late one.
+        # Use a long timeout by default, so that signal startup doesn't time out on a busy machine.
         wsgi.START_WITHIN = float(os.environ.get("START_WITHIN", "20"))
         entry_changed.connect(forget_price)
         message_received.connect(note_message)
@@ -61,7 +61,8 @@ class Shop(AppConfig):
         if os.environ.get("WRITE_AT_EXIT"):
             atexit.register(write_last)
         if os.environ.get("READ_AT_IMPORT"):
-            # Through asgiref's shared thread, which a fork does not inherit.
+            # Read through `sync_to_async` to start asgiref's shared thread, which a forked worker
+            # doesn't inherit.
             asyncio.run(sync_to_async(price)())
 
 

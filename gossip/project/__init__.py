@@ -1,11 +1,13 @@
-"""The ASGI application of a standalone project: the node's views, and those of its owner.
+"""The ASGI application of a standalone project, which serves the node's views and any added views.
+
+Start with `routers`.
 
 | module | content |
 |---|---|
-| `routers` | choose the application for each request and WebSocket |
-| `handlers` | Django's handler within our bounds: for the owner, the admin and the node |
-| `turns` | the queues that bound the threads of the last two |
-| `prefix` | serves all of it below the path of `PUBLIC_URL` |
+| `routers` | chooses the application for each HTTP request and WebSocket |
+| `handlers` | Django's ASGI handler with our limits, for added views, the admin and the API |
+| `turns` | queues that limit how many admin and API requests use a thread at the same time |
+| `prefix` | serves the whole project under the path of `PUBLIC_URL` |
 """
 
 from collections.abc import Sequence
@@ -22,7 +24,7 @@ from gossip.utils.asgi import Application
 
 
 def setup() -> None:
-    """Set Django up for a server."""
+    """Set up Django and logging in a server process."""
     if launch().command == "daphne":
         daphne_command.prepare()
     django.setup(set_prefix=False)

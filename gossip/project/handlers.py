@@ -1,4 +1,7 @@
-"""Django's handler within the node's bounds: for the owner's views, the admin, and the node's."""
+"""Subclasses of Django's ASGI handler that limit body sizes and concurrent requests.
+
+There is one each for the project's own views, the admin, and the node's views.
+"""
 
 import asyncio
 from math import inf
@@ -19,19 +22,19 @@ from gossip.utils.asgi import Message, Receive, Scope, Send
 
 
 def max_body() -> float:
-    """Return the bytes of a body that the project allows."""
+    """Return the maximum size of a request body in bytes, from `DATA_UPLOAD_MAX_MEMORY_SIZE`."""
     limit = getattr(settings, "DATA_UPLOAD_MAX_MEMORY_SIZE", None)
     return inf if limit is None else limit
 
 
 def path_info(scope: Scope) -> str:
-    """Return the path that Django will look up."""
+    """Return the path that Django will resolve, without the script name or root path."""
     path: str = scope["path"]
     return path.removeprefix(settings.FORCE_SCRIPT_NAME or scope.get("root_path", ""))
 
 
 class ProjectHandler(ASGIHandler):
-    """Serves the owner's views: Django's handler, with a limit on the size of bodies."""
+    """Django's handler with a limit on the size of request bodies, for the project's own views."""
 
     request_class: type[CheckedRequest] = CheckedRequest
 
@@ -41,10 +44,10 @@ class ProjectHandler(ASGIHandler):
         super().__init__()
 
     def load_middleware(self, is_async: bool = False) -> None:
-        """Load nothing. Django creates each middleware only once, so all handlers share them."""
+        """Do nothing. All handlers share one chain, so that each middleware is created once."""
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        """Handle one request. Django stores the body, a large one on the disk."""
+        """Handle one request. Django buffers the whole body, on disk if it is large."""
         responded = False
 
         async def sending(message: Message) -> None:
@@ -57,7 +60,8 @@ class ProjectHandler(ASGIHandler):
             try:
                 await asyncio.shield(serving)
             except asyncio.CancelledError:
-                # A stopping server must not wait for a thread that hangs in the database.
+                # The server is stopping. Respond without waiting for the view, whose thread may be
+                # blocked on the database.
                 serving.cancel()
                 if not responded:
                     await self.send_response(handler.stopping(scope), send)
@@ -73,7 +77,8 @@ class ProjectHandler(ASGIHandler):
         await self._call_django(scope, upload.receive, send)
 
     async def _call_django(self, scope: Any, receive: Any, send: Any) -> None:
-        # Its stubs have a type for each scope and message; ours are plain mappings.
+        # This wrapper exists for type checking. Django's stubs have a type for each scope and
+        # message, while ours are plain mappings.
         await super().__call__(scope, receive, send)
 
     def create_request(self, scope: Any, body_file: Any) -> Any:
@@ -87,7 +92,7 @@ class ProjectHandler(ASGIHandler):
 
 
 class _QueuedHandler(ProjectHandler):
-    """Lets only so many requests run at once: see `gossip.project.turns`."""
+    """A handler that limits the number of concurrent requests. See `gossip.project.turns`."""
 
     def __init__(self, chain: GetResponse, budget: UploadBudget, lane: Lane) -> None:
         super().__init__(chain, budget)
@@ -113,14 +118,15 @@ class _QueuedHandler(ProjectHandler):
 
         scope = {**scope, AROUND_VIEW: turn.around_view}
         try:
-            # This returns only when the thread is done, so a client that leaves frees no place.
+            # This returns only when the view's thread has finished, so a client can't free its slot
+            # in the queue by disconnecting.
             await self._call_django(scope, receiving, sending)
         finally:
             turn.end()
 
 
 class NodeHandler(_QueuedHandler):
-    """The long path: serves the node's views through the project's middleware."""
+    """Serves the node's views through the project's middleware (the *long path* in `routers`)."""
 
     def __init__(
         self, chain: GetResponse, budget: UploadBudget, lane: Lane, short: handler.ApiHandler
@@ -132,7 +138,8 @@ class NodeHandler(_QueuedHandler):
         match = self._short.find(path_info(scope))
         if match is None or (guard := guard_of(match.func)) is None:
             return super()._upload(scope, receive)
-        # A client that may not write must not use up the budget of those that may.
+        # Use a separate upload budget for authorized writes, so that unauthorized clients can't
+        # exhaust it.
         request = bare_request(scope)
         may_write = request.method in {"POST", "PUT"} and guard.refusal(request) is None
         budget = self._short.budget if may_write else self._budget
@@ -141,32 +148,34 @@ class NodeHandler(_QueuedHandler):
     async def get_response_async(self, request: Any) -> Any:
         response = await self._chain(request)
         if response.streaming:
-            # A middleware may have connected again on the way out.
+            # Don't hold a database connection while streaming. A middleware may have opened a new
+            # one while it processed the response.
             await close_connections()
         return response
 
 
 class AdminRequest(CheckedRequest):
-    """A request as the browser sent it to a proxy."""
+    """An admin request that reports the browser's address and scheme, even behind a proxy."""
 
     def __init__(self, scope: Scope, body_file: Any) -> None:
         super().__init__(scope, body_file)
-        # `REMOTE_HOST` remains the address that connected.
+        # `REMOTE_HOST` keeps the address of the direct client, which may be a proxy.
         self.META["REMOTE_ADDR"] = client_address(self)
 
     @property
     def scheme(self) -> str:
-        """`https` if the `Origin` of a form says so for this host.
+        """The URL scheme, which is `https` if the `Origin` header is this host's HTTPS origin.
 
-        Not every proxy reports TLS, and one behind another may report the opposite. Other sites
-        cannot forge this, because the browser sets the origin of the page that sends a form.
+        Not every proxy reports that the browser used TLS, and a proxy behind another proxy may
+        report plain HTTP. Other sites can't forge `Origin`, because the browser sets it to the
+        origin of the page that submits a form.
         """
         by_tls = self.headers.get("Origin") == f"https://{self.META.get('HTTP_HOST')}"
         return "https" if by_tls else str(super().scheme)
 
 
 class AdminHandler(_QueuedHandler):
-    """Serves the admin, which shows keys, and so keeps pages of other origins out."""
+    """Serves the admin, and blocks access from other origins because the admin shows the data."""
 
     request_class = AdminRequest
 

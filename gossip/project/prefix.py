@@ -1,7 +1,7 @@
-"""Serves a node below a path of another site, such as `https://example.org/node1` (`PUBLIC_URL`).
+"""Serves a node under the path prefix of `PUBLIC_URL`, such as `https://example.org/node1`.
 
-A proxy may strip that prefix or pass it on. Inside, every path begins with it, as ASGI demands:
-Django strips `root_path` when it looks up a path, and adds it to links.
+A proxy may strip the prefix or pass it on. This module makes every path start with the prefix, as
+ASGI requires. Django removes `root_path` before it resolves a path, and adds it to generated URLs.
 """
 
 from typing import Final
@@ -11,11 +11,11 @@ from django.urls import Resolver404, resolve
 from gossip.utils.asgi import Application, Receive, Scope, Send
 
 STRIPPED: Final = b"x-forwarded-prefix"
-"""The header with which proxies say that they strip a prefix."""
+"""The header that a proxy sends to report that it has stripped a path prefix."""
 
 
 class Prefixed:
-    """Gives every request the path that the client sees, with the prefix."""
+    """ASGI middleware that sets `root_path`, and adds the prefix to paths that don't have it."""
 
     def __init__(self, application: Application, prefix: str) -> None:
         self._application = application
@@ -33,21 +33,23 @@ class Prefixed:
         await self._application(whole, receive, send)
 
     def _has_prefix(self, scope: Scope) -> bool:
-        # A proxy that strips the prefix may block paths such as `/node1/admin/`. Nobody may get
-        # around that with `/node1/node1/admin/`.
+        # If the proxy reports that it stripped the prefix, don't strip it again. Otherwise a client
+        # could request `/node1/node1/admin/` to bypass a proxy rule that blocks `/node1/admin/`.
         if any(name == STRIPPED for name, _ in scope["headers"]):
             return False
         path: str = scope["path"]
-        # If the prefix is `/gossip`, our own `/gossip/health` looks as if it had the prefix.
+        # A path that matches one of the node's routes has no prefix. For example, `/gossip/health`
+        # only appears to have one if the prefix is `/gossip`.
         return path.startswith(f"{self._prefix}/") and not _is_route(path)
 
 
 def _is_route(path: str) -> bool:
-    # Consul's interface takes every path below `/v1/`, which may as well be the prefix.
+    # The Consul-compatible API matches every path under `/v1/`, so a match proves nothing if the
+    # prefix is also `/v1`.
     if path.startswith("/v1/"):
         return False
     try:
-        # The project's own URLs may have a pattern that takes every path.
+        # Resolve only the node's URLs, because the project's may include a catch-all pattern.
         resolve(path, "gossip.urls")
     except Resolver404:
         return False

@@ -1,8 +1,9 @@
 """Chooses the application for each request and WebSocket of a standalone project.
 
-The short path is `gossip.api.handler`, which skips `MIDDLEWARE` and starts no thread. It serves the
-node's own views, and only while the project's settings have no rule for them. All other requests
-take the long path, through one of `gossip.project.handlers`.
+There are two ways to handle a request. The *short path* is `gossip.api.handler`, which skips
+`MIDDLEWARE` and doesn't start a thread. It serves the node's own views, as long as none of the
+project's settings could affect them. All other requests use the *long path*, which runs Django's
+middleware in one of the handlers in `gossip.project.handlers`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -32,7 +33,7 @@ _HEADER_MIDDLEWARE: Final = (
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 )
-"""Middleware that does no I/O, so that the short path can run it."""
+"""Middleware that does no I/O, so it can run in the fast handler that skips other middleware."""
 NEUTRAL_MIDDLEWARE: Final = frozenset(
     {
         "gossip.api.middleware.HostCheck",
@@ -44,35 +45,41 @@ NEUTRAL_MIDDLEWARE: Final = frozenset(
         "django.contrib.messages.middleware.MessageMiddleware",
     }
 )
-"""Middleware that lets every request through to the node's views, while no setting of it is set.
+"""Middleware that, with its default settings, never blocks a request to the node's views.
 
-The list repeats `settings.py` on purpose: whatever the owner adds there must not count as neutral.
+This list deliberately duplicates the one in `settings.py`, so that middleware that is added there
+later isn't treated as neutral.
 """
 AT_ONCE: Final = 16
-"""How many requests of one queue run at the same time, each in its own thread."""
+"""How many requests from one queue can run at the same time, each in its own thread."""
 LOGINS_AT_ONCE: Final = 4
-"""The limit for the admin's login is lower, because each request may hash a password."""
+"""How many admin logins can run at the same time. This is low because each may hash a password."""
 BODIES: Final = 8 * 1_048_576
-"""Bytes of all bodies under way that no token vouches for, such as those before a login."""
+"""The total size in bytes of request bodies in progress, other than authorized API writes.
+
+This includes bodies from clients that haven't logged in yet. The limit is raised if necessary to
+fit three bodies of the maximum size.
+"""
 
 _log = get_logger()
 
 
 def http_router() -> Application:
-    """Return the application that gives each HTTP request to the short or the long path."""
-    # A mistake in the URLs ends the start, instead of failing each request.
+    """Return the application that routes each HTTP request either through the middleware or not."""
+    # Load the URLconf now, so that a mistake in it stops startup instead of failing each request.
     _ = get_resolver().url_patterns
     for_headers = _HEADER_MIDDLEWARE if _given("SECURE_", "X_FRAME_") else ()
     short = handler.ApiHandler(inline=[it for it in settings.MIDDLEWARE if it in for_headers])
     if rules := list(_rules()):
         _log.info("long_path", because=",".join(rules))
-    # An unchanged project may never need the middleware.
+    # Load the middleware lazily if possible, since an unmodified project may never need it.
     long = long_path(short) if rules else Lazy(lambda: long_path(short))
 
     async def choose(scope: Scope, receive: Receive, send: Send) -> None:
         path = path_info(scope)
         is_short = (not rules and short.serves(path)) or (
-            # The short path refuses other machines before it reads their bodies.
+            # Send disallowed remote clients to the short path, which rejects them without reading
+            # the request body.
             is_refused_as_remote(scope) and path.removesuffix("/") not in PROBES
         )
         await (short if is_short else long)(scope, receive, send)
@@ -81,7 +88,7 @@ def http_router() -> Application:
 
 
 def _rules() -> Iterator[str]:
-    """Yield the settings that may refuse a request for the node's views, or change it."""
+    """Yield the names of settings that could reject or modify a request to the node's views."""
     if not NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE):
         yield "MIDDLEWARE"
     if has_policies():
@@ -97,7 +104,7 @@ def _given(*prefixes: str) -> list[str]:
 
 
 def long_path(short: handler.ApiHandler) -> Application:
-    """Return the application that chooses a handler by the view of a request."""
+    """Return the application that runs Django's middleware, choosing a handler for each view."""
     respond, budget = ASGIHandler().get_response_async, UploadBudget(max(BODIES, 3 * max_body()))
     # The `Host` header is checked first, whatever `MIDDLEWARE` contains.
     checked = HostCheck(respond)
@@ -133,7 +140,10 @@ def long_path(short: handler.ApiHandler) -> Application:
 
 
 def websocket_router(routes: Sequence[URLPattern]) -> Application:
-    """Return the application for the project's consumers. It refuses what HTTP would refuse."""
+    """Return the application that routes WebSockets to the project's own consumers.
+
+    It applies the same `Host` and `GOSSIP_HTTP_ACCESS` checks as for HTTP requests.
+    """
     router = URLRouter([*routes, re_path("", refuse)])  # type: ignore[arg-type]
 
     async def route(scope: Scope, receive: Receive, send: Send) -> None:
@@ -142,7 +152,8 @@ def websocket_router(routes: Sequence[URLPattern]) -> Application:
 
         headers = bare_request({**scope, "method": "GET"}).headers
         known = is_allowed_host(asked_host(headers, settings.GOSSIP), settings.GOSSIP)
-        # Channels raises an error for a path outside `root_path`, or without a slash.
+        # Reject a path that is outside `root_path` or has no leading slash, because Channels would
+        # raise an exception for it.
         has_path = scope["path"].startswith(f"{scope.get('root_path', '')}/")
         allowed = known and has_path and not is_refused_as_remote(scope)
         await (router if allowed else refuse)(scope, receive, sending)

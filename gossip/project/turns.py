@@ -1,7 +1,8 @@
-"""Bounds the requests inside Django's middleware, where each has a thread and may query a database.
+"""Limits the number of requests in Django's middleware, where each uses a thread and a database.
 
-A request takes a turn once its body has arrived, and ends it when its response begins. So a slow
-client holds none. Neither does a view of the node that waits, as for a commit or a change.
+A request takes a *turn*, which is a slot in its queue, once its body has arrived. It releases the
+slot when its response starts, so slow clients don't occupy slots. A request also releases its slot
+while one of the node's views is waiting, for example for a commit or a change.
 """
 
 import asyncio
@@ -15,20 +16,24 @@ from django.http.response import HttpResponseBase
 from gossip.utils.log import ThrottledWarnings
 
 MAX_WAIT: Final = 10.0
-"""Seconds that a request waits for its turn. The number of sockets bounds how many wait.
+"""Seconds that a request may wait for a slot in its queue.
 
-A request that keeps its turn for longer than this is logged as stalled.
+The queue's length is limited only by the number of sockets. A request that holds its slot for
+longer than this is logged as stalled.
 """
 
 
 class Lane:
-    """Requests that queue together."""
+    """A queue for one kind of request, with a fixed number of slots for running requests."""
 
     def __init__(self, name: str, at_once: int) -> None:
         self._name, self._warnings = name, ThrottledWarnings()
         self.inward = asyncio.Semaphore(at_once)
         self.outward = asyncio.Semaphore(at_once)
-        """For a request whose view has waited. It has a thread, so it must overtake new ones."""
+        """Slots for requests that resume after their view has waited.
+
+        These requests already have a thread, so they must not queue behind new ones in `inward`.
+        """
 
     def warn(self, event: str, problem: str) -> None:
         """Log that a request has been delayed for `MAX_WAIT`, at most once a minute per event."""
@@ -37,7 +42,7 @@ class Lane:
 
 
 class Turn:
-    """The place of one request in its lane."""
+    """One request's claim to a slot in a `Lane`, which it needs to run Django's middleware."""
 
     def __init__(self, lane: Lane) -> None:
         self._lane = lane
@@ -46,21 +51,22 @@ class Turn:
         self._ended = False
 
     async def begin(self) -> None:
-        """Wait for a place. Raises `TimeoutError`."""
+        """Wait for a free slot. Raises `TimeoutError` after `MAX_WAIT` seconds."""
         async with asyncio.timeout(MAX_WAIT):
             await self._take(self._lane.inward)
 
     def end(self) -> None:
-        """Give the place up for good."""
+        """Release the slot permanently."""
         self._ended = True
         self._release()
 
     async def around_view(
         self, view: Callable[[], Awaitable[HttpResponseBase]]
     ) -> HttpResponseBase:
-        """Call a view of the node. While it waits, it has neither a place nor a connection."""
+        """Call a node view, which holds no slot or database connection while it waits."""
         await close_connections()
-        # The loop gets to this call only if the view waits for something.
+        # Release the slot only if the view suspends. Otherwise this callback is cancelled before
+        # the event loop can run it.
         if_it_waits = asyncio.get_running_loop().call_soon(self._release)
         try:
             response = await view()
@@ -75,7 +81,8 @@ class Turn:
         stall = "request_stalled", "A request has been running for"
         stall_timer = asyncio.get_running_loop().call_later(MAX_WAIT, self._lane.warn, *stall)
         self._held = places, stall_timer
-        # A view outlives its request if a middleware has shielded it.
+        # Release the slot immediately if the request has already ended. A view can outlive its
+        # request if a middleware shields it from cancellation.
         if self._ended:
             self._release()
 
@@ -89,7 +96,10 @@ class Turn:
 
 @sync_to_async
 def close_connections() -> None:
-    """Close those of this request. Django keeps them until the response ends, perhaps never."""
+    """Close the current request's database connections, unless they are in a transaction.
+
+    Django would keep them open until the response ends, which for a stream may be never.
+    """
     for connection in connections.all(initialized_only=True):
         if not connection.in_atomic_block:
             connection.close()

@@ -1,4 +1,4 @@
-"""Django's own handler within our bounds. `integration/test_extended.py` has the rest."""
+"""Tests for our subclasses of Django's handler. See also `integration/test_extended.py`."""
 
 import asyncio
 import threading
@@ -22,7 +22,7 @@ from tests.support.asgi import ask, scope, stays_connected
 LOGIN = b"/admin/login/"
 
 
-async def test_a_body_that_is_too_large_is_refused() -> None:
+async def test_oversized_body_is_rejected_with_413() -> None:
     body = b"x" * (settings.DATA_UPLOAD_MAX_MEMORY_SIZE + 1)
     answer = await ask(long_path(ApiHandler()), scope("POST", LOGIN), body)
     assert answer.status == 413
@@ -30,7 +30,7 @@ async def test_a_body_that_is_too_large_is_refused() -> None:
     assert b"larger than 2621440 bytes: see DATA_UPLOAD_MAX_MEMORY_SIZE" in answer.body
 
 
-async def test_a_write_that_the_server_cancels_at_its_end_gets_503(monkeypatch):
+async def test_write_cancelled_by_server_shutdown_returns_503(monkeypatch):
     reached, events = asyncio.Event(), []
     incoming = [{"type": "http.request", "body": b"{}"}]
 
@@ -56,7 +56,7 @@ async def test_a_write_that_the_server_cancels_at_its_end_gets_503(monkeypatch):
 
 
 @pytest.mark.parametrize(("destination", "status"), [("script", 403), ("document", 200)])
-async def test_another_page_may_link_to_the_admin_but_not_load_it(
+async def test_other_origin_can_link_to_admin_but_not_load_it_as_script(
     monkeypatch: pytest.MonkeyPatch, destination: str, status: int
 ) -> None:
     async def respond(_: Any, _request: HttpRequest) -> HttpResponse:
@@ -74,7 +74,7 @@ async def test_another_page_may_link_to_the_admin_but_not_load_it(
     assert answer.headers["cross-origin-resource-policy"] == "same-origin"
 
 
-async def test_the_admin_keeps_its_guard_below_a_forced_script_name(settings):
+async def test_admin_cross_origin_check_applies_with_force_script_name(settings):
     settings.FORCE_SCRIPT_NAME = "/shop"
     asked = scope(
         "GET",
@@ -90,7 +90,7 @@ async def test_the_admin_keeps_its_guard_below_a_forced_script_name(settings):
 
 
 @pytest.mark.parametrize(("embedded", "status"), [(False, 400), (True, 404)])
-async def test_the_node_of_a_site_ignores_a_forwarded_host(settings, embedded, status):
+async def test_only_embedded_node_ignores_x_forwarded_host(settings, embedded, status):
     settings.GOSSIP = replace(settings.GOSSIP, embedded=embedded)
     settings.USE_X_FORWARDED_HOST = True
     asked = scope("GET", b"/gossip/nowhere", headers={"x-forwarded-host": "shop.example"})
@@ -101,7 +101,7 @@ async def test_the_node_of_a_site_ignores_a_forwarded_host(settings, embedded, s
     ("path", "at_once"),
     [(LOGIN, LOGINS_AT_ONCE), (b"/admin/", AT_ONCE), (b"/gossip/data", AT_ONCE), (b"/no", AT_ONCE)],
 )
-async def test_a_bounded_number_of_requests_run_at_a_time(
+async def test_concurrent_requests_are_limited_per_queue(
     monkeypatch: pytest.MonkeyPatch, path, at_once
 ) -> None:
     under_way = most = 0
@@ -134,7 +134,7 @@ async def test_a_bounded_number_of_requests_run_at_a_time(
     async with asyncio.timeout(10):
         while under_way < at_once:
             await asyncio.sleep(0.001)
-    # Clients that leave make no room, because their threads go on.
+    # Disconnecting doesn't free a slot, because the request's thread keeps running.
     for line in lines:
         line.put_nowait({"type": "http.disconnect"})
     await asyncio.sleep(0.05)
@@ -146,9 +146,7 @@ async def test_a_bounded_number_of_requests_run_at_a_time(
     assert most == at_once
 
 
-async def test_a_request_that_waits_too_long_gets_503_and_others_have_their_own_queues(
-    monkeypatch, settings
-):
+async def test_queue_timeout_returns_503_without_affecting_other_queues(monkeypatch, settings):
     go = asyncio.Event()
 
     async def respond(_, request):
@@ -231,7 +229,7 @@ async def test_view_that_waits_for_change_is_not_logged_as_stalled(monkeypatch):
     assert logs == []
 
 
-async def test_a_view_that_outlives_its_request_takes_no_place():
+async def test_view_that_outlives_request_holds_no_queue_slot():
     turn = turns.Turn(lane := turns.Lane("clients", 1))
     await turn.begin()
 
@@ -251,11 +249,11 @@ async def test_a_view_that_outlives_its_request_takes_no_place():
         # nginx on this machine, which appends the address that it saw to the header.
         ("127.0.0.1", "192.0.2.7", "192.0.2.7"),
         ("::1", "invented, 2001:db8::7", "2001:db8::7"),
-        # A client elsewhere can send any header.
+        # A remote client can forge the header, so it is ignored.
         ("192.0.2.1", "192.0.2.7", "192.0.2.1"),
     ],
 )
-def test_clients_of_a_local_proxy_are_told_apart_by_their_addresses(
+def test_admin_trusts_x_forwarded_for_only_from_local_proxy(
     address: str, forwarded: str | None, expected: str
 ) -> None:
     headers = {} if forwarded is None else {"x-forwarded-for": forwarded}

@@ -1,4 +1,4 @@
-"""The paths of a node that a proxy serves below a prefix."""
+"""Tests for serving a node under a path prefix, behind a proxy."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from tests.support.asgi import ask, scope
 
 
 async def echo(request: Any, _receive: Any, send: Any) -> None:
-    """Answers with the path below the prefix, as it was sent."""
+    """Respond with the raw request path, without the prefix."""
     assert request["path"].startswith(request["root_path"] + "/")
     raw = request["raw_path"].decode().removeprefix(request["root_path"])
     await send({"type": "http.response.start", "status": 200, "headers": []})
@@ -24,12 +24,12 @@ async def echo(request: Any, _receive: Any, send: Any) -> None:
         *("/admin/", "/admin/gossip/entryrow/", "/static/gossip/icon.svg"),
     ],
 )
-async def test_a_proxy_may_pass_the_prefix_on_or_remove_it(prefix: str, path: str) -> None:
+async def test_paths_work_whether_proxy_keeps_or_strips_prefix(prefix: str, path: str) -> None:
     node = Prefixed(echo, prefix)
     for sent in (prefix + path, path):
         assert (await ask(node, scope("GET", sent.encode()))).body.decode() == path
 
 
-async def test_a_proxy_that_says_that_it_removed_the_prefix_is_believed() -> None:
+async def test_prefix_is_not_stripped_again_if_x_forwarded_prefix_is_set() -> None:
     request = scope("GET", b"/node1/admin/", headers={"x-forwarded-prefix": "/node1"})
     assert (await ask(Prefixed(echo, "/node1"), request)).body == b"/node1/admin/"

@@ -1,4 +1,4 @@
-"""One app gives the same answers in the checkout and in a project from `startproject`."""
+"""Tests that an app behaves the same in the standalone project and in one from `startproject`."""
 
 import os
 import re
@@ -63,7 +63,7 @@ def start_project(directory):
 
 @pytest.fixture(scope="module")
 def projects(tmp_path_factory):
-    """The site, and the checkout under both servers."""
+    """Run a `startproject` site under Daphne, and the standalone project under both servers."""
     launches = Launch.DAPHNE, Launch.DAPHNE, Launch.RUNGOSSIP
     site, *_ = made = [Checkout(tmp_path_factory.mktemp("twin"), launch=it) for it in launches]
     shutil.rmtree(site.cwd / "gossipnode")
@@ -90,7 +90,7 @@ def submit(web, path, **fields):
 def shown(answer):
     of_server = {"date", "server", "transfer-encoding"}
     headers = {name: value for name, value in answer.headers.items() if name not in of_server}
-    # REST framework lists the methods in the order of a set.
+    # Compare `Allow` as a set, because REST framework lists the methods in arbitrary order.
     headers["allow"] = set(headers.get("allow", "").split(", "))
     return answer.status_code, headers, answer.text
 
@@ -157,7 +157,7 @@ def faulty_command(web, project):
         *(streams_in_the_admin, signals_and_jobs, faulty_command),
     ],
 )
-def test_a_habit_has_the_same_result(projects, habit):
+def test_app_behaves_identically_in_standalone_project_and_regular_site(projects, habit):
     results = []
     for project in projects:
         url = f"http://localhost:{project.port}"
@@ -167,19 +167,19 @@ def test_a_habit_has_the_same_result(projects, habit):
     assert results[2] == results[0]
 
 
-def test_the_nodes_errors_stay_json_beside_the_owners_pages(projects):
+def test_node_errors_stay_json_when_project_has_custom_error_pages(projects):
     assert projects[1].client.get("/gossip/nowhere").json["success"] is False
 
 
-def test_the_reference_names_each_setting_that_differs_from_djangos_template(tmp_path):
+def test_reference_lists_every_setting_that_differs_from_startproject(tmp_path):
     start_project(tmp_path)
     template = vars(global_settings) | runpy.run_path(tmp_path / SETTINGS)
-    # Some settings differ only with such a URL.
+    # Some settings only differ if `PUBLIC_URL` uses HTTPS or has a path.
     with patch.dict(os.environ, PUBLIC_URL="https://node.example/node1"):
         ours = runpy.run_path(ROOT / SETTINGS) | {"SECRET_KEY": "lazy"}
     names = {name for name in ours if re.fullmatch("[A-Z][A-Z0-9_]+", name)} - {"BASE_DIR"}
     differing = {name for name in names if ours[name] != template.get(name)}
     cells = re.findall(r"^\| (.*?) \|", text_of("docs/reference/project.md"), re.MULTILINE)
     listed = set(re.findall(r"`([A-Z0-9_]+)`", "".join(cells)))
-    # This one has Django's value, and another meaning.
+    # This setting has Django's default value, but is documented because its meaning differs.
     assert differing == listed - {"DATA_UPLOAD_MAX_MEMORY_SIZE"}

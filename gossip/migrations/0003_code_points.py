@@ -1,4 +1,4 @@
-"""On PostgreSQL, sorts keys by code point, whatever the collation of the database."""
+"""Makes PostgreSQL sort keys and node IDs by code point, whatever the database's collation."""
 
 from typing import Any
 
@@ -8,13 +8,14 @@ from django.db import migrations
 def order_by_code_point(_apps: Any, schema_editor: Any) -> None:
     connection = schema_editor.connection
     if connection.vendor != "postgresql":
-        # SQLite compares bytes.
+        # SQLite compares UTF-8 bytes, which already gives this order.
         return
     for table, column in (("gossip_entry", "key"), ("gossip_peer", "node_id")):
         with connection.cursor() as cursor:
             constraints = connection.introspection.get_constraints(cursor, table)
         for name, about in constraints.items():
-            # Django creates a second index for patterns, which the first one now serves as well.
+            # Drop the extra index that Django creates for `LIKE` queries. With the "C" collation,
+            # the primary key's index serves them too.
             if about["columns"] == [column] and not about["unique"]:
                 schema_editor.execute(f"DROP INDEX {schema_editor.quote_name(name)}")
         schema_editor.execute(f'ALTER TABLE {table} ALTER COLUMN {column} TYPE text COLLATE "C"')

@@ -1,0 +1,1 @@
+"""The Django migrations for the node's tables. Start with `gossip.models`, which describes them."""

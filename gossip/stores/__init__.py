@@ -1,15 +1,18 @@
-"""What a node stores: its database, and its data directory.
+"""Saves a node's data to its database, and manages its data directory.
+
+Start with `journal`, which performs the writes of a running node, and then read `loading`.
 
 | module | content |
 |---|---|
-| `journal` | group commit from one thread; begin here |
+| `journal` | saves changes from a background thread, many in each transaction |
 | `backlog`, `transactions` | the journal's write-behind queue, and its transactions |
 | `rows`, `row_scan`, `sync_status`, `tombstone_hashes` | the SQL that writes and reads the tables |
-| `loading`, `migrating` | what a start reads, and its migrations |
-| `integrity`, `damage` | detection and quarantine of damaged rows |
+| `loading`, `migrating` | loads the data and applies migrations at startup |
+| `integrity`, `damage` | detects and quarantines damaged rows |
 | `archive` | export and import |
-| `sqlite`, `location`, `errors` | SQLite's connections; which database is used; its errors |
+| `sqlite` | the connection class for SQLite |
+| `location`, `errors` | records which database the node uses, and explains database errors |
 | `pinned_file` | detects that the SQLite file was deleted or replaced |
 | `project_tables` | finds rows that are in the wrong one of two databases |
-| `files`, `lock`, `identity` | the data directory, its lock, and the node's id and key |
+| `files`, `lock`, `identity` | the data directory, its lock, and the node's ID and private key |
 """

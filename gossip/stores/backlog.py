@@ -1,4 +1,4 @@
-"""The journal's write-behind queue: the latest state of each key and each member."""
+"""The journal's write-behind queue, which holds the latest change to each key and member."""
 
 from collections.abc import Callable, Iterable
 from itertools import islice
@@ -10,14 +10,14 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.history import Record
 
 RECORDS = 1_000
-"""Maximum history records that wait while the store fails."""
+"""The maximum number of history records to keep queued while the database is failing."""
 
 K = TypeVar("K")
 T = TypeVar("T")
 
 
 class QueuedSyncStatus(NamedTuple):
-    """A sync status, and the callback for when it is durable."""
+    """A sync status to save, and the callback to run once it has been committed."""
 
     sync_status: SyncStatus
     stored: Callable[[SyncStatus], None]
@@ -30,7 +30,7 @@ class BacklogBatch(NamedTuple):
     dropped: dict[str, Entry]
     """Tombstones to replace by their hashes, after the entries are written."""
     peers: dict[str, PeerRecord | None]
-    """By node id; None deletes the member."""
+    """Maps each node ID to the member to save, or to None to delete that member."""
     records: dict[int, Record]
     """History records, by number."""
     sync_status: QueuedSyncStatus | None = None
@@ -42,28 +42,31 @@ class BacklogBatch(NamedTuple):
 
 
 class Backlog:
-    """A queue of entries and members, ordered by when each key was first queued; not thread-safe.
+    """A queue of changes that the journal saves in the background, while no client waits for them.
 
-    It never drops an entry or a member: its user has to stop adding in time.
+    Entries and members are ordered by when their key or ID was first queued. The queue has no limit
+    for them, so the caller must apply backpressure. It isn't thread-safe.
     """
 
     def __init__(self) -> None:
         self._waiting = BacklogBatch({}, {}, {}, {})
         self._sync_status: QueuedSyncStatus | None = None
         self._ahead = 0
-        """Entries at the head of the queue that the sync status must not overtake."""
+        """How many entries at the head of the queue must be saved before the sync status."""
 
     def __len__(self) -> int:
         return self._waiting.size + (self._sync_status is not None)
 
     def __bool__(self) -> bool:
-        # The journal tests this for each entry, and `len` is slow.
+        # Try a shortcut first, because the journal calls this for every entry and `len` is slow.
         return bool(self._waiting.entries) or len(self) > 0
 
     def add_entry(self, entry: Entry) -> None:
-        """Queue the current entry of its key."""
+        """Queue an entry, replacing any queued entry for the same key."""
         self._waiting.entries[entry.key] = entry
-        # The row of a dropped tombstone would beat this entry. If it went too, none would be left.
+        # Cancel the removal of the key's tombstone if the tombstone wins over this entry. The
+        # upsert will reject the entry, so removing the tombstone as well would leave the key with
+        # no row.
         dropped = self._waiting.dropped.get(entry.key)
         if dropped is not None and not entry.supersedes(dropped):
             del self._waiting.dropped[entry.key]
@@ -84,17 +87,23 @@ class Backlog:
             del records[min(records)]
 
     def add_sync_status(self, sync_status: QueuedSyncStatus) -> None:
-        """Queue a sync status behind the entries that wait now. It replaces an earlier one."""
+        """Queue a sync status after all currently queued entries, replacing any earlier status."""
         self._sync_status, self._ahead = sync_status, len(self._waiting.entries)
 
     def take(self, limit: int, written: Iterable[str] = ()) -> BacklogBatch:
-        """Take out at most `limit` members and entries, oldest first; the few members go first.
+        """Remove and return the changes for the next transaction, oldest first.
 
-        Removals of the `written` keys come on top: an import may be older than their tombstones.
+        The batch has up to `limit` members, entries and tombstone removals. Members come first,
+        because there are few of them.
+
+        `written` lists the keys that local writes change in the same transaction. Tombstone
+        removals for those keys are included regardless of `limit`. Otherwise, the tombstone's row
+        could win over an imported entry with an older version.
         """
         peers = _take(self._waiting.peers, limit)
         entries = _take(self._waiting.entries, limit - len(peers))
-        # A removal must not overtake an older entry of the same key.
+        # Remove tombstones only when no entries are left in the queue, so that a removal never runs
+        # before an entry that was queued earlier for the same key.
         room = limit - len(peers) - len(entries)
         dropped = {} if self._waiting.entries else _take(self._waiting.dropped, room)
         records = _take(self._waiting.records, RECORDS)
@@ -110,7 +119,7 @@ class Backlog:
         return BacklogBatch(entries, dropped, peers, records, sync_status)
 
     def put_back(self, learned: BacklogBatch) -> None:
-        """Queue again what could not be written, unless something newer was queued meanwhile."""
+        """Requeue a batch that failed to commit, without overwriting changes queued since then."""
         # The entries return to the head of the queue, so the sync status stays behind them.
         entries = learned.entries | self._waiting.entries
         self._waiting = self._waiting._replace(entries=entries)

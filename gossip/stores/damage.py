@@ -1,14 +1,14 @@
-"""Quarantines damaged rows in a table of their own, and reports which keys the database may lack.
+"""Moves damaged rows to a quarantine table, and reports which keys the database may be missing.
 
-A damaged row must leave the table of entries, because the upsert replaces only lesser rows: the
-intact entry from a peer would change nothing, and a version that flipped upward would swallow every
-later write. Its key counts as damaged until it has had an intact row again.
+A damaged row can't stay in the table of entries, because the upsert only replaces a row with a
+newer entry. An intact copy from a peer would be ignored, and if the damage increased the version,
+every later write would be ignored too. A key counts as damaged until it has an intact row again.
 
 If the damage is in the key itself, `integrity.key_of` may be unable to recover the key. The node
 then doesn't know which key is damaged. Reading that key reports it as missing (404), instead of
 failing, until a peer sends it again.
 
-The functions that write need a transaction of their caller.
+Call the functions that write inside a transaction.
 """
 
 from collections.abc import Iterable, Sequence
@@ -29,14 +29,14 @@ from gossip.utils.log import get_logger
 log = get_logger()
 
 _AT_ONCE: Final = 500
-"""Rows in one query."""
+"""The maximum number of rows to fetch in one query."""
 NAMED: Final = 10
-"""Keys that a message names."""
+"""The maximum number of keys to list in an error message."""
 _BEHIND: Final = "the node has not caught up with its cluster yet"
 
 
 def quarantine(alias: str, rows: Iterable[LocatedRow]) -> set[str]:
-    """Quarantine the damaged ones of these rows; return the keys of the others."""
+    """Move any damaged rows to the quarantine table, and return the keys of the intact rows."""
     intact = set()
     for place, row in rows:
         if (entry := _entry_or_quarantine(alias, row)) is None:
@@ -47,9 +47,13 @@ def quarantine(alias: str, rows: Iterable[LocatedRow]) -> set[str]:
 
 
 def replace_damaged(alias: str, entries: Sequence[Entry]) -> int:
-    """Store the entries again that a damaged row kept out, because its version looked greater.
+    """Quarantine any damaged rows for the keys of these entries, and save those entries again.
 
-    Returns their number.
+    Call this after an upsert has skipped entries, because a damaged row may only appear to be
+    newer.
+
+    Returns:
+        The number of entries that were saved.
     """
     keys = list({entry.key: None for entry in entries})
     intact = quarantine(alias, select_keys(alias, keys))
@@ -57,28 +61,35 @@ def replace_damaged(alias: str, entries: Sequence[Entry]) -> int:
 
 
 def note_repairs(alias: str) -> None:
-    """Note the damaged keys that have a row again. Call it once all rows are known to be intact."""
+    """Mark quarantined keys as repaired if they have a row again.
+
+    Call this only after verifying that all rows are intact.
+    """
     DamagedRow.objects.using(alias).filter(_has_row(), repaired=False).update(repaired=True)
 
 
 def note_dropped(alias: str, keys: Iterable[str]) -> None:
-    """Note that these keys had an intact row, a tombstone, although they now have none."""
+    """Mark these keys as repaired, because they had an intact tombstone that is being discarded.
+
+    Otherwise, a quarantined key would count as damaged again once its tombstone's row is gone.
+    """
     waiting = DamagedRow.objects.using(alias).filter(repaired=False)
     if waiting.exists():
         waiting.filter(key__in=list(keys)).update(repaired=True)
 
 
 def damaged_keys(alias: str) -> QuerySet[DamagedRow, str]:
-    """Return the keys whose row was quarantined, and that have had no other since, in order."""
+    """Return the sorted keys whose row was quarantined and hasn't been replaced since."""
     rows = DamagedRow.objects.using(alias).filter(~_has_row(), repaired=False, key__isnull=False)
     return rows.order_by("key").values_list("key", flat=True).distinct()
 
 
 def repair_index(alias: str) -> None:
-    """On SQLite, rebuild the table of entries if its index does not match it.
+    """On SQLite, rebuild the table of entries if it is inconsistent with its index.
 
-    SQLite stores each key twice. If one copy is damaged, queries miss intact rows, the upsert adds
-    second rows, and the damaged row cannot be deleted. `REINDEX` fails if two keys became equal.
+    SQLite stores each key both in the table and in the index. If one copy is damaged, queries miss
+    intact rows, the upsert inserts duplicates, and the damaged row can't be deleted. `REINDEX`
+    isn't enough, because it fails if the damage has made two keys equal.
     """
     if connections[alias].vendor != "sqlite":
         return
@@ -90,11 +101,12 @@ def repair_index(alias: str) -> None:
         log.error("index_damaged", detail=" ".join(verdict.split())[:200])
         cursor.execute("CREATE TABLE gossip_copy AS SELECT * FROM gossip_entry NOT INDEXED")
         [copied] = cursor.execute("SELECT count(*) FROM gossip_copy").fetchone()
-        # SQLite counts in the index, because that is smaller.
+        # This counts the rows in the index, which SQLite prefers because it is smaller than the
+        # table.
         [indexed] = cursor.execute("SELECT count(*) FROM gossip_entry").fetchone()
         if copied < indexed:
             raise DatabaseError(f"the file is malformed: {indexed - copied:,} rows are missing")
-        # Without a condition SQLite empties table and index, and does not compare them.
+        # Without a `WHERE` clause, SQLite clears the table and the index without comparing them.
         cursor.execute("DELETE FROM gossip_entry")
         last = None
         while rows := select_after(alias, last, _AT_ONCE, "gossip_copy"):
@@ -106,7 +118,7 @@ def repair_index(alias: str) -> None:
 
 
 def _entry_or_quarantine(alias: str, row: Row) -> Entry | None:
-    """Return the entry of an intact row. Keep a copy of a damaged one, and return None."""
+    """Return the row's entry. If the row is damaged, copy it to the quarantine and return None."""
     try:
         return entry_from_row(row)
     except RowDamaged as damage:
@@ -122,16 +134,20 @@ def _has_row() -> Exists:
 
 
 def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str) -> str | None:
-    """Return why the database may lack entries; None if it has all. The connection stays open.
+    """Return the reason why the database may be missing entries, or None if it has them all.
 
-    It checks either one `key`, or the keys that have this prefix and follow `after`. Raises
-    `ConfigurationError`.
+    This checks `key` if it is given, and otherwise the keys that start with `prefix` and sort after
+    `after`. It leaves the connection open.
+
+    Raises:
+        ConfigurationError: The database can't be read.
     """
     with explaining_errors(alias):
         if not is_complete(alias):
             return _BEHIND
         with connections[alias].cursor() as cursor:
-            # Nearly always the table is empty, and the query below would double the cost of a read.
+            # Return early if nothing is quarantined, which is almost always the case. The full
+            # query below would double the cost of a read.
             cursor.execute("SELECT 1 FROM gossip_damaged LIMIT 1")
             if cursor.fetchone() is None:
                 return None
@@ -144,12 +160,13 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
 
 
 def export_gap(alias: str) -> str | None:
-    """Like `gap`, for a copy of the whole database, which may be of any release.
+    """Return the reason why an export or backup of the database may be incomplete, or None.
 
-    It also counts what the quota has refused, which hinders no read.
+    Unlike `gap`, this supports databases of earlier releases. It also reports entries from peers
+    that were rejected because of the quota, which don't make reads fail.
     """
     with explaining_errors(alias):
-        # Earlier releases record no gaps.
+        # Earlier releases have no quarantine table, so there is nothing to report.
         if DamagedRow._meta.db_table not in connections[alias].introspection.table_names():  # noqa: SLF001  (documented)
             return None
         sync_status = stored_sync_status(alias)
@@ -163,6 +180,6 @@ def _unrepaired(keys: list[str]) -> str | None:
 
 
 def named(keys: list[str]) -> str:
-    """Return the first of these keys, for a message."""
+    """Format the first `NAMED` keys for an error message, followed by a count of the others."""
     more = f" and {len(keys) - NAMED:,} more" if len(keys) > NAMED else ""
     return ", ".join(map(repr, keys[:NAMED])) + more

@@ -18,18 +18,19 @@ _REMEDIES: Final = {
     "SQLITE_BUSY": "another process is writing to it, try again",
     "SQLITE_READONLY": _FOREIGN,
     "SQLITE_ERROR": "start the node first, which brings the tables up to date",
-    # PostgreSQL, whose messages may be in any language: no such table, no such column.
+    # PostgreSQL's codes for a missing table and a missing column. Its messages can't be matched,
+    # because they may be in any language.
     "42P01": "run `python manage.py migrate` first",
     "42703": "run `python manage.py migrate` first",
 }
-"""By the drivers' error codes. Our own statements fail with these for no other reason."""
+"""Maps database error codes to advice. With our queries, each code has only one likely cause."""
 
 
 @contextmanager
 def explaining_errors(alias: str) -> Iterator[None]:
-    """Raise `database_error` if the database fails during the block.
+    """Convert database errors in the block to a one-line `ConfigurationError`.
 
-    The connection is then closed, because it may be broken. Otherwise it stays open.
+    After an error, this closes the connection, because it may be broken.
     """
     try:
         yield
@@ -39,7 +40,7 @@ def explaining_errors(alias: str) -> Iterator[None]:
 
 
 def database_error(alias: str, problem: object) -> ConfigurationError:
-    """Return the error that stops a start or a command."""
+    """Return a one-line error with the database's name, the problem and any known remedy."""
     cause = getattr(problem, "__cause__", None)
     code = getattr(cause, "sqlite_errorname", None) or getattr(cause, "sqlstate", None) or ""
     if code == "SQLITE_CANTOPEN":
@@ -51,12 +52,13 @@ def database_error(alias: str, problem: object) -> ConfigurationError:
 def open_error(alias: str) -> ConfigurationError:
     """Return the error for a SQLite file that is missing, or that this user may not open."""
     file = Path(connections[alias].settings_dict["NAME"])
-    # `Path.exists` raises an error if the directory may not be read.
+    # Use `os.access`, because `Path.exists` raises an error if the directory is inaccessible.
     exists = os.access(file, os.F_OK)
     closed = os.access(file.parent, os.F_OK) and not os.access(file.parent, os.W_OK | os.X_OK)
     if exists or closed:
         return _refusal(alias, f"it is not open to you; {_FOREIGN}")
-    # A site's `migrate` leaves the node's database alone.
+    # Suggest `migrate` only for the default database, because that command doesn't create a
+    # separate database for the node.
     migrate = "run `manage.py migrate` or " if alias == DEFAULT_DB_ALIAS else ""
     return _refusal(alias, f"there is none; {migrate}{_START_FIRST}")
 

@@ -11,14 +11,15 @@ from gossip.core.errors import ConfigurationError
 
 
 def prepare_directory(data_dir: Path) -> None:
-    """Create the data directory, for its owner alone, and check that it is writable.
+    """Create the data directory with access for its owner only, and check that it is writable.
 
     Raises `ConfigurationError`.
     """
     try:
         with suppress(FileExistsError):
             data_dir.mkdir(mode=0o700, parents=True)
-            # The directory will hold a private key. An existing one may have the user's files too.
+            # Keep the node's private key out of Git. Do this only for a new directory, because an
+            # existing one may also contain the user's own files.
             create_once(data_dir / ".gitignore", b"*\n")
         with tempfile.TemporaryFile(dir=data_dir):
             pass
@@ -30,8 +31,9 @@ def prepare_directory(data_dir: Path) -> None:
 
 
 def sync(descriptor: int) -> None:
-    """Return once the content of an open file or directory survives a power failure."""
-    # On macOS `fsync` leaves the data in the drive's cache. Some file systems lack the alternative.
+    """Flush an open file or directory to disk, so that its content survives a power failure."""
+    # On macOS, `fsync` leaves the data in the drive's cache, so use `F_FULLFSYNC`. Fall back to
+    # `fsync` on file systems that don't support it.
     if (full := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
         with suppress(OSError):
             fcntl.fcntl(descriptor, full)
@@ -40,7 +42,11 @@ def sync(descriptor: int) -> None:
 
 
 def sync_path(path: Path) -> None:
-    """Like `sync`. Not for a database that this process has open, which would lose its locks."""
+    """Flush the file or directory at this path to disk.
+
+    Don't use this on a SQLite database that this process has open. Closing the file would release
+    SQLite's locks on it.
+    """
     descriptor = os.open(path, os.O_RDONLY)
     try:
         sync(descriptor)
@@ -51,7 +57,8 @@ def sync_path(path: Path) -> None:
 def create_once(path: Path, content: bytes) -> None:
     """Create a private file atomically and durably.
 
-    An existing file stays: several workers of one node may start for the first time together.
+    If the file already exists, it is left unchanged, because several processes of a new node may
+    try to create it at the same time.
     """
     # The temporary file has a unique name and mode 0600.
     with tempfile.NamedTemporaryFile(
@@ -61,7 +68,7 @@ def create_once(path: Path, content: bytes) -> None:
         file.flush()
         sync(file.fileno())
         with suppress(FileExistsError):
-            # Unlike a rename, a link replaces nothing.
+            # Use a hard link, because a rename would overwrite an existing file.
             os.link(file.name, path)
     sync_path(path.parent)
 

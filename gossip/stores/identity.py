@@ -1,4 +1,4 @@
-"""The identity of this node: set by the operator, or derived from a key made at the first start."""
+"""Determines the node's ID, from the settings or from a key generated at its first start."""
 
 from pathlib import Path
 from typing import Literal
@@ -28,7 +28,7 @@ class Identity(msgspec.Struct, frozen=True, kw_only=True):
     node_id: str
     public_key: str
     key: NodeKey
-    """Signs the records of this node."""
+    """The private key with which this node signs its member descriptor."""
     source: Literal["NODE_ID", "NODE_STATE_FILE", "own key"]
     """Where the id comes from."""
 
@@ -41,9 +41,9 @@ class _StateFile(msgspec.Struct, frozen=True, rename="camel"):
 def resolve(node_id: str | None, state_file: Path | None, data_dir: Path) -> Identity:
     """Return the identity from `NODE_ID` or `NODE_STATE_FILE`, else from the node's own key.
 
-    The first start always makes a key and keeps it in `data_dir`, because it signs the node's
-    records. With `NODE_ID` alone, its public half is also the node's public key. Raises
-    `ConfigurationError`.
+    The first start always generates a private key in `data_dir`, because the node needs it to sign
+    its member descriptor. Unless `NODE_STATE_FILE` is set, the node's public key comes from this
+    key too. Raises `ConfigurationError`.
     """
     key = NodeKey(_own_key(data_dir / KEY_FILE).private_bytes_raw())
     if state_file is not None:
@@ -96,9 +96,10 @@ def _own_key(path: Path) -> Ed25519PrivateKey:
     try:
         if not path.exists():
             key = Ed25519PrivateKey.generate()
-            # Durably: a node that loses its key becomes another node.
+            # Flush the key to disk, because a node that loses its key gets a new identity.
             create_once(path, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
-        # Read the file even after making a key: another worker may have been first.
+        # Read the file even after generating a key, because another process may have created the
+        # file first.
         pem = path.read_bytes()
     except OSError as error:
         raise ConfigurationError(

@@ -1,7 +1,8 @@
-"""Turns a stored row into an entry, unless the row is damaged.
+"""Converts database rows to entries, and detects damaged rows.
 
-Two hashes cover a row: `value_hash` its value, and `entry_hash` that hash with key, version and
-expiry. No hash covers `timestamp`, `origin` and `signature`, which do not order entries.
+Each row has two hashes. `value_hash` covers the value, and `entry_hash` covers `value_hash`, the
+key, the version and the expiry time. Neither covers `timestamp`, `origin` or `signature`, which
+don't affect which entry wins.
 """
 
 from collections.abc import Callable, Sequence
@@ -16,8 +17,10 @@ from gossip.core.replica.canonical_json import canonical, parse, respelled
 from gossip.core.replica.entries import OF_ENTRY, Entry, interned
 
 Row = Sequence[Any]
-"""The values of `gossip.stores.rows.ENTRY_COLUMNS` and the signature, of any type if damaged.
-Bytes of a text that are not UTF-8 appear as lone surrogates."""
+"""A raw row: the values of `gossip.stores.rows.ENTRY_COLUMNS`, followed by the signature.
+
+In a damaged row, the values may have any type, and invalid UTF-8 appears as lone surrogates.
+"""
 
 _LONGEST_KEY: Final = Limits().key
 
@@ -25,13 +28,13 @@ _in_order = msgspec.json.Encoder(order="sorted").encode
 
 
 class RowDamaged(ValueError):
-    """A row is not as a node wrote it; the text says what is wrong."""
+    """Raised when a row has changed since the node wrote it. The message says what is wrong."""
 
 
 def entry_from_row(row: Row) -> Entry:
     """Return the entry of a row, with its hashes. Raises `RowDamaged`."""
     key, version, text, expires_at, timestamp, origin, value_hash, entry_hash, signature = row
-    # SQLite stores any type in any column.
+    # Check the types, because SQLite allows a value of any type in any column.
     if not (
         type(key) is str
         and type(version) is type(timestamp) is type(entry_hash) is int
@@ -47,12 +50,13 @@ def entry_from_row(row: Row) -> Entry:
         value = None if text is None else text.encode()
     except UnicodeEncodeError:
         raise RowDamaged("a text is not UTF-8") from None
-    # Equal values need only one object.
+    # Save memory by sharing one object between equal values.
     origin, timestamp = interned(origin), version if timestamp == version else timestamp
     if not _plainly_has_hash(value, value_hash):
         if value is None or not _has_hash(canonical, value, value_hash):
             raise RowDamaged("the value does not match its hash")
-        # Only such a value may have a number in an old spelling.
+        # Normalize numbers that an earlier release formatted differently. Only values that fail the
+        # fast check above can contain them.
         value = respelled(value)
     entry = Entry(key, version, value, expires_at, timestamp, origin, signature, value_hash)
     if stored_hash(entry.hashes()) != entry_hash:
@@ -61,14 +65,17 @@ def entry_from_row(row: Row) -> Entry:
 
 
 def stored_hash(hashes: bytes) -> int:
-    """Return `entry_hash` for `Entry.hashes`. Databases have no unsigned 64-bit integer."""
+    """Return the value of the `entry_hash` column for the result of `Entry.hashes`.
+
+    It is a signed integer, because the databases have no unsigned 64-bit type.
+    """
     return int.from_bytes(hashes[OF_ENTRY], signed=True)
 
 
 def key_of(row: Row) -> str | None:
     """Return the key to which a damaged row belongs; None if it cannot be determined.
 
-    If a bit of the key itself has flipped, the hash of the entry shows which.
+    If a single bit of the key has flipped, the entry's hash is used to recover the original key.
     """
     stored = row[0].encode(errors="surrogateescape") if isinstance(row[0], str) else row[0]
     if not isinstance(stored, bytes) or not 0 < len(stored) <= _LONGEST_KEY:
@@ -79,10 +86,10 @@ def key_of(row: Row) -> str | None:
 
 
 def _plainly_has_hash(value: bytes | None, expected: bytes) -> bool:
-    """Return whether the value has this hash as it is, or once the names in it are sorted.
+    """Return True if the value matches the hash, either unchanged or with its object keys sorted.
 
-    That is true of all intact values but those with rare numbers or names, and is much faster to
-    check than the canonical form.
+    This is much faster than computing canonical JSON. It recognizes all intact values except those
+    with unusual numbers or object keys.
     """
     if value is None:
         return not expected
@@ -101,12 +108,12 @@ def _sorted(value: bytes) -> bytes:
 
 
 def _unflipped(stored: bytes, row: Row) -> str | None:
-    """Return the key that differs in at most one bit and has the row's hash, if there is one."""
+    """Return the key that matches the row's hash, trying `stored` and each one-bit change of it."""
     _, version, value, expires_at, _, _, value_hash, entry_hash, _ = row
     numbers = (version, entry_hash, expires_at or 0)
     if not (isinstance(value_hash, bytes) and all(isinstance(each, int) for each in numbers)):
         return None
-    # The hash of an entry depends on the hash of its value alone.
+    # Use a placeholder for the value, because an entry's hash only includes the value's hash.
     stand_in = None if value is None else b"null"
     bits = int.from_bytes(stored)
     for flip in (0, *(1 << bit for bit in range(len(stored) * 8))):

@@ -1,8 +1,8 @@
-"""What a start needs from the database: entries, members, history and a new `Epoch`.
+"""Loads entries, members and history from the database, and begins a new `Epoch` at startup.
 
 Call these functions from a thread without an event loop. Unless they say otherwise, they close the
-thread's connection. If the database cannot be read, they raise `ConfigurationError`, whose one line
-names it. So does a damaged row of an entry, except in `restore_entries`.
+thread's connection. They raise a one-line `ConfigurationError` if the database can't be read, or if
+an entry's row is damaged. Only `restore_entries` quarantines damaged rows instead.
 """
 
 from collections.abc import Iterator
@@ -36,16 +36,24 @@ log = get_logger()
 BATCH = 1_000
 """Most entries loaded at a time, so that the caller can pause in between."""
 AT_START = 5_000
-"""`BATCH` at a start. It is larger because no client waits, and each step opens a connection."""
+"""The number of entries to load at a time during startup.
+
+It is larger than `BATCH` because no client is waiting yet, and each batch opens a connection.
+"""
 
 
 class Epoch(NamedTuple):
-    """What this run of the node begins with."""
+    """The counters and the sync status with which one run of the node begins.
+
+    The *epoch* is a fencing token: a number in the database that increases whenever a process
+    starts to run the node. The journal checks it in every transaction, so a process that has been
+    replaced can't write any more.
+    """
 
     incarnation: int
-    """Greater than at any earlier start."""
+    """The version of this node's membership, which is greater than at any earlier start."""
     epoch: int
-    """Greater than at any earlier start; a process with a lower epoch can store nothing more."""
+    """The fencing token of this run. Processes with a lower epoch can no longer write."""
     sync_status: SyncStatus
 
 
@@ -67,7 +75,8 @@ def contents(*, alias: str = "default") -> Contents:
         if "gossip_peer" not in table_names(alias):
             return Contents()
         with connections[alias].cursor() as cursor:
-            # Plain SQL, because each read on a laptop runs it, and the ORM is far slower.
+            # Use plain SQL, because in development this runs for every read, and the ORM is much
+            # slower.
             cursor.execute(
                 "SELECT EXISTS (SELECT 1 FROM gossip_peer), EXISTS (SELECT 1 FROM gossip_entry),"
                 " (SELECT node_id FROM gossip_node), (SELECT incarnation FROM gossip_node)"
@@ -85,7 +94,7 @@ def table_names(alias: str) -> set[str]:
 
 
 def lacks_file(alias: str) -> bool:
-    """Whether the database is a file that surely does not exist; False if we may not look."""
+    """Return True if the database is a missing SQLite file, and False if in doubt."""
     try:
         if connections[alias].vendor == "sqlite":
             Path(connections[alias].settings_dict["NAME"]).stat()
@@ -97,7 +106,7 @@ def lacks_file(alias: str) -> bool:
 def restore_entries(
     batch: int = AT_START, *, alias: str = "default"
 ) -> Iterator[tuple[Entry, ...]]:
-    """Yield all intact entries in any order, and quarantine damaged rows. For a start."""
+    """Yield all intact entries at startup, in unordered batches, and quarantine damaged rows."""
     with _reading(alias), transaction.atomic(using=alias, durable=True):
         repair_index(alias)
     entries, last = _intact_after(None, batch, alias)
@@ -109,7 +118,10 @@ def restore_entries(
 
 
 def restore_hashes(*, alias: str = "default") -> Iterator[Restored]:
-    """Yield the hashes of dropped tombstones (signed ones whole), oldest first. For a start."""
+    """Yield the hashes of discarded tombstones at startup, oldest first.
+
+    Signed tombstones are stored and returned in full instead of as hashes.
+    """
     last = 0
     while True:
         with _reading(alias):
@@ -121,7 +133,7 @@ def restore_hashes(*, alias: str = "default") -> Iterator[Restored]:
 
 
 def load_damaged(*, alias: str = "default") -> tuple[str, ...]:
-    """Return the keys that have had no intact row since theirs was quarantined."""
+    """Return the keys whose row was quarantined and hasn't been replaced since."""
     with _reading(alias):
         return tuple(damaged_keys(alias))
 
@@ -134,10 +146,11 @@ def load_entries(
     after: str = "",
     alias: str = "default",
 ) -> Iterator[tuple[Entry, ...]]:
-    """Yield the entries whose keys have this prefix and follow `after`, ordered by key.
+    """Yield batches of the entries whose keys start with `prefix` and sort after `after`.
 
-    They have their hashes, and include tombstones. A step ends at `batch` entries or `size` bytes.
-    Each is a separate query, and may run in a different thread.
+    The entries are ordered by key, include tombstones, and already have their hashes. A batch ends
+    at `batch` entries or `size` bytes. Each batch is a separate query, which may run in a different
+    thread.
     """
     while entries := _batch(prefix, after, batch, size, alias):
         yield entries
@@ -158,7 +171,7 @@ def load_peers(*, alias: str = "default") -> tuple[PeerRecord, ...]:
 
 
 def load_history(*, alias: str = "default") -> tuple[Record, ...]:
-    """Return the history of the last days, oldest first."""
+    """Return the stored history records, oldest first."""
     with _reading(alias):
         rows = HistoryRow.objects.using(alias).order_by("number")
         return tuple(Record(*row) for row in rows.values_list(*Record.__struct_fields__))
@@ -172,16 +185,17 @@ def begin_epoch(
     cluster: str = "",
     alias: str = "default",
 ) -> Epoch:
-    """Store the next epoch and incarnation, and return them. `wall` is the time in milliseconds.
+    """Save a new epoch and incarnation, and return them. `wall` is the Unix time in milliseconds.
 
-    The new epoch is greater than `after_epoch`, the latest that other processes have seen. The
-    stored epoch may be lower than that if this database was restored from a backup.
+    The new epoch is also greater than `after_epoch`, which is the latest epoch that other processes
+    have seen. The stored epoch may be lower than that if the database was restored from a backup.
 
-    Once this returns, earlier epochs can store nothing more: load the entries afterwards.
+    Once this returns, processes with an earlier epoch can no longer write. Load the entries only
+    after that, or their last writes could be missed.
 
-    If another node id wrote the database, this node takes it over with all entries and logs that:
-    an operator may rename a node. But it may also have a copy of another cluster's database. So
-    under another id or `cluster` name it forgets the stored members, and keeps the entries.
+    If the database was last used with another node ID or `cluster` name, this keeps the entries but
+    deletes the stored members. The operator may just have renamed the node, but the database could
+    also be a copy from another cluster, which this node must not join.
     """
     with _reading(alias), transaction.atomic(using=alias, durable=True):
         nodes = NodeRow.objects.using(alias)
@@ -211,12 +225,16 @@ def begin_epoch(
 def _intact_after(
     last: LocatedRow | None, limit: int, alias: str
 ) -> tuple[list[Entry], LocatedRow | None]:
-    """Return the next intact entries and the last of their rows; None at the end of the table."""
+    """Return the next batch of intact entries and its last row, quarantining any damaged rows.
+
+    At the end of the table, return an empty list and None.
+    """
     with _reading(alias):
         while rows := select_after(alias, last, limit):
             with suppress(RowDamaged):
                 return [entry_from_row(row) for _, row in rows], rows[-1]
-            # Read again: on a server the location of a row is valid only within a transaction.
+            # Select the rows again inside the transaction, because on PostgreSQL a row's location
+            # is valid only within the transaction that read it.
             with transaction.atomic(using=alias, durable=True):
                 quarantine(alias, select_after(alias, last, limit))
     return [], None

@@ -1,8 +1,9 @@
-"""Where the state of a node is: in its data directory, or on a server.
+"""Records whether a node's data is in its data directory or on a database server.
 
-A command that lost `DATABASE_URL`, as a shell does if an `&` in it is unquoted, would silently use
-the SQLite database in the directory: an empty one, or one from before the move to the server. So a
-node whose state is on a server says so in a file in its directory.
+A command may accidentally run without `DATABASE_URL`, for example if the URL contains an unquoted
+`&` in a shell. It would then silently use the SQLite file in the data directory, which is empty or
+outdated. To detect this, a node that uses a server writes the database's name to a file in its data
+directory.
 """
 
 import sqlite3
@@ -17,11 +18,11 @@ from gossip.core.errors import ConfigurationError
 
 SQLITE_FILE: Final = "gossip.sqlite3"
 KEY_FILE: Final = "identity.pem"
-"""In the data directory: the node's private key, PKCS #8 in PEM, mode 0600."""
+"""The file in the data directory that holds the node's private key (PKCS #8, PEM, mode 0600)."""
 ELSEWHERE_FILE: Final = "database"
-"""In the data directory: names the server's database that has the state. Missing for SQLite."""
+"""The file in the data directory that holds the database server's URL. Not created for SQLite."""
 SHIPPED_APPS: Final = frozenset({"admin", "auth", "contenttypes", "gossip"})
-"""The apps with tables in an unchanged project. The tables of any other app are its owner's."""
+"""The apps that have tables in a standalone node by default. Other apps belong to the user."""
 MOVE_GUIDE: Final = "docs/django/databases.md"
 
 
@@ -38,13 +39,13 @@ def database_name(alias: str = "default") -> str:
 
 
 def same_place(one: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
-    """Whether two items of `DATABASES` name the same database in the same words."""
+    """Return True if two items of `DATABASES` have identical `NAME`, `HOST` and `PORT` settings."""
     parts = ("NAME", "HOST", "PORT")
     return all(str(one.get(part, "")) == str(other.get(part, "")) for part in parts)
 
 
 def unsupported(alias: str) -> str | None:
-    """Return why a node cannot keep its state in this kind of database, if that is so."""
+    """Return an error message if the database is neither SQLite nor PostgreSQL."""
     if (connection := connections[alias]).vendor in {"sqlite", "postgresql"}:
         return None
     # Use `vendor`: MySQL's backend would connect to the server for `display_name`.
@@ -55,16 +56,17 @@ def unsupported(alias: str) -> str | None:
 
 
 def external_database(data_dir: Path) -> str | None:
-    """Return the server's database that has the state of this directory's node, if any."""
+    """Return the database URL that `keep_location` recorded in this data directory, or None."""
     try:
         return (data_dir / ELSEWHERE_FILE).read_text(errors="replace").strip()
     except OSError:
-        # If the file exists but cannot be read, neither can the database.
+        # Ignore an unreadable file too, because the SQLite file next to it would also be
+        # unreadable.
         return None
 
 
 def outdated_sqlite(data_dir: Path, alias: str) -> str | None:
-    """Return a refusal if the node would use SQLite, although its state is on a server."""
+    """Return an error message if the settings select SQLite but the node's data is on a server."""
     if not (server := external_database(data_dir)) or connections[alias].vendor != "sqlite":
         return None
     if alias == "default":
@@ -81,7 +83,10 @@ def outdated_sqlite(data_dir: Path, alias: str) -> str | None:
 
 
 def keep_location(data_dir: Path, *, alias: str = "default") -> None:
-    """Write down where the state is, if it is on a server. Raises `ConfigurationError`."""
+    """If the database is on a server, record its URL in the data directory.
+
+    Raises `ConfigurationError` if the file can't be written.
+    """
     if connections[alias].vendor == "sqlite":
         return
     file = data_dir / ELSEWHERE_FILE
@@ -93,7 +98,7 @@ def keep_location(data_dir: Path, *, alias: str = "default") -> None:
 
 
 def unused_state(data_dir: Path, *, alias: str = "default") -> str | None:
-    """Return a warning if the directory's SQLite file has a state, and the node uses another."""
+    """Return a warning if the data directory has a SQLite file with entries that isn't in use."""
     file = data_dir / SQLITE_FILE
     if _may_be(file, alias) or not _has_entries(file):
         return None
@@ -109,13 +114,14 @@ def _may_be(file: Path, alias: str) -> bool:
     try:
         return connection.vendor == "sqlite" and file.samefile(connection.settings_dict["NAME"])
     except OSError:
-        # The database of a test is in memory.
+        # One of the files can't be found, as with an in-memory test database. Don't warn.
         return True
 
 
 def _has_entries(file: Path) -> bool:
     try:
-        # `rw` does not create a missing file; `ro` would leave two files behind.
+        # Mode `rw` doesn't create a missing file. Mode `ro` would leave `-wal` and `-shm` files
+        # behind.
         with closing(sqlite3.connect(f"{file.as_uri()}?mode=rw", uri=True)) as database:
             [found] = database.execute("SELECT EXISTS (SELECT 1 FROM gossip_entry)").fetchone()
             return bool(found)

@@ -1,10 +1,11 @@
 """The lock that allows one engine per data directory.
 
-The workers of a node with Redis share it, because the lease and the epoch decide which of them is
-active. Without Redis, the process that has it runs the engine.
+Without Redis, the process that holds the lock runs the engine. With Redis, the workers share the
+lock, because the lease and the epoch decide which of them is active.
 
-It is an advisory lock of the kernel (`flock`), so a killed process leaves none behind; the text in
-the file names the holder. Commands that run beside a node do not take it.
+This is an advisory lock (`flock`), so the kernel releases it when a process is killed. The lock
+file describes the process that holds the lock. Commands that can run while the node is running
+don't acquire it.
 """
 
 import fcntl
@@ -20,7 +21,7 @@ import msgspec
 from gossip.core.errors import ConfigurationError
 
 NO_PORT = 0
-"""What `rungossip --no-web` writes into the lock file instead of a port, since it has none."""
+"""The port number that `rungossip --no-web` writes to the lock file, since it serves no HTTP."""
 
 
 class LockHolder(msgspec.Struct, frozen=True):
@@ -29,26 +30,26 @@ class LockHolder(msgspec.Struct, frozen=True):
     pid: int
     port: int
     since: str
-    """ISO 8601, UTC."""
+    """When the process acquired the lock, in ISO 8601 format and UTC."""
     shared: bool = False
-    """Whether it is a worker with Redis, which shares the lock with other workers."""
+    """Whether the process is a worker that uses Redis, and shares the lock with other workers."""
     url: str = ""
-    """The public URL of its node."""
+    """The node's public URL."""
     development: bool = False
-    """Whether it runs a development node, which releases the lock after `EngineLock.request`."""
+    """Whether this is a development node, which releases the lock on `EngineLock.request`."""
     web: bool = False
-    """Whether it is the `daphne` or `runserver` of a standalone node."""
+    """Whether the process is a standalone node that was started by `daphne` or `runserver`."""
     endpoint: str | None = None
-    """The URL that it announces to peers."""
+    """The URL that the node announces to its peers."""
     joins: set[int] = set()
-    """The ports of its bootstrap peers on this machine."""
+    """The ports of those bootstrap peers of the node that are on this machine."""
 
 
 class DirectoryTaken(ConfigurationError):
-    """Another process runs the node of this directory."""
+    """Raised when another process holds the lock on the data directory."""
 
     def __init__(self, line: str, holder: LockHolder | None) -> None:
-        """`holder`: that process, if the lock file names it."""
+        """`holder` describes the other process, or is None if the lock file couldn't be parsed."""
         super().__init__(line)
         self.holder = holder
 
@@ -57,7 +58,7 @@ _held: WeakSet["EngineLock"] = WeakSet()
 
 
 def _release_after_fork() -> None:
-    """Release the locks in a forked process: it must not keep those of its parent."""
+    """Close the inherited lock files in a forked child, so that it doesn't keep them locked."""
     for lock in _held:
         lock.release()
 
@@ -73,12 +74,13 @@ class EngineLock:
         self._descriptor: int | None = None
 
     def acquire(self, port: int, *, shared: bool = False, **about: Any) -> None:
-        """Take the lock, and write this process and its HTTP port into the file.
+        """Acquire the lock, and write this process's ID and HTTP port to the lock file.
 
-        `about` has further fields of `LockHolder`.
+        `about` provides further fields of `LockHolder`.
 
-        Raises `ConfigurationError`, whose line names the process that has the lock, or the latest
-        of those that share it.
+        Raises:
+            ConfigurationError: The lock can't be acquired. If another process holds it, the message
+                identifies that process. For a shared lock, that is the last one to acquire it.
         """
         try:
             self._descriptor = self._lock(fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
@@ -97,14 +99,15 @@ class EngineLock:
     def release(self) -> None:
         """Release the lock, if it is ours.
 
-        The file stays: a process that has opened it already would lock a deleted file.
+        This doesn't delete the file. Another process may already have opened it, and would then
+        lock a deleted file.
         """
         if self._descriptor is not None:
             os.close(self._descriptor)
             self._descriptor = None
 
     def request(self) -> None:
-        """Ask a holder in development to release the lock. Repeat it until it has."""
+        """Ask a development node to release the lock. Call this repeatedly until it does."""
         with suppress(OSError):
             os.utime(self.path)
 
@@ -115,7 +118,8 @@ class EngineLock:
         return None
 
     def _lock(self, kind: int) -> int:
-        # Programs that we start do not inherit it (PEP 446): they might outlive us and keep it.
+        # Programs that we start don't inherit this descriptor (PEP 446). That matters because they
+        # could outlive this process and keep the lock.
         descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT, 0o600)
         try:
             fcntl.flock(descriptor, kind | fcntl.LOCK_NB)

@@ -1,10 +1,10 @@
 """Prepares the database for the start of a node.
 
-The order at a start: `files.prepare_directory`, then `EngineLock.acquire`, so that no second
-process migrates at the same time, then `prepare_database`.
+At startup, call `files.prepare_directory`, then `EngineLock.acquire`, and then `prepare_database`.
+The lock prevents two processes from migrating at the same time.
 
-The node applies only the migrations of `SHIPPED_APPS` to a database that is in use. Any other
-migration on the disk may be a draft that drops the owner's data.
+If the database already has tables, the node applies only the migrations of `SHIPPED_APPS`. Any
+other migration on disk could be an unfinished one that would delete the user's data.
 
 If those migrations are already applied, the node imports no migration at all. A process may take
 over long after it has started, when a deployment has put new migrations on the disk. Importing them
@@ -35,7 +35,7 @@ log = get_logger()
 
 
 def prepare_database(*, alias: str = "default") -> None:
-    """Migrate a SQLite database; only check one on a server, which the operator migrates.
+    """Migrate a SQLite database. For PostgreSQL, only check that the operator has migrated it.
 
     Raises `ConfigurationError` if the database cannot be used or the operator has to migrate it.
     """
@@ -50,27 +50,30 @@ def prepare_database(*, alias: str = "default") -> None:
 
 @contextmanager
 def atomic_migrations(alias: str) -> Iterator[None]:
-    """Make one transaction of the migrations in this block, their records and `post_migrate`.
+    """Run this block's migrations, their bookkeeping and `post_migrate` in one transaction.
 
-    By itself Django records some migrations after their commit. A process that is killed in
-    between leaves tables that the next one fails to create. Earlier releases could end that way:
-    `fake_initial` accepts the tables of Django's own apps, and `CreateModelIfMissing` ours.
+    By default, Django records some migrations as applied only after committing them. A process that
+    is killed in between leaves tables that the next process then fails to create.
+
+    Earlier releases may have left a database in that state. To recover from it, `fake_initial`
+    skips the existing tables of Django's apps, and `CreateModelIfMissing` skips ours.
     """
     connection = connections[alias]
     is_sqlite = connection.vendor == "sqlite"
     if is_sqlite:
-        # Django needs this to change tables, and SQLite ignores it within a transaction. Django
-        # checks the foreign keys itself after each migration.
+        # Django needs foreign key enforcement off to alter tables, and SQLite ignores this pragma
+        # inside a transaction. Django checks the foreign keys itself after each migration.
         _execute(connection, "PRAGMA foreign_keys = OFF")
     try:
         with transaction.atomic(using=alias):
             if connection.vendor == "postgresql":
-                # On a busy machine, Django may compute for seconds between two statements.
+                # Disable the idle timeout, because on a busy machine Django may spend seconds
+                # between two statements.
                 _execute(connection, "SET LOCAL idle_in_transaction_session_timeout = 0")
             yield
     finally:
         if is_sqlite:
-            # The next connection enforces foreign keys again.
+            # Close the connection, so that the next one enforces foreign keys again.
             connection.close()
 
 
@@ -87,7 +90,8 @@ def _check_server(connection: BaseDatabaseWrapper) -> None:
         )
         encoding, synchronous, fsync = cursor.fetchone()
     if encoding != "UTF8":
-        # It would refuse keys in some scripts, and with them the whole transaction.
+        # Other encodings can't represent every key, and one such key would fail a whole
+        # transaction.
         raise database_error(connection.alias, f"its encoding is {encoding} and must be UTF8")
     if "off" in {synchronous, fsync}:
         log.warning("database_not_durable", synchronous_commit=synchronous, fsync=fsync)
@@ -101,7 +105,7 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
         return
     pending = Pending(connection)
     if not pending.ours and "gossip_node" not in tables:
-        # Django records a migration even where a router has kept its tables out.
+        # Django records a migration as applied even if a database router has skipped its tables.
         raise database_error(
             alias, "it lacks the node's tables: have the settings lost `separate`?"
         )
@@ -112,7 +116,7 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
         raise database_error(alias, f"run `{command}` first: it lacks migrations")
     migrate = partial(call_command, "migrate", database=alias, interactive=False, verbosity=0)
     if pending.ours and not pending.others and router.allow_migrate(alias, "auth"):
-        # The command also creates the permissions.
+        # Use the full `migrate` command here, because it also creates the permissions.
         with atomic_migrations(alias):
             migrate(fake_initial=True)
         return
@@ -124,13 +128,20 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
 
 
 class Pending:
-    """The migrations that a database lacks: all, or those that one app needs."""
+    """The unapplied migrations of a database, optionally only those that `app` needs.
+
+    `ours` lists the migrations that involve only `SHIPPED_APPS`, which are safe to apply
+    automatically.
+    """
 
     def __init__(self, connection: BaseDatabaseWrapper, app: str | None = None) -> None:
         self._executor = executor = MigrationExecutor(connection)
         self.ours: list[Migration] = []
         self.others: list[Migration] = []
-        """Those of the owner, and ours that need one of them: the admin's need the user model."""
+        """The migrations of the user's apps, and those of `SHIPPED_APPS` that depend on them.
+
+        For example, the admin's migrations depend on a custom user model.
+        """
         latest = executor.loader.graph.leaf_nodes(app)
         kept_here = [key for key in latest if router.allow_migrate(connection.alias, key[0])]
         for step, _ in executor.migration_plan(kept_here):
@@ -141,7 +152,10 @@ class Pending:
             (self.ours if is_ours else self.others).append(step)
 
     def apply_ours(self) -> None:
-        """Apply all or none. Sends no `post_migrate`, whose receivers may need the others."""
+        """Apply the migrations in `ours` atomically.
+
+        This doesn't send `post_migrate`, because its receivers may need the migrations in `others`.
+        """
         if self.ours:
             with atomic_migrations(self._executor.connection.alias):
                 plan = [(step, False) for step in self.ours]
@@ -149,7 +163,7 @@ class Pending:
 
 
 def has_added_migrations() -> bool:
-    """Whether the owner has added an app with migrations."""
+    """Return True if an app outside `SHIPPED_APPS` is installed and has migrations."""
     return not MigrationLoader(None).migrated_apps <= SHIPPED_APPS
 
 
@@ -184,7 +198,7 @@ def _migration_names(app_label: str) -> list[str]:
 
 
 def warn_of_unapplied(migrations: list[tuple[str, str]]) -> None:
-    """Name the migrations that the node leaves to the owner, if there are any."""
+    """Log a warning that lists the migrations that the user has to apply, if there are any."""
     if migrations:
         names = ", ".join(f"{app}.{name}" for app, name in migrations)
         log.warning("migrations_unapplied", detail=f"`python manage.py migrate` applies {names}")

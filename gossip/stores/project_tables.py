@@ -1,4 +1,7 @@
-"""The project's tables beside the node's: rows in the wrong database, and writes to a copy."""
+"""Finds rows that are in the wrong database when the project and the node have separate ones.
+
+This module also makes the project's tables read-only for `rungossip --offline`.
+"""
 
 from collections.abc import Iterator
 from typing import Final
@@ -14,16 +17,17 @@ from gossip.stores.location import MOVE_GUIDE, database_name, same_place
 # ruff: noqa: SLF001  # `_meta` is documented
 
 _MADE_BY_DJANGO: Final = frozenset({"auth_permission", "django_content_type", "django_session"})
-"""Nobody misses the rows of these tables: `migrate` or a login makes them again."""
+"""Tables whose rows are safe to lose, because `migrate` or a login recreates them."""
 _SET_BY_LOGIN: Final = frozenset({"last_login", "password"})
-"""A login saves each of these columns alone; the second if its hash is of an older kind."""
+"""The columns that a login updates. It updates `password` to upgrade an outdated password hash."""
 _DISCARDED: Final = "rungossip --offline serves a temporary copy, and takes no writes"
 
 
 def left_behind(alias: str) -> Iterator[str]:
-    """Yield a warning for each of the two databases that has rows which belong in the other.
+    """Yield a warning if the project's or the node's database has rows that belong in the other.
 
-    Raises `ConfigurationError` if the node's keys are in `default` alone.
+    Raises `ConfigurationError` if `default` has the node's entries and the node's database has
+    none.
     """
     yield from filter(None, (find(alias) for find in (_state_left_behind, _rows_left_behind)))
 
@@ -39,7 +43,7 @@ def _rows_left_behind(alias: str) -> str | None:
 
 
 def _created(alias: str) -> object:
-    """Return the time of the first migration, which a database shares only with its copies."""
+    """Return the time of the first migration, to detect that one database is a copy of another."""
     if "django_migrations" not in table_names(alias):
         return None
     with connections[alias].cursor() as cursor:
@@ -84,7 +88,8 @@ def refuse_writes(alias: str) -> None:
     quoted = connection.ops.quote_name
     ours = {model._meta.db_table for model in apps.get_app_config("gossip").get_models()}
     with connection.cursor() as cursor:
-        # A virtual table has no page and takes no trigger, but the tables behind it do.
+        # Skip virtual tables (`rootpage` 0), which can't have triggers. The ordinary tables that
+        # store their data get triggers instead.
         cursor.execute(
             "SELECT name FROM sqlite_master"
             " WHERE type = 'table' AND rootpage > 0 AND name NOT GLOB 'sqlite_*'"

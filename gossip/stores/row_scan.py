@@ -16,8 +16,9 @@ from gossip.stores.rows import ENTRY_COLUMNS
 
 _COLUMNS: Final = ", ".join((*ENTRY_COLUMNS, "signature"))
 
-# The driver fetches a whole result, so the server has to end the step. `octet_length` reads no
-# value, and `textsend` returns the bytes of a text without looking at them.
+# The PostgreSQL driver fetches the whole result, so the query itself must enforce the size limit.
+# `octet_length` measures a value without loading it, and `textsend` returns the bytes of a string
+# without validating them.
 _ON_SERVER: Final = """
     SELECT place::text, textsend(key), version, textsend(value), expires_at, timestamp,
         textsend(origin), value_hash, entry_hash, textsend(signature)
@@ -29,7 +30,7 @@ _ON_SERVER: Final = """
     WHERE coalesce(ahead, 0) < %s ORDER BY key
 """
 _KEYS: Final = 500
-"""Keys in one query: old versions of SQLite take 999 parameters."""
+"""The maximum number of keys per query. Old versions of SQLite allow only 999 parameters."""
 
 lenient: Final = partial(str, encoding="utf-8", errors="surrogateescape")
 """Decodes any bytes; those that are not UTF-8 become lone surrogates."""
@@ -47,9 +48,10 @@ def select_rows(
     size: int = BULK_BYTES,
     table: str = "gossip_entry",
 ) -> list[LocatedRow]:
-    """Return the first step of the rows that these clauses of SQL select: see `first_step`.
+    """Return the first chunk of the rows that the SQL `clauses` select.
 
-    Only an empty step says that no row is left.
+    The chunk ends at `most` rows or about `size` bytes (see `first_step`). A short chunk therefore
+    doesn't mean that no rows are left. Only an empty one does.
     """
     connection = connections[alias]
     with connection.cursor() as cursor:
@@ -62,10 +64,11 @@ def select_rows(
             try:
                 return step()
             except OperationalError as error:
-                # SQLite's errors have a code. The driver's own means a text that is not UTF-8.
+                # Errors from SQLite itself have an error code. One without a code comes from the
+                # Python driver, and means that a string isn't valid UTF-8.
                 if hasattr(error.__cause__, "sqlite_errorcode"):
                     raise
-            # Only now, because this way is much slower.
+            # Retry with lenient decoding. It isn't the default because it is much slower.
             with _leniently(connection.connection):
                 return step()
         stored = [escaped(each) if isinstance(each, str) else each for each in parameters]
@@ -76,9 +79,12 @@ def select_rows(
 def select_after(
     alias: str, last: LocatedRow | None, most: int, table: str = "gossip_entry"
 ) -> list[LocatedRow]:
-    """Return the rows that follow an intact one, or the first rows, in the fastest order."""
+    """Return the chunk of rows after the intact row `last`, in the order that is fastest to read.
+
+    If `last` is None, start at the beginning of the table.
+    """
     if connections[alias].vendor == "sqlite":
-        # In the order of the file: by key, SQLite would read most pages many times.
+        # Read in `rowid` order. In key order, SQLite would read most pages many times.
         clauses, start = "WHERE rowid > %s ORDER BY rowid", last[0] if last else 0
     else:
         clauses, start = "WHERE key > %s ORDER BY key", last[1][0] if last else ""
@@ -86,7 +92,7 @@ def select_after(
 
 
 def select_keys(alias: str, keys: Sequence[str]) -> Iterator[LocatedRow]:
-    """Yield the rows of these keys. The caller may write between two of them."""
+    """Yield the rows for these keys. The caller may write to the database while iterating."""
     for start in range(0, len(keys), _KEYS):
         left = set(keys[start : start + _KEYS])
         while left:
@@ -98,7 +104,7 @@ def select_keys(alias: str, keys: Sequence[str]) -> Iterator[LocatedRow]:
 
 
 def delete_row(alias: str, location: Any) -> None:
-    """Delete a row by its location: the key of a damaged row may be one that no query can name."""
+    """Delete a row by its location, because a damaged key may be impossible to use in a query."""
     connection = connections[alias]
     where = "rowid = %s" if connection.vendor == "sqlite" else "ctid = %s::tid"
     with connection.cursor() as cursor:

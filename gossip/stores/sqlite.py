@@ -1,15 +1,17 @@
-"""Django's connections to SQLite.
+"""The SQLite connection class for the node's database, which controls checkpoints and forks.
 
-Only the journal's connection makes checkpoints, which move commits from the write-ahead log into
-the database. Before SQLite 3.51.3, the database may be damaged if one connection begins a
-checkpoint just after another has ended one, while a third writes
-(<https://sqlite.org/wal.html#walresetbug>); and the admin and commands write beside the journal.
-If no node runs, the last connection to close makes the checkpoint, which is safe: it is alone.
+A checkpoint moves commits from the write-ahead log into the database file. Only the journal's
+connection runs checkpoints. Before SQLite 3.51.3, the database can be corrupted if one connection
+begins a checkpoint just after another has finished one, while a third is writing
+(<https://sqlite.org/wal.html#walresetbug>). That could happen here, because the admin and the
+management commands also write. If no node is running, the last connection to close runs the
+checkpoint, which is safe because no other connection is open.
 
-No connection may cross a fork (<https://sqlite.org/howtocorrupt.html>). SQLite in the child would
-believe that it has the parent's locks, and take none, even for a new connection. It would read old
-values, and delete the log with another process's commits when it closes. So we close what we can
-before a fork. A child that inherits a connection all the same never touches that file again.
+A connection must not be carried across a fork (<https://sqlite.org/howtocorrupt.html>). In the
+child, SQLite would assume that it holds the parent's locks and acquire none, even for a new
+connection. It would read outdated values, and on closing it would delete the write-ahead log with
+another process's commits. So we close the connections that we can before a fork. If a child
+inherits a connection anyway, it never uses that database file again.
 """
 
 import ctypes
@@ -28,10 +30,12 @@ from gossip.stores.files import keep_private
 from gossip.stores.pinned_file import connections_to, is_lost
 
 CHECKPOINT: Final = 1_000
-"""Pages in the log at which a commit of the journal ends with a checkpoint: SQLite's own default.
-The writer then waits for it."""
+"""The journal runs a checkpoint when a commit leaves this many pages in the write-ahead log.
+
+This is SQLite's default. The commit doesn't return until the checkpoint has finished.
+"""
 EARLIER: Final = 50
-"""After so many changed rows, the journal makes a checkpoint early, while no writer waits."""
+"""After this many changed rows, the journal runs an early checkpoint if no write is waiting."""
 
 _FORKED: Final = (
     "this process was forked while its parent had the file open, so SQLite would lose writes here:"
@@ -39,23 +43,25 @@ _FORKED: Final = (
 )
 _LOST: Final = "the file was deleted or replaced, and only a restart opens what is there now"
 _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
-"""After these errors the log lacks the page that marks the commit, which SQLite writes last."""
+"""Errors after which a commit has certainly failed, because SQLite wrote no commit marker."""
 
 _creating = threading.Lock()
 _open: Final["WeakSet[Connection]"] = WeakSet()
-"""The connections to files."""
+"""All open connections to database files, excluding in-memory databases."""
 _inherited: Final[set["Connection"]] = set()
 
 
 class Connection(sqlite3.Connection):
-    """Makes no checkpoints by default, and closes itself if its setup fails.
+    """A SQLite connection that has automatic checkpoints off, and closes itself if its setup fails.
 
-    It keeps its file from other users. A database that a host project defines does not use it.
+    It also makes the database file inaccessible to other users. Databases that the host project
+    defines itself don't use this class.
 
-    Django runs its first statements when it opens a connection. If one fails, as on a full disk,
-    Django forgets the connection, which is in a reference cycle with its statement cache. Each try
-    then left files open until a full garbage collection, and kept SQLite from closing those of
-    later connections. Statements after the setup use cursors, not `execute`.
+    Django runs some setup statements when it opens a connection. If one fails, for example on a
+    full disk, Django drops the connection without closing it. Because of a reference cycle with its
+    statement cache, the connection would keep its files open until a full garbage collection, and
+    prevent SQLite from closing those of later connections. So `execute` closes the connection on an
+    error. Statements after the setup use cursors, and aren't affected.
     """
 
     def __init__(self, database: str | Path, *arguments: Any, **options: Any) -> None:
@@ -68,7 +74,8 @@ class Connection(sqlite3.Connection):
             if is_lost(file):
                 raise sqlite3.OperationalError(_LOST)
             self._same_file = connections_to(file)
-            # First, because another thread may fork while SQLite opens the file.
+            # Register the connection before opening the file, because another thread may fork in
+            # the meantime.
             _open.add(self)
             _make_private(file)
             if is_read_only(file):
@@ -81,7 +88,7 @@ class Connection(sqlite3.Connection):
         self._same_file.add(self)
         self.checkpoint_at(0)
         self._moved = 0
-        """Rows that had changed by the last early checkpoint."""
+        """The value of `total_changes` at the last early checkpoint."""
 
     def cursor(self, factory: Any = sqlite3.Cursor) -> Any:
         self.open_cursors.add(made := super().cursor(_tracked(factory)))
@@ -89,7 +96,7 @@ class Connection(sqlite3.Connection):
 
     @property
     def in_use(self) -> bool:
-        """Whether it has a transaction or an open cursor, for which SQLite would delay a close."""
+        """Whether a transaction or cursor is open, which would make SQLite defer a close."""
         return self.in_transaction or bool(self.open_cursors)
 
     def close(self) -> None:
@@ -99,14 +106,14 @@ class Connection(sqlite3.Connection):
             _open.discard(self)
 
     def checkpoint_at(self, pages: int) -> None:
-        """Make a checkpoint after a commit that leaves this many pages in the log; 0: never."""
+        """Run a checkpoint whenever a commit leaves this many pages in the log, or never if 0."""
         self.execute(f"PRAGMA wal_autocheckpoint = {pages:d}")
 
     def checkpoint_early(self) -> None:
-        """Make a checkpoint now, if it is worth it. It waits for no other connection."""
+        """Run a checkpoint if at least `EARLIER` rows have changed, without waiting for readers."""
         if self.total_changes - self._moved >= EARLIER:
             self._moved = self.total_changes
-            # If it fails, the next commit does so as well, and its writer gets the error.
+            # Ignore errors here. The next commit will fail too, and report the error to its caller.
             with suppress(sqlite3.Error):
                 self.cursor().execute("PRAGMA wal_checkpoint(PASSIVE)")
 
@@ -121,7 +128,10 @@ class Connection(sqlite3.Connection):
 
 @cache
 def _tracked(base: type[sqlite3.Cursor]) -> type[sqlite3.Cursor]:
-    """Return a subclass that reports its `close`: a cursor does not show whether it is closed."""
+    """Return a cursor subclass that removes itself from `open_cursors` when it is closed.
+
+    This is needed because a `sqlite3` cursor doesn't expose whether it is closed.
+    """
 
     def close(cursor: Any) -> None:
         base.close(cursor)
@@ -136,8 +146,8 @@ def is_inherited(file: str | Path) -> bool:
 
 
 def _close_before_fork() -> None:
-    """Close what the forking thread has left open, as after a query of our models."""
-    # Without a connection, Django may have no settings yet.
+    """Close this thread's idle SQLite connections, so that a forked child doesn't inherit them."""
+    # Don't access `connections` if none is open, because Django may not be configured yet.
     for each in connections.all(initialized_only=True) if _open else ():
         if each.connection in _open and not each.connection.in_use:
             each.close()
@@ -146,7 +156,7 @@ def _close_before_fork() -> None:
 def _keep_inherited() -> None:
     for connection in _open:
         _inherited.add(connection)
-        # Python would close it when the process exits, unless a reference stays for ever.
+        # Leak a reference. Otherwise, Python would close the inherited connection at exit.
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(connection))
 
 
@@ -154,9 +164,10 @@ os.register_at_fork(before=_close_before_fork, after_in_child=_keep_inherited)
 
 
 def may_have_committed(error: Exception) -> bool:
-    """Return whether a commit that Django failed with this error may yet appear in SQLite.
+    """Return True if a SQLite commit that raised this Django error may still take effect.
 
-    If only the flush fails, the whole transaction is in the log, and the next recovery finds it.
+    If only the flush to disk failed, the whole transaction is in the write-ahead log, and SQLite
+    may recover it later.
     """
     cause = error.__cause__
     return isinstance(cause, sqlite3.Error) and not getattr(
@@ -165,10 +176,11 @@ def may_have_committed(error: Exception) -> bool:
 
 
 def empty_log(driver: sqlite3.Connection) -> None:
-    """Move the whole log into the database, and flush that. Raises `sqlite3.Error`.
+    """Move the entire write-ahead log into the database file and flush it. Raises `sqlite3.Error`.
 
-    After a failed flush the system may never write those pages of the log, although it still shows
-    them. A power failure would then end the log there, and take all later commits with it.
+    After a failed flush, the operating system may never write the affected pages of the log to
+    disk, although reads still return them. A power failure would then cut off the log at those
+    pages, and all later commits would be lost.
     """
     [busy, *_] = driver.cursor().execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
     if busy:
@@ -176,15 +188,15 @@ def empty_log(driver: sqlite3.Connection) -> None:
 
 
 def is_read_only(file: Path) -> bool:
-    """Return whether this is a database that we cannot change, and that no process has open."""
+    """Return True if the database is readable but not writable, and no process has it open."""
     writable = os.access(file, os.W_OK) and os.access(file.parent, os.W_OK)
     return not writable and os.access(file, os.R_OK) and not os.access(f"{file}-wal", os.F_OK)
 
 
 def uri_to_read(file: Path) -> str:
-    """Return the URI that opens an existing database, also a backup in a read-only place."""
-    # Unless it is `immutable`, a database in WAL mode needs two more files even to be read. For the
-    # same reason `mode=ro` would leave these behind.
+    """Return a URI that opens an existing database, even a backup in a read-only location."""
+    # Unless a database in WAL mode is opened as `immutable`, even reading it creates `-wal` and
+    # `-shm` files. Avoid `mode=ro`, which would leave those files behind.
     return f"{file.absolute().as_uri()}?{'immutable=1' if is_read_only(file) else 'mode=rw'}"
 
 
@@ -194,8 +206,13 @@ def files_of(database: Path) -> tuple[Path, ...]:
 
 
 def _make_private(file: Path) -> None:
-    """SQLite would create a file that others can read. Its other files get this one's mode."""
-    # Closing a file ends all locks that the process has on it: no thread may have opened it yet.
+    """Create the database file if necessary, and make its files accessible only to their owner.
+
+    SQLite itself would create a file that other users can read. The `-wal` and `-shm` files inherit
+    the permissions of the database file.
+    """
+    # Hold `_creating`, so that no other thread opens the new file before `touch` closes it. Closing
+    # a file releases all the locks that this process has on it.
     with _creating, suppress(OSError):
         file.touch(mode=0o600, exist_ok=False)
     keep_private(*files_of(file))

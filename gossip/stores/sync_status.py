@@ -1,12 +1,16 @@
-"""Stores the `SyncStatus` of a node, in three rows with a checksum each.
+"""Saves the node's `SyncStatus`, which records how complete its data is, in rows with checksums.
 
-    standing      all fields but `withheld`
-    withheld      the keys that release 0.3.0 withheld; that release needs the row, even if empty
-    incarnation   that of the last start that wrote this table; earlier releases do not write it
+| row | content |
+|---|---|
+| `standing` | all fields except `withheld` |
+| `withheld` | keys that release 0.3.0 withheld from peers. That release requires this row |
+| `incarnation` | the incarnation of the last start that wrote this table |
+| `cluster` | the cluster name at the last start. Releases up to 0.4.0 ignore this row |
 
-A fourth row, `cluster`, has the cluster name of the last start. Releases up to 0.4.0 ignore it.
+Earlier releases don't write this table, so an outdated `incarnation` shows that one of them has
+run.
 
-The functions that write need a transaction of their caller.
+Call the functions that write inside a transaction.
 """
 
 from typing import Final, TypeVar
@@ -26,9 +30,9 @@ log = get_logger()
 T = TypeVar("T")
 
 UNREADABLE: Final = SyncStatus(complete=False)
-"""Replaces a damaged sync status: the node catches up again."""
+"""The status to use if the stored one is damaged. It makes the node repeat its initial sync."""
 
-# The condition spares the disk a row that has not changed.
+# The `WHERE` clause avoids a disk write if the row hasn't changed.
 _UPSERT = """
     INSERT INTO gossip_standing (part, content, checksum) VALUES (%s, %s, %s)
     ON CONFLICT (part) DO UPDATE SET content = excluded.content, checksum = excluded.checksum
@@ -39,15 +43,16 @@ _UPSERT = """
 
 def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
     """Replace the stored sync status."""
-    # The keywords are the stored names of the rows.
+    # The keyword names are stored in the database, where they identify the rows.
     _write(alias, standing=replace(sync_status, withheld=()), withheld=sync_status.withheld)
 
 
 def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:
-    """Store the sync status with which this start begins, and return it.
+    """Load the sync status at startup, or choose an initial one, and save and return it.
 
-    `before` is the node's row as the last run left it. This start overwrites that row, so the
-    status must be stored now: a later start could not tell a new store from an earlier release's.
+    `before` is the node's row as the previous run left it. This start overwrites that row, so the
+    status must be saved now. Otherwise, the next start would mistake a new database for one from an
+    earlier release.
     """
     try:
         sync_status = _load(alias, before)
@@ -60,17 +65,18 @@ def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStat
 
 
 def replace_cluster(alias: str, name: str) -> bool:
-    """Store the cluster name of this start. Returns whether another one was stored."""
+    """Save the cluster name, and return True if it replaces a different name."""
     before = _parts(alias, "cluster").get("cluster")
     _write(alias, cluster=name)
     return before not in {None, msgspec.json.encode(name)}
 
 
 def is_complete(alias: str) -> bool:
-    """Return whether the database is complete enough to report a key as missing."""
+    """Return True if the initial sync has finished, so a missing key can be reported as missing."""
     if not (parts := _parts(alias, "standing")):
-        # Only an earlier release has run here, or no node at all. Look again afterwards, because
-        # a first start may have stored both rows between the two queries.
+        # Either no node has run on this database, or only an earlier release, whose data counts as
+        # complete. Check for the status again, because a node's first start may have saved both its
+        # node row and its status between the two queries.
         return NodeRow.objects.using(alias).exists() and not _parts(alias, "standing")
     try:
         return _decoded(parts, "standing", SyncStatus).complete
@@ -79,7 +85,7 @@ def is_complete(alias: str) -> bool:
 
 
 def stored_sync_status(alias: str) -> SyncStatus:
-    """Return the stored sync status. Without one, as after an import, the store is complete."""
+    """Return the stored sync status. If there is none, as after an import, assume complete data."""
     try:
         parts = _parts(alias, "standing")
         return _decoded(parts, "standing", SyncStatus) if parts else SyncStatus()
@@ -95,13 +101,13 @@ def _load(alias: str, before: NodeRow) -> SyncStatus:
     withheld = _decoded(parts, "withheld", tuple[str, ...])
     sync_status = replace(_decoded(parts, "standing", SyncStatus), withheld=withheld)
     if _decoded(parts, "incarnation", int) != before.incarnation:
-        # An earlier release has run in between.
+        # Since the status was saved, the node has run an earlier release that doesn't update it.
         return replace(sync_status, contact=before.incarnation, inherited=None)
     return sync_status
 
 
 def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
-    """Return the content of those parts that exist; None for one that fails its checksum."""
+    """Map each of these rows that exists to its content, or to None if its checksum is wrong."""
     connection = connections[alias]
     # Cast, because SQLite stores any type in any column. Use raw SQL, because a models module may
     # read a key at import, and the ORM cannot cast while the models load.

@@ -1,9 +1,10 @@
-"""Stores what stays of dropped tombstones: see `gossip.core.replica.tombstone_hashes`.
+"""Saves the hashes that replace discarded tombstones. See `gossip.core.replica.tombstone_hashes`.
 
-A row is a block of records with a checksum, so that a start reads a million in a thousand rows.
-Signed tombstones stay whole, as lines of JSON in blocks of their own. A block that fails its
-checksum is left out as a whole, since a wrong version would delete a key. The node logs
-`hashes_damaged` when that happens.
+Each row holds a block of hashes and a checksum, so a million hashes need only a thousand rows.
+Signed tombstones are saved in full instead, as JSON lines in separate blocks.
+
+If a block's checksum is wrong, the node skips the whole block and logs `hashes_damaged`, because a
+corrupted version number could delete a live key.
 """
 
 from collections.abc import Collection
@@ -27,15 +28,15 @@ log = get_logger()
 
 _LIMITS: Final = Limits()
 _RECORDS: Final = 1_000
-"""Records that fill a block. The last block grows until then, so that few blocks are small."""
+"""The number of hashes in a full block. New hashes are added to the last block until it is full."""
 BLOCKS: Final = _LIMITS.tombstone_hashes // _RECORDS + 1
-"""Blocks of each kind that are kept: the full ones, and the last."""
+"""The number of blocks to keep, including a partial one, for hashes and for signed tombstones."""
 _AT_ONCE: Final = 50
-"""Blocks in one query."""
+"""The maximum number of blocks to fetch in one query."""
 
 
 def append_hashes(alias: str, tombstones: Collection[Entry]) -> None:
-    """Store what stays of these tombstones, within a transaction of the caller."""
+    """Save the hashes of these tombstones, or signed ones in full. Call this in a transaction."""
     for signed in False, True:
         items = [_item(it) for it in tombstones if (it.signature is not None) == signed]
         if items:
@@ -63,8 +64,8 @@ def _append(rows: QuerySet[HashBlockRow], signed: bool, items: list[bytes]) -> N
 
 
 def _blocks(rows: QuerySet[HashBlockRow], most: int) -> list[tuple[int, bool, bytes | None]]:
-    """Return the id, the kind and the content of the first rows; None for damaged content."""
-    # SQLite stores any type in any column.
+    """Return the ID, `signed` flag and content (None if damaged) of the first `most` rows."""
+    # Cast the content, because SQLite allows a value of any type in any column.
     columns = rows.values_list("id", "signed", Cast("content", BinaryField()), "checksum")
     return [
         (number, signed, bytes(content) if _is_intact(signed, content, checksum) else None)
@@ -73,12 +74,12 @@ def _blocks(rows: QuerySet[HashBlockRow], most: int) -> list[tuple[int, bool, by
 
 
 def _is_intact(signed: object, content: bytes | None, checksum: object) -> bool:
-    # The checksum begins with the kind, or JSON could be read as records.
+    # The checksum covers the `signed` flag, so a damaged flag can't make us read JSON as hashes.
     return content is not None and crc32(content, bool(signed)) == checksum
 
 
 def hashes_after(alias: str, last: int) -> tuple[Restored, int] | None:
-    """Return the next blocks after this id, and the id of their last; None at the end."""
+    """Return the content and the last ID of the next blocks after ID `last`, or None if done."""
     rows = HashBlockRow.objects.using(alias).filter(id__gt=last).order_by("id")
     if not (blocks := _blocks(rows, _AT_ONCE)):
         return None

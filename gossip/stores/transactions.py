@@ -1,8 +1,10 @@
-"""The journal's connection to the database, and the transactions on it.
+"""Runs the journal's transactions, and manages its database connection.
 
-If the connection to a server breaks during a commit, or SQLite cannot flush one, nobody knows
-whether the commit succeeded: it is *in doubt* until the caller has repeated it. Any transaction
-that finds its connection broken, perhaps since long ago, is retried at once, on a new connection.
+If the connection to the server breaks during a commit, or SQLite fails to flush a commit, the
+outcome is unknown. The commit is then *in doubt* until the caller has repeated it successfully.
+
+If an existing connection turns out to be broken, the transaction is retried immediately on a new
+connection.
 """
 
 import sqlite3
@@ -36,20 +38,23 @@ from gossip.stores.tombstone_hashes import append_hashes
 
 
 class Transactions:
-    """Writes for one epoch. Call all methods from one thread: Django gives each its connection."""
+    """Writes to the database for as long as the given epoch is current.
+
+    Call all methods from the same thread, because Django's connections are per thread.
+    """
 
     def __init__(self, alias: str, epoch: int, node_id: str | None = None) -> None:
-        """`node_id`: our id, to tell a takeover by another node from one by our own standby."""
+        """`node_id` distinguishes a takeover by another node from one by our own standby."""
         self.in_doubt = False
-        """Whether a commit that failed may have succeeded. The next that succeeds ends this."""
+        """Whether a failed commit may actually have succeeded. The next success resets this."""
         self.file = path_of(alias)
         self._rescue = f"{self.file}.lost-{time.time_ns() // 1_000_000}"
-        """Where a lost file is saved. Each start has its own name, so it overwrites no other."""
+        """The path for a rescue copy if the SQLite file is lost. Each start uses a new name."""
         self._alias = alias
         self._epoch = epoch
         self._node_id = node_id
         self._committing: Any = None
-        """The driver's connection, once only the commit is left to do."""
+        """The driver's connection, set when all statements have run and only the commit remains."""
 
     def commit(self, written: Sequence[Entry], learned: BacklogBatch) -> None:
         """Store local writes and a part of the backlog, all or none.
@@ -74,7 +79,7 @@ class Transactions:
             stale = self._lost(before)
             if self._committing is not None:
                 self.in_doubt |= self._lost(self._committing) or sqlite.may_have_committed(error)
-            # The next try gets a new connection: this one may be broken.
+            # Close the connection, which may be broken, so that the next attempt opens a new one.
             connection.close()
             if not stale:
                 raise
@@ -82,7 +87,7 @@ class Transactions:
         self.in_doubt = False
 
     def checkpoint_early(self) -> None:
-        """Move what is committed into SQLite's database. Call it while no writer waits."""
+        """Run a SQLite checkpoint if enough rows have changed. Call it when no write is queued."""
         driver: Any = connections[self._alias].connection
         if isinstance(driver, sqlite.Connection):
             driver.checkpoint_early()
@@ -98,7 +103,8 @@ class Transactions:
 
         SQLite would otherwise leave the log behind, and apply it to the next file at this path.
         """
-        # The journal calls this on every retry, but the connection is open only until it succeeds.
+        # The journal calls this on every retry. After the first success, the connection is closed
+        # and there is nothing to do.
         if (driver := connections[self._alias].connection) is not None:
             with suppress(OSError, sqlite3.Error):
                 # The log may have the only copy of acknowledged writes.
@@ -121,7 +127,8 @@ class Transactions:
             connection.ensure_connection()
             driver: Any = connection.connection
             if connection.vendor == "sqlite":
-                # To undo a statement of many rows, SQLite would keep its pages in a temporary file.
+                # Keep SQLite's undo data for multi-row statements in memory. By default it goes to
+                # a temporary file, which needs disk space outside the data directory.
                 with connection.cursor() as cursor:
                     cursor.execute("PRAGMA temp_store = MEMORY")
             if isinstance(driver, sqlite.Connection):
@@ -136,7 +143,8 @@ class Transactions:
         kept = [peer for peer in learned.peers.values() if peer is not None]
         forgotten = [node_id for node_id, peer in learned.peers.items() if peer is None]
         with transaction.atomic(using=self._alias, durable=True):
-            # First, to lock the node's row: we wait for a takeover, and later ones wait for us.
+            # Lock the node's row before anything else. This waits for a takeover that is in
+            # progress, and makes later takeovers wait for this transaction.
             if not lock_epoch(self._alias, self._epoch):
                 owner = stored_node_id(self._alias)
                 if self._node_id and owner and owner != self._node_id:
@@ -147,7 +155,8 @@ class Transactions:
                 delete_tombstones(self._alias, learned.dropped.values())
                 append_hashes(self._alias, learned.dropped.values())
                 note_dropped(self._alias, learned.dropped)
-            # After the removals, or a dropped tombstone would beat an older entry of an import.
+            # Save local writes after removing tombstones. Otherwise, a discarded tombstone would
+            # win over an imported entry with an older version.
             self._upsert(written)
             if kept:
                 upsert_peers(self._alias, kept)

@@ -1,4 +1,4 @@
-"""One node that is killed at random instants, during its start and during writes."""
+"""Kills a real node at random times, during startup and writes, and checks for lost data."""
 
 import sqlite3
 import threading
@@ -15,11 +15,11 @@ from tests.support.serving import SERVERS
 KILLS = 3
 """The number of kills in one trial."""
 STARTING = 0.25
-"""The share of kills during a start."""
+"""The fraction of kills that happen during startup."""
 START = 0.6
-"""Such a kill comes within so many seconds, which is the duration of a start."""
+"""A kill during startup happens within this many seconds, which is about how long startup takes."""
 SERVE = 0.5
-"""The other kills come within so many seconds of writes."""
+"""A kill during writes happens within this many seconds after the writes begin."""
 WRITERS = 4
 KEYS = 40
 DELETES = 0.15
@@ -27,7 +27,7 @@ SIZES = (10, 100, 1_000, 20_000)
 
 
 class Trial:
-    """A trial with a node in this directory.
+    """Repeatedly starts and kills one node, whose data is in the given directory.
 
     The seed determines the server, the kills and the writes, but not the timing of real processes.
     """
@@ -38,7 +38,7 @@ class Trial:
         self._rng = Random(f"crash {seed}")
         self._ledger = Ledger()
         self.node = NodeProcess(port, directory / "node", launch=SERVERS[seed % len(SERVERS)])
-        # Some kills come while it creates its tables.
+        # Let the node create its own tables, so that some kills interrupt the migrations.
         self.node.migrates = True
 
     @property

@@ -16,11 +16,14 @@ from tests.support.traffic import Traffic
 from tests.support.waiting import eventually
 
 PATIENCE = 300.0
-"""Seconds for a node to fetch the state, on a busy machine."""
+"""Seconds to allow for a new node's initial sync, even on a busy machine."""
 
 
 class Readers:
-    """Reads keys that exist, and tries to create them, at the node that started last."""
+    """Keeps reading existing keys from the newest node, and trying to create them again.
+
+    It counts the response statuses, which show whether the node ever treats such a key as missing.
+    """
 
     def __init__(self, node: NodeProcess, keys: list[str], rng: random.Random) -> None:
         self.node = node
@@ -51,7 +54,10 @@ class Readers:
 
 
 class Replacement:
-    """One run. The first node has no bootstrap peer, and each other names a living one."""
+    """Starts a cluster, and replaces each node with an empty one during reads and writes.
+
+    The first node has no bootstrap peer. Every other node joins through a running node.
+    """
 
     def __init__(self, directory: Path, seed: int, *, size: int, keys: int) -> None:
         self._rng = random.Random(seed)
@@ -61,7 +67,7 @@ class Replacement:
         self.written = 0
         self.reads = 0
         self.longest = 0.0
-        """Seconds from the start of a node until it was ready."""
+        """The longest time that a node took to become ready, in seconds."""
 
     def run(self) -> list[str]:
         """Replace all nodes; return what went wrong."""

@@ -28,13 +28,13 @@ def alias(file: Path, django_db_blocker: DjangoDbBlocker) -> Iterator[str]:
 
 @pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.full)])
 def either(request: pytest.FixtureRequest) -> str:
-    """As `alias`, once on SQLite and once on PostgreSQL."""
+    """The alias of an empty database with tables. Tests run on both SQLite and PostgreSQL."""
     alias: str = request.getfixturevalue("alias" if request.param == "sqlite" else "on_postgres")
     return alias
 
 
 @pytest.fixture
 def on_postgres(postgres_url: str, django_db_blocker: DjangoDbBlocker) -> Iterator[str]:
-    """As `alias`, on a PostgreSQL server."""
+    """The alias of an empty PostgreSQL database with tables."""
     with django_db_blocker.unblock(), emptied(postgres_url) as alias:
         yield alias

@@ -75,7 +75,8 @@ class _Reach:
 
         def stepped(*args: Any, **options: Any) -> Any:
             inner = atomic(*args, **options)
-            # Only the journal's own transaction is durable; Django's are nested in it.
+            # Wrap only the journal's outer transaction, which has `durable=True`, and not Django's
+            # nested ones.
             return Stepped(inner) if options.get("durable") else inner
 
         transaction.atomic = stepped
@@ -97,7 +98,7 @@ async def _write(make: Callable[..., Any], reach: _Reach) -> None:
     journal = make(committed, lambda _requests, _detail: os._exit(1))
     for number in range(1, WRITES + 1):
         answered.clear()
-        # The journal's lock keeps all of this in one transaction.
+        # Hold the journal's lock, so that all these changes go into one transaction.
         with journal._changed:
             journal.store_entry(Entry(f"learned-{number}", number, b"1"))
             journal.store_entry(Entry(f"gone-{number}", number, None))

@@ -35,8 +35,9 @@ ALIAS = "node"
 def database_at(file: Path, *, timeout: float = 0.05, tables: bool = True) -> Iterator[str]:
     """Point `ALIAS` at this file. Yields the alias.
 
-    With `tables`, a new file has them at once, as a copy: each migration would take much longer.
-    Waits `timeout` seconds for a lock, so that a test of a locked database need not wait long.
+    If `tables` is true, a missing file is copied from a migrated template, which is much faster
+    than running the migrations. `timeout` is the lock timeout in seconds. It is short by default,
+    so that tests of a locked database are fast.
     """
     if tables and not file.exists():
         file.write_bytes(migrated())
@@ -71,7 +72,7 @@ def database_on(url: str, *, timeout: str = "50ms") -> Iterator[str]:
 
 @contextmanager
 def emptied(url: str, *, timeout: str = "50ms") -> Iterator[str]:
-    """As `database_on`, with empty tables."""
+    """Point `ALIAS` at this PostgreSQL database, and empty the node's tables. Yields the alias."""
     with database_on(url, timeout=timeout) as alias:
         tables = DamagedRow, EntryRow, HashBlockRow, PeerRow, HistoryRow, NodeRow, StandingRow
         for model in tables:
@@ -108,7 +109,7 @@ def locked(file: Path) -> Iterator[sqlite3.Connection]:
 
 @contextmanager
 def locked_on(url: str) -> Iterator[psycopg.Connection]:
-    """As `locked`, on a server."""
+    """Lock the node's table on PostgreSQL from another connection, and yield that connection."""
     with psycopg.connect(url) as other:
         other.execute("LOCK TABLE gossip_node IN ACCESS EXCLUSIVE MODE")
         yield other
@@ -116,9 +117,10 @@ def locked_on(url: str) -> Iterator[psycopg.Connection]:
 
 
 def paused_transactions(monkeypatch: pytest.MonkeyPatch) -> tuple[threading.Event, threading.Event]:
-    """Let every transaction of a journal pause before it stores entries.
+    """Make every journal transaction pause before it saves entries.
 
-    The journal sets the first event when it is there, and goes on once the test sets the second.
+    Returns two events. The journal sets the first when it pauses, and resumes when the test sets
+    the second.
     """
     within, go_on = threading.Event(), threading.Event()
 
@@ -132,7 +134,7 @@ def paused_transactions(monkeypatch: pytest.MonkeyPatch) -> tuple[threading.Even
 
 
 def node_row(alias: str) -> NodeRow:
-    """Return the stored row of the node. Closes the connection, because any thread may ask."""
+    """Return the node's row, and close the connection so that any thread can call this safely."""
     try:
         return NodeRow.objects.using(alias).get()
     finally:
@@ -142,5 +144,5 @@ def node_row(alias: str) -> NodeRow:
 async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
     """Wait for a condition; fails after `seconds`."""
     async with asyncio.timeout(seconds):
-        while not condition():  # threads set no events of a loop
+        while not condition():  # Poll, because other threads can't set an asyncio event.
             await asyncio.sleep(0.002)

@@ -8,7 +8,7 @@ from gossip.formats.reading import Reader
 from gossip.stores.archive import ImportProgress, merge
 
 LINE = Limits().value + 8_192
-"""Bytes of the longest line of an export: a value and the fields around it."""
+"""The maximum size of an export line in bytes: the largest value, plus the other fields."""
 
 
 def read(

@@ -1,7 +1,10 @@
-"""A program that migrates many databases, each in a fork that is killed at another moment.
+"""A program that migrates several databases, each in a child process that it kills at a set point.
 
-Its arguments are the way to migrate, and the databases as `NAME:MOMENT`. A moment is a migration
-that is about to be recorded, `permissions` for the step after the last, or `never`.
+The arguments are a key of `WAYS`, followed by the databases as `NAME:MOMENT`. `MOMENT` is one of:
+
+- the name of a migration, to kill the process just before Django records that migration;
+- `permissions`, to kill it while it creates permissions after the last migration;
+- `never`, to let it finish.
 """
 
 import os
@@ -19,7 +22,7 @@ from gossip.stores.migrating import prepare_database
 WAYS = {
     "start": prepare_database,
     "command": lambda: run(["manage.py", "migrate", "-v", "0", "--skip-checks"]),
-    # What earlier releases ran, and a host project runs.
+    # Django's own `migrate` command, as used by host projects and by earlier releases.
     "django": lambda: call_command("migrate", verbosity=0),
     "first_release": lambda: call_command("migrate", "gossip", "0001", verbosity=0),
 }

@@ -42,7 +42,7 @@ def stored(alias: str) -> list[Entry]:
 
 @pytest.fixture
 def archive(tmp_path: Path, django_db_blocker: DjangoDbBlocker) -> list[bytes]:
-    """The lines of `ENTRIES`, from a database of their own."""
+    """The lines of an export of `ENTRIES`, created from a separate database."""
     with django_db_blocker.unblock(), database_at(tmp_path / "exported.sqlite3") as alias:
         upsert_entries(alias, ENTRIES)
         lines = exported(alias)
@@ -51,15 +51,13 @@ def archive(tmp_path: Path, django_db_blocker: DjangoDbBlocker) -> list[bytes]:
 
 
 @pytest.fixture
-def other(archive: list[bytes], alias: str) -> str:  # one database after the other
-    """A database where `a` is newer and `c` older."""
+def other(archive: list[bytes], alias: str) -> str:  # `archive` must release the alias first.
+    """A database with a newer version of key `a` than the export, and an older version of `c`."""
     upsert_entries(alias, [Entry("a", 6, b"6"), Entry("c", 6, b"6"), Entry("d", 1, b"1")])
     return alias
 
 
-def test_an_import_merges_entries_and_keeps_the_later_versions(
-    other: str, archive: list[bytes]
-) -> None:
+def test_import_merges_entries_and_keeps_newer_versions(other: str, archive: list[bytes]) -> None:
     taken = imported(other, archive)
     assert (taken.entries, taken.newer) == (3, 2)
     held = stored(other)
@@ -70,7 +68,7 @@ def test_an_import_merges_entries_and_keeps_the_later_versions(
     assert stored(other) == held
 
 
-def test_an_export_has_a_header_a_json_line_per_entry_and_a_count(archive: list[bytes]) -> None:
+def test_export_has_header_one_json_line_per_entry_and_count(archive: list[bytes]) -> None:
     first, a, b, _, last = map(json.loads, archive)
     assert first == {"format": "gossipnode-state", "release": 1}
     assert last == {"entries": 3}
@@ -119,7 +117,7 @@ def test_many_entries_are_exported_in_batches(alias: str) -> None:
         ),
     ],
 )
-def test_a_damaged_archive_is_refused_as_a_whole(
+def test_damaged_export_file_is_rejected_without_importing_anything(
     other: str, archive: list[bytes], change: object, expected: str
 ) -> None:
     before = stored(other)
@@ -129,7 +127,7 @@ def test_a_damaged_archive_is_refused_as_a_whole(
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_an_archive_saved_again_in_another_encoding_can_be_imported(
+def test_export_file_converted_to_another_encoding_can_be_imported(
     archive: list[bytes], alias: str, encoding: str
 ) -> None:
     text = b"\r\n\r\n".join(line.strip() for line in archive).decode()
@@ -161,7 +159,7 @@ def test_exporting_a_missing_database_fails_and_does_not_create_it(
     assert not file.exists()
 
 
-def test_only_a_complete_import_takes_the_epoch_from_a_running_node(alias: str) -> None:
+def test_import_increments_epoch_only_if_it_succeeds(alias: str) -> None:
     epoch = begin_epoch("me", 1, alias=alias).epoch
     lines = exported(alias)
     with pytest.raises(ArchiveFault):

@@ -8,7 +8,7 @@ def entry(key: str, version: int = 1) -> Entry:
     return Entry(key, version, b"0")
 
 
-def test_the_last_entry_queued_for_a_key_replaces_even_a_greater_version() -> None:
+def test_last_queued_entry_for_key_wins_even_with_lower_version() -> None:
     backlog = Backlog()
     for version in (2, 3, 1):
         backlog.add_entry(entry("k", version))
@@ -23,7 +23,7 @@ def test_the_last_change_queued_for_a_member_replaces_earlier_ones() -> None:
     assert backlog.take(10).peers == {"a": None}
 
 
-def test_a_batch_takes_members_first_and_then_the_oldest_entries() -> None:
+def test_batch_contains_members_first_and_then_oldest_entries() -> None:
     backlog = Backlog()
     for key in ("x", "y", "z"):
         backlog.add_entry(entry(key))
@@ -33,7 +33,7 @@ def test_a_batch_takes_members_first_and_then_the_oldest_entries() -> None:
     assert len(backlog) == 1
 
 
-def test_a_batch_put_back_does_not_overwrite_later_changes() -> None:
+def test_requeued_batch_does_not_overwrite_later_changes() -> None:
     backlog = Backlog()
     backlog.add_entry(entry("newer", 1))
     backlog.add_entry(entry("other", 5))
@@ -46,7 +46,7 @@ def test_a_batch_put_back_does_not_overwrite_later_changes() -> None:
     assert len(backlog) == 0
 
 
-def test_a_tombstone_is_removed_after_entries_that_were_queued_before() -> None:
+def test_tombstone_removal_waits_for_earlier_queued_entries() -> None:
     backlog = Backlog()
     for key in ("x", "y"):
         backlog.add_entry(entry(key))
@@ -57,7 +57,7 @@ def test_a_tombstone_is_removed_after_entries_that_were_queued_before() -> None:
     assert (list(second.entries), list(second.dropped)) == (["y"], ["x"])
 
 
-def test_a_tombstone_stays_if_an_entry_that_it_beats_is_queued_after_its_removal() -> None:
+def test_queuing_older_entry_cancels_pending_tombstone_removal() -> None:
     backlog = Backlog()
     for key, version in ("older", 4), ("newer", 6):
         backlog.forget_entry(Entry(key, 5, None))
@@ -65,7 +65,7 @@ def test_a_tombstone_stays_if_an_entry_that_it_beats_is_queued_after_its_removal
     assert list(backlog.take(9).dropped) == ["newer"]
 
 
-def test_putting_back_a_tombstone_removal_keeps_the_later_one() -> None:
+def test_requeued_tombstone_removal_does_not_overwrite_later_removal() -> None:
     backlog = Backlog()
     backlog.forget_entry(Entry("x", 1, None))
     taken = backlog.take(9)
@@ -74,7 +74,7 @@ def test_putting_back_a_tombstone_removal_keeps_the_later_one() -> None:
     assert backlog.take(9).dropped == {"x": Entry("x", 5, None)}
 
 
-def test_putting_back_a_member_keeps_its_later_change() -> None:
+def test_requeued_member_does_not_overwrite_later_change() -> None:
     backlog = Backlog()
     backlog.add_peer("a", PeerRecord(node_id="a"))
     taken = backlog.take(10)
@@ -83,7 +83,7 @@ def test_putting_back_a_member_keeps_its_later_change() -> None:
     assert backlog.take(10).peers == {"a": None}
 
 
-def test_a_standing_waits_for_earlier_entries_but_not_for_later_ones() -> None:
+def test_sync_status_waits_for_earlier_entries_but_not_later_ones() -> None:
     backlog, queued = Backlog(), QueuedSyncStatus(NEW, print)
     for key in "abc":
         backlog.add_entry(entry(key))
@@ -93,7 +93,7 @@ def test_a_standing_waits_for_earlier_entries_but_not_for_later_ones() -> None:
     assert [backlog.take(2).sync_status for _ in range(3)] == [None, queued, None]
 
 
-def test_a_standing_stays_behind_entries_that_were_put_back() -> None:
+def test_sync_status_waits_for_requeued_entries() -> None:
     backlog, later = Backlog(), QueuedSyncStatus(SyncStatus(), print)
     for key in "ab":
         backlog.add_entry(entry(key))

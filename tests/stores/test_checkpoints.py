@@ -12,7 +12,7 @@ from gossip.stores.sqlite import EARLIER
 from tests.stores.test_journal import running
 
 SIZE = 1_000 * 4_096
-"""Bytes of the log at which a checkpoint is due."""
+"""The size of the write-ahead log, in bytes, at which the journal runs a checkpoint."""
 
 
 def large(key: str, version: int) -> Entry:
@@ -20,7 +20,7 @@ def large(key: str, version: int) -> Entry:
     return Entry(key, version, b'"%b"' % (b"x" * (SIZE // 4)))
 
 
-async def test_the_journals_checkpoints_keep_the_log_small(alias: str, file: Path) -> None:
+async def test_journal_checkpoints_limit_write_ahead_log_size(alias: str, file: Path) -> None:
     async with running(alias) as (journal, answers):
         for number in range(20):
             journal.commit(RequestId(number), large("k", 1 + number))
@@ -28,7 +28,7 @@ async def test_the_journals_checkpoints_keep_the_log_small(alias: str, file: Pat
         assert file.with_name(f"{file.name}-wal").stat().st_size < 2 * SIZE
 
 
-async def test_a_checkpoint_comes_early_while_nobody_waits(alias: str, file: Path) -> None:
+async def test_journal_checkpoints_early_when_no_write_is_waiting(alias: str, file: Path) -> None:
     async with running(alias) as (journal, answers):
         for number in range(EARLIER):
             journal.commit(RequestId(number), Entry(f"small/{number}", 1, b"1"))
@@ -36,7 +36,7 @@ async def test_a_checkpoint_comes_early_while_nobody_waits(alias: str, file: Pat
         assert b"small/0" in await asyncio.to_thread(file.read_bytes)
 
 
-async def test_other_writers_leave_checkpoints_to_the_journal(alias: str, file: Path) -> None:
+async def test_only_journal_connection_runs_checkpoints(alias: str, file: Path) -> None:
     async with running(alias) as (journal, answers):
         journal.commit(RequestId(1), Entry("k", 1, b"1"))
         await answers.wait(1)
@@ -48,14 +48,16 @@ async def test_other_writers_leave_checkpoints_to_the_journal(alias: str, file: 
         assert len(await asyncio.to_thread(file.read_bytes)) > SIZE
 
 
-def test_without_a_node_closing_the_last_connection_empties_the_log(alias: str, file: Path) -> None:
+def test_closing_last_connection_empties_write_ahead_log_without_node(
+    alias: str, file: Path
+) -> None:
     write(alias)
     assert file.stat().st_size > SIZE
     assert not file.with_name(f"{file.name}-wal").exists()
 
 
 def write(alias: str) -> None:
-    """Write more than `SIZE` bytes beside the journal, as the admin or a command does."""
+    """Write more than `SIZE` bytes without using the journal, as the admin or a command would."""
     try:
         for number in range(6):
             with transaction.atomic(using=alias):

@@ -1,4 +1,4 @@
-"""A crash around a commit loses no acknowledged write and splits no transaction (E7)."""
+"""A crash just before or after a commit loses no acknowledged write, and is atomic."""
 
 import os
 import signal
@@ -35,7 +35,7 @@ def crash(step: str, data_dir: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_a_crash_around_a_commit_leaves_whole_transactions(
+def test_crash_before_or_after_commit_leaves_no_partial_transaction(
     step: str, tmp_path: Path, django_db_blocker: DjangoDbBlocker
 ) -> None:
     acknowledged = crash(step, tmp_path)

@@ -1,4 +1,4 @@
-"""Damaged rows are never returned; a start moves them aside and names their keys."""
+"""Damaged rows are never returned. Startup quarantines them and reports their keys."""
 
 import asyncio
 import sqlite3
@@ -74,13 +74,13 @@ values = st.recursive(
 
 
 def start(alias: str, batch: int = 2) -> tuple[list[Entry], tuple[str, ...]]:
-    """Return the entries and the damaged keys that a start finds."""
+    """Load the database as a starting node does, and return the entries and the damaged keys."""
     found = [entry for step in restore_entries(batch, alias=alias) for entry in step]
     return sorted(found, key=lambda entry: entry.key), load_damaged(alias=alias)
 
 
 def damage(alias: str, change: str = "version = 1099511627781") -> None:
-    """Fill a complete store with `A`, `K` and `Z`, and change the row of `K`."""
+    """Save `A`, `K` and `Z` in a fully synced database, and then corrupt the row of `K`."""
     begin_epoch("me", 1, alias=alias)
     write_sync_status(alias, SyncStatus())
     upsert_entries(alias, [A, K, Z])
@@ -88,12 +88,12 @@ def damage(alias: str, change: str = "version = 1099511627781") -> None:
 
 
 @given(values)
-def test_no_sound_value_counts_as_damaged(value: object) -> None:
+def test_intact_values_are_never_reported_as_damaged(value: object) -> None:
     entry = Entry("k", 1, normalise(encode(value), Limits()))
     assert entry_from_row((*entry_to_row(entry), None)).value == entry.value
 
 
-def test_rows_with_old_spellings_and_unusual_texts_are_sound(either: str) -> None:
+def test_rows_with_old_number_formats_or_unusual_strings_are_not_damaged(either: str) -> None:
     spelled = [b"9007199254740992.0", b"[1e18,1e-7,1e21]", '{"\uffff":1,"😀":"\\u0000"}'.encode()]
     entries = [Entry(f"\x00\x01{n}", 1, text, origin="\x01\x00") for n, text in enumerate(spelled)]
     entries.append(Entry("gone", 1, None, 5, signature="c2ln"))
@@ -119,19 +119,19 @@ def _is_moved_aside(alias: str) -> None:
 
 
 @pytest.mark.parametrize("change", ANYWHERE)
-def test_a_damaged_row_stops_an_export_and_a_start_moves_it_aside(either: str, change: str) -> None:
+def test_damaged_row_fails_export_and_is_quarantined_at_startup(either: str, change: str) -> None:
     damage(either, change)
     _is_moved_aside(either)
 
 
 @pytest.mark.parametrize("change", ON_SQLITE)
-def test_wrong_types_and_invalid_texts_are_damage_like_any_other(alias: str, change: str) -> None:
+def test_sqlite_row_with_wrong_type_or_invalid_utf8_is_quarantined(alias: str, change: str) -> None:
     damage(alias, change)
     _is_moved_aside(alias)
 
 
 @pytest.mark.full
-def test_an_invalid_text_on_a_server_is_damage_like_any_other(on_postgres: str) -> None:
+def test_postgres_row_with_invalid_utf8_is_quarantined(on_postgres: str) -> None:
     execute(on_postgres, "CREATE CAST (bytea AS text) WITHOUT FUNCTION")
     try:
         damage(on_postgres, "value = '\\x22ff22'::bytea::text")
@@ -140,7 +140,7 @@ def test_an_invalid_text_on_a_server_is_damage_like_any_other(on_postgres: str) 
     _is_moved_aside(on_postgres)
 
 
-def test_a_row_that_was_moved_aside_keeps_all_its_columns(alias: str) -> None:
+def test_quarantined_row_keeps_all_columns(alias: str) -> None:
     damage(alias, "value = CAST(x'22ff22' AS TEXT)")
     start(alias)
     key, version, value, *rest = literal_eval(DamagedRow.objects.using(alias).get().content)
@@ -148,13 +148,13 @@ def test_a_row_that_was_moved_aside_keeps_all_its_columns(alias: str) -> None:
     assert rest == [*entry_to_row(K)[3:], None]
 
 
-def test_a_start_goes_on_behind_a_whole_batch_of_damaged_rows(either: str) -> None:
+def test_loading_continues_after_whole_batch_of_damaged_rows(either: str) -> None:
     upsert_entries(either, [A, K, Z])
     execute(either, "UPDATE gossip_entry SET version = 6 WHERE key < 'z'")
     assert start(either, batch=1) == ([Z], ("a", "k"))
 
 
-def test_a_key_that_nobody_can_read_is_not_reported(alias: str) -> None:
+def test_row_with_unrecoverable_key_is_quarantined_but_key_is_not_listed(alias: str) -> None:
     damage(alias, "key = CAST(x'ffff' AS TEXT)")
     assert start(alias) == ([A, Z], ())
     assert DamagedRow.objects.using(alias).count() == 1
@@ -163,7 +163,7 @@ def test_a_key_that_nobody_can_read_is_not_reported(alias: str) -> None:
 @pytest.mark.parametrize("copy", ["table", "index"])
 @pytest.mark.parametrize("flipped", [b"key-0301", b"Key-0300", b"{ey-0300", b"\xebey-0300"])
 @pytest.mark.full
-def test_a_bit_that_flips_in_one_copy_of_a_key_costs_no_other_key(
+def test_bit_flip_in_table_or_index_copy_of_key_loses_no_other_key(
     alias: str, file: Path, copy: str, flipped: bytes
 ) -> None:
     entries = [Entry(f"key-{number:04}", 1, b"0") for number in range(1_200)]
@@ -172,7 +172,7 @@ def test_a_bit_that_flips_in_one_copy_of_a_key_costs_no_other_key(
     execute(alias, "VACUUM")
     content = bytearray(file.read_bytes())
     first, last = content.index(b"key-0300"), content.rindex(b"key-0300")
-    # The type of a page is its first byte; 13 is the leaf of a table.
+    # The first byte of a SQLite page is its type, and 13 means a leaf page of a table.
     [at] = [at for at in (first, last) if (content[at // 4096 * 4096] == 13) == (copy == "table")]
     content[at : at + 8] = flipped
     file.write_bytes(content)
@@ -182,18 +182,18 @@ def test_a_bit_that_flips_in_one_copy_of_a_key_costs_no_other_key(
         assert database.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
 
 
-def test_rows_that_vanished_from_the_file_stop_the_start(alias: str, file: Path) -> None:
+def test_rows_missing_from_sqlite_file_fail_startup(alias: str, file: Path) -> None:
     upsert_entries(alias, [A, K, Z])
     execute(alias, "VACUUM")
     content = bytearray(file.read_bytes())
-    # The fifth byte of a page counts its rows.
+    # Corrupt the page's row count, whose low byte is the fifth byte of the page.
     content[content.index(b'{"b":1,"a":2}') // 4096 * 4096 + 4] ^= 1
     file.write_bytes(content)
     with pytest.raises(ConfigurationError, match="malformed"):
         start(alias)
 
 
-async def test_a_repaired_key_stays_repaired_when_its_tombstone_is_dropped(either: str) -> None:
+async def test_repaired_key_stays_repaired_after_tombstone_is_discarded(either: str) -> None:
     await asyncio.to_thread(damage, either)
     await asyncio.to_thread(start, either)
     async with running(either) as (journal, _):
@@ -202,7 +202,7 @@ async def test_a_repaired_key_stays_repaired_when_its_tombstone_is_dropped(eithe
     assert await asyncio.to_thread(start, either) == ([A, Z], ())
 
 
-async def test_a_version_that_flips_upward_swallows_no_acknowledged_write(either: str) -> None:
+async def test_write_replaces_damaged_row_with_inflated_version(either: str) -> None:
     def flip() -> None:
         upsert_entries(either, [K])
         execute(either, "UPDATE gossip_entry SET version = 1099511627781")
@@ -229,9 +229,7 @@ async def listed(stored: StoredEntries, prefix: str = "", after: str = "") -> li
 
 
 @pytest.mark.parametrize("moved", [False, True])
-async def test_a_reader_without_a_worker_neither_shows_nor_denies_a_damaged_key(
-    either: str, moved: bool
-) -> None:
+async def test_database_read_of_damaged_key_raises_unavailable(either: str, moved: bool) -> None:
     await asyncio.to_thread(damage, either)
     if moved:
         await asyncio.to_thread(start, either)
@@ -243,7 +241,7 @@ async def test_a_reader_without_a_worker_neither_shows_nor_denies_a_damaged_key(
         assert (await listed(stored, "a"), await listed(stored, after="k")) == ([A], [Z])
 
 
-async def test_a_reader_without_a_worker_denies_no_key_while_the_store_is_not_complete(
+async def test_database_read_of_missing_key_raises_unavailable_during_initial_sync(
     either: str,
 ) -> None:
     def fill() -> None:
@@ -259,14 +257,14 @@ async def test_a_reader_without_a_worker_denies_no_key_while_the_store_is_not_co
 
 
 @pytest.mark.full
-def test_no_flipped_bit_in_a_page_yields_a_wrong_entry_or_an_unexplained_error(
+def test_bit_flips_in_sqlite_page_never_cause_wrong_entry_or_unhandled_error(
     alias: str, file: Path
 ) -> None:
     upsert_entries(alias, [A, K, Z])
     execute(alias, "VACUUM")
     sound = file.read_bytes()
     page = sound.index(b'{"b":1,"a":2}') // 4096 * 4096
-    # The header of the page, and the last of its rows.
+    # Flip bits in the page's header, and in the row data at the end of the page.
     for at in (*range(page, page + 14), *range(page + 4096 - 80, page + 4096)):
         file.write_bytes(sound[:at] + bytes([sound[at] ^ 1 << at % 8]) + sound[at + 1 :])
         with suppress(ConfigurationError):

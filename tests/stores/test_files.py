@@ -11,7 +11,7 @@ F_FULLFSYNC = 51
 
 
 @pytest.mark.parametrize(("supported", "calls"), [(True, ["full"]), (False, ["full", "plain"])])
-def test_on_macos_a_flush_empties_the_cache_of_the_drive_where_the_file_system_can(
+def test_sync_uses_macos_fullfsync_and_falls_back_to_fsync(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, supported: bool, calls: list[str]
 ) -> None:
     made = []

@@ -23,11 +23,11 @@ def state_file(directory: Path, content: object) -> Path:
 
 
 def said(identity: Identity) -> tuple[str, ...]:
-    """What others learn of a node, and where its id comes from."""
+    """Return the identity's public fields and its source, for comparison."""
     return identity.node_id, identity.public_key, identity.key.public, identity.source
 
 
-def test_a_generated_identity_is_kept(tmp_path: Path) -> None:
+def test_generated_identity_is_reused_at_next_start(tmp_path: Path) -> None:
     made = resolve(None, None, tmp_path)
     assert made.source == "own key"
     assert said(resolve(None, None, tmp_path)) == said(made)
@@ -74,14 +74,14 @@ def test_concurrent_first_starts_share_one_identity(tmp_path: Path) -> None:
             assert [path.name for path in directory.iterdir()] == [KEY_FILE]
 
 
-def test_a_given_node_id_is_used_with_the_generated_key(tmp_path: Path) -> None:
+def test_configured_node_id_is_used_with_generated_key(tmp_path: Path) -> None:
     made = resolve(None, None, tmp_path)
     given = resolve("node-7", None, tmp_path)
     assert said(given) == ("node-7", made.public_key, made.key.public, "NODE_ID")
 
 
 @pytest.mark.parametrize("node_id", [None, "0xabc"])
-def test_a_state_file_gives_id_and_public_key_but_the_generated_key_signs(
+def test_state_file_sets_id_and_public_key_but_not_signing_key(
     tmp_path: Path, node_id: str | None
 ) -> None:
     path = state_file(tmp_path, GIVEN)

@@ -1,4 +1,4 @@
-"""What only the journal in a database has: real faults, takeovers and grouped commits."""
+"""`DatabaseJournal` with a real database: failures, takeovers and group commit."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -86,7 +86,7 @@ async def running(alias: str) -> AsyncIterator[tuple[DatabaseJournal, Answers]]:
 @pytest.mark.parametrize(
     ("pragma", "complaint"), [("query_only = ON", "readonly"), ("max_page_count = 1", "full")]
 )
-async def test_a_faulty_store_refuses_writes_and_recovers(
+async def test_writes_fail_on_read_only_or_full_database_and_then_recover(
     alias: str, pragma: str, complaint: str
 ) -> None:
     async with running(alias) as (journal, answers):
@@ -117,7 +117,7 @@ async def test_a_full_disk_refuses_only_the_writes_that_no_longer_fit(alias: str
     assert set(await stored(alias)) == {f"key-{request}" for request in answers.committed}
 
 
-async def test_a_batch_needs_no_room_outside_the_data_directory(
+async def test_large_batch_creates_no_sqlite_temporary_files(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     open_files = set[str]()
@@ -136,13 +136,11 @@ async def test_a_batch_needs_no_room_outside_the_data_directory(
             journal.commit(RequestId(version), *batch)
             await answers.wait(version)
     assert answers.committed == [1, 2]
-    # So SQLite names its temporary files.
+    # SQLite's temporary files have names that start with `etilqs_`.
     assert not [name for name in open_files if name.startswith("etilqs_")]
 
 
-async def test_a_failing_store_and_its_recovery_are_logged_once_each(
-    alias: str, file: Path
-) -> None:
+async def test_database_failure_and_recovery_are_each_logged_once(alias: str, file: Path) -> None:
     with capture_logs() as logs:
         async with running(alias) as (journal, answers):
             with locked(file):
@@ -154,7 +152,7 @@ async def test_a_failing_store_and_its_recovery_are_logged_once_each(
     assert [line["event"] for line in logs] == ["journal_failing", "journal_recovered"]
 
 
-async def test_a_local_write_commits_waiting_learned_entries_too(
+async def test_local_write_also_commits_queued_peer_entries(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "GATHER", 3_600.0)
@@ -165,7 +163,7 @@ async def test_a_local_write_commits_waiting_learned_entries_too(
         assert set(await stored(alias)) == {"learned", "mine"}
 
 
-async def test_after_a_burst_learned_entries_gather_until_a_standing_or_the_end(
+async def test_peer_entries_after_burst_are_delayed_until_sync_status_or_close(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "GATHER", 0.0)
@@ -185,7 +183,7 @@ async def test_after_a_burst_learned_entries_gather_until_a_standing_or_the_end(
     assert "last" in await stored(alias)
 
 
-async def test_a_local_write_does_not_wait_for_the_next_retry(
+async def test_local_write_skips_retry_backoff(
     alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "RETRY_LAST", 3_600.0)
@@ -217,7 +215,7 @@ async def test_retries_back_off_to_five_seconds_and_reset_after_a_success(
         assert journal._retry == module.RETRY_FIRST
 
 
-async def test_one_transaction_holds_at_most_a_batch_of_learned_entries(
+async def test_number_of_peer_entries_per_transaction_is_limited(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "GATHER", 3_600.0)
@@ -232,7 +230,7 @@ async def test_one_transaction_holds_at_most_a_batch_of_learned_entries(
     assert len(await stored(alias)) == 12
 
 
-async def test_closing_the_journal_gives_up_on_a_hanging_store(
+async def test_close_times_out_if_database_hangs(
     alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "CLOSING", 0.05)
@@ -248,9 +246,7 @@ async def test_closing_the_journal_gives_up_on_a_hanging_store(
             await asyncio.to_thread(journal._thread.join)
 
 
-async def test_closing_the_journal_logs_the_number_of_lost_learned_entries(
-    alias: str, file: Path
-) -> None:
+async def test_close_logs_number_of_unsaved_peer_entries(alias: str, file: Path) -> None:
     with capture_logs() as logs:
         async with running(alias) as (journal, _):
             with locked(file):
@@ -273,7 +269,7 @@ async def test_an_unexpected_error_fails_all_waiting_and_later_writes(alias: str
     assert await stored(alias) == {}
 
 
-async def test_after_an_unexpected_error_the_backlog_stays_empty_and_blocks_nobody(
+async def test_crashed_journal_discards_new_changes_and_applies_no_backpressure(
     alias: str,
 ) -> None:
     answers = Answers()
@@ -288,7 +284,7 @@ async def test_after_an_unexpected_error_the_backlog_stays_empty_and_blocks_nobo
     await journal.close()
 
 
-async def test_a_takeover_waits_for_a_running_transaction_and_finds_its_entries(
+async def test_takeover_waits_for_running_transaction_and_sees_its_entries(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(connections.databases[alias]["OPTIONS"], "timeout", 60)
@@ -298,7 +294,7 @@ async def test_a_takeover_waits_for_a_running_transaction_and_finds_its_entries(
         await asyncio.to_thread(within.wait, 10)
         taking_over = asyncio.create_task(asyncio.to_thread(begin_epoch, "me", 1, alias=alias))
         journal.commit(RequestId(2), Entry("late", 1, b"1"))
-        # The takeover must wait: the store itself blocks it.
+        # The takeover must wait, because the paused transaction holds the database's write lock.
         done, _ = await asyncio.wait((taking_over,), timeout=0.1)
         assert not done
         go_on.set()
@@ -327,7 +323,7 @@ async def test_a_transaction_that_begins_during_a_takeover_stores_nothing(
     assert await stored(alias) == {}
 
 
-async def test_a_journal_ends_when_the_database_has_lost_its_epoch(alias: str) -> None:
+async def test_journal_ends_if_node_row_with_epoch_is_deleted(alias: str) -> None:
     async with running(alias) as (journal, answers):
         await asyncio.to_thread(execute, alias, "DELETE FROM gossip_node")
         journal.commit(RequestId(1), Entry("k", 1, b"1"))
@@ -336,7 +332,7 @@ async def test_a_journal_ends_when_the_database_has_lost_its_epoch(alias: str) -
     assert list(answers.failed) == [1]
 
 
-async def test_entries_lost_to_a_takeover_are_not_logged_as_store_errors(alias: str) -> None:
+async def test_entries_unsaved_after_takeover_are_not_logged_as_errors(alias: str) -> None:
     with capture_logs() as logs:
         async with running(alias) as (journal, _):
             await asyncio.to_thread(begin_epoch, "me", 1, alias=alias)
@@ -346,14 +342,15 @@ async def test_entries_lost_to_a_takeover_are_not_logged_as_store_errors(alias: 
     assert logs == []
 
 
-async def test_an_idle_journal_notices_a_takeover_after_a_store_failure(
+async def test_idle_journal_detects_takeover_while_retrying_after_failure(
     alias: str, file: Path
 ) -> None:
     async with running(alias) as (journal, answers):
         with locked(file) as other:
             journal.commit(RequestId(1), Entry("k", 1, b"1"))
             await answers.wait(1)
-            # Under the lock: a journal that has recovered first is idle, and checks nothing.
+            # Change the epoch while the database is still locked. If the journal recovered first,
+            # it would become idle and stop checking the epoch.
             other.execute("UPDATE gossip_node SET epoch = epoch + 1")
             other.commit()
         with pytest.raises(EpochOver):
@@ -370,7 +367,7 @@ async def test_the_journal_measures_the_time_to_commit(alias: str) -> None:
 
 
 @pytest.mark.parametrize("tombstone_waits", [False, True])
-async def test_a_dropped_tombstone_does_not_beat_an_older_entry_that_is_imported(
+async def test_older_imported_entry_is_stored_after_tombstone_is_discarded(
     alias: str, tombstone_waits: bool
 ) -> None:
     tombstone, imported = Entry("k", 9, None), Entry("k", 5, b"1")
@@ -383,7 +380,7 @@ async def test_a_dropped_tombstone_does_not_beat_an_older_entry_that_is_imported
     assert (answers.committed, await stored(alias)) == ([1], {"k": imported})
 
 
-async def test_changes_of_known_members_and_the_history_share_a_later_transaction(
+async def test_member_updates_and_history_are_deferred_until_urgent_change(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "BOOKKEEPING", 3_600)
@@ -407,7 +404,7 @@ async def test_changes_of_known_members_and_the_history_share_a_later_transactio
             await until(lambda: journal.backlog == 0)
 
 
-async def test_a_forgotten_member_that_returns_is_stored_as_promptly_as_a_new_one(
+async def test_forgotten_member_that_returns_is_saved_without_delay(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "BOOKKEEPING", 3_600)
@@ -420,7 +417,7 @@ async def test_a_forgotten_member_that_returns_is_stored_as_promptly_as_a_new_on
         await until(lambda: journal.backlog == 0)
 
 
-async def test_a_learned_entry_waits_for_the_next_retry(
+async def test_peer_entry_does_not_shorten_retry_backoff(
     alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "RETRY_FIRST", 3_600.0)

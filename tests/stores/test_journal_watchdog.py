@@ -1,4 +1,4 @@
-"""A store that hangs raises no error; writers, `/readyz` and health are told all the same."""
+"""A hanging database raises no error, so the watchdog must detect it and fail waiting writes."""
 
 import asyncio
 from collections.abc import Iterator
@@ -20,25 +20,25 @@ from tests.stores.test_journal import running, stored
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Check the journal's thread often."""
+    """Make the watchdog poll more often."""
     monkeypatch.setattr(hanging, "POLL_INTERVAL", 0.01)
 
 
 @pytest.fixture
 def patient(alias: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Wait for a lock without an error, as for a disk that does not answer."""
+    """Use a long lock timeout, so that a locked database behaves like an unresponsive disk."""
     monkeypatch.setitem(connections.databases[alias]["OPTIONS"], "timeout", 60)
 
 
 @contextmanager
 def frozen(file: Path) -> Iterator[None]:
-    """Keep the store from answering within this block."""
+    """Make database writes hang during this block."""
     with locked(file):
         yield
 
 
 @pytest.mark.usefixtures("patient")
-async def test_a_hanging_store_fails_queued_writes_and_later_ones_at_once(
+async def test_hanging_database_fails_queued_and_new_writes_immediately(
     alias: str, file: Path
 ) -> None:
     async with running(alias) as (journal, answers):
@@ -61,9 +61,7 @@ async def test_a_hanging_store_fails_queued_writes_and_later_ones_at_once(
 
 
 @pytest.mark.usefixtures("patient")
-async def test_a_store_that_hangs_on_learned_entries_is_reported_too(
-    alias: str, file: Path
-) -> None:
+async def test_hang_while_saving_peer_entries_is_reported(alias: str, file: Path) -> None:
     with capture_logs() as logs:
         async with running(alias) as (journal, _):
             before = datetime.now(UTC).replace(microsecond=0)
@@ -78,7 +76,7 @@ async def test_a_store_that_hangs_on_learned_entries_is_reported_too(
     assert [line["event"] for line in logs] == ["journal_failing", "journal_recovered"]
 
 
-async def test_an_idle_store_does_not_count_as_hanging(alias: str) -> None:
+async def test_idle_database_is_not_reported_as_hanging(alias: str) -> None:
     async with running(alias) as (journal, answers):
         journal.commit(RequestId(1), Entry("k", 1, b"1"))
         await answers.wait(1)
@@ -87,7 +85,7 @@ async def test_an_idle_store_does_not_count_as_hanging(alias: str) -> None:
 
 
 class Thread:
-    """What a lookout checks of a thread, and what it reports."""
+    """A fake journal thread for a `Watchdog` to poll, which records the hangs that are reported."""
 
     def __init__(self, *, answered: bool) -> None:
         self.polls = 0
@@ -99,13 +97,13 @@ class Thread:
         return self.polls if self._answered else 5.0
 
     async def watched(self, polls: int) -> None:
-        """Let a lookout check the thread so many times."""
+        """Run a watchdog until it has polled this thread the given number of times."""
         lookout = Watchdog(self.asked, self.found.append)
         await until(lambda: self.polls >= polls)
         lookout.stop()
 
 
-async def test_a_thread_that_keeps_answering_does_not_count_as_hanging() -> None:
+async def test_busy_thread_whose_calls_return_is_not_reported_as_hanging() -> None:
     thread = Thread(answered=True)
     await thread.watched(3 * HANG_POLLS)
     assert thread.found == []

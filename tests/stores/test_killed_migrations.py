@@ -1,4 +1,4 @@
-"""A first start and an upgrade are all or nothing, whenever their process is killed."""
+"""The migrations of a first start or an upgrade are atomic, even if the process is killed."""
 
 import sqlite3
 import subprocess
@@ -17,11 +17,11 @@ from tests.support.process import ROOT, clean_environment
 
 FULL = pytest.mark.full
 SOME = ("auth.0001_initial", "gossip.0006_standing")
-"""Django records the first after its commit, and on PostgreSQL the second too."""
+"""Migrations that Django records only after committing them (the second only on PostgreSQL)."""
 
 
 class Databases:
-    """Makes, migrates and reads databases: files, or those of a server."""
+    """Creates, migrates and inspects test databases, on SQLite or on a PostgreSQL server."""
 
     def __init__(self, directory: Path, server: Postgres | None = None) -> None:
         self._directory, self._server, self._numbers = directory, server, count()
@@ -32,7 +32,7 @@ class Databases:
         return str(self._directory / f"{next(self._numbers)}.sqlite3")
 
     def migrate(self, way: str, names: Iterable[str] | dict[str, str]) -> None:
-        """With a dict, each process is killed at the moment that its database has there."""
+        """Migrate these databases. `names` may map each to the moment to kill its process."""
         moments = names if isinstance(names, dict) else dict.fromkeys(names, "never")
         variables = {"GOSSIP_DATA_DIR": str(self._directory)}
         if self._server:
@@ -98,14 +98,18 @@ def cases(test: Any) -> Any:
 
 
 @cases
-def test_a_killed_first_start_leaves_nothing(databases: Databases, way: str, every: bool) -> None:
+def test_killed_first_migration_leaves_database_empty(
+    databases: Databases, way: str, every: bool
+) -> None:
     killed = {databases.new(): moment for moment in (*migrations(every), "permissions")}
     databases.migrate(way, killed)
     assert [moment for name, moment in killed.items() if databases.content(name)] == []
 
 
 @cases
-def test_a_killed_upgrade_changes_nothing(databases: Databases, way: str, every: bool) -> None:
+def test_killed_upgrade_leaves_database_unchanged(
+    databases: Databases, way: str, every: bool
+) -> None:
     moments = ["permissions", *(each for each in migrations(every) if each.startswith("gossip"))]
     name, whole = databases.new(), databases.new()
     databases.migrate("first_release", [name])
@@ -118,7 +122,7 @@ def test_a_killed_upgrade_changes_nothing(databases: Databases, way: str, every:
 
 
 @cases
-def test_what_an_earlier_release_left_is_completed(
+def test_migrations_interrupted_in_earlier_release_are_completed(
     databases: Databases, way: str, every: bool
 ) -> None:
     whole, killed = databases.new(), {databases.new(): moment for moment in migrations(every)}
@@ -130,7 +134,7 @@ def test_what_an_earlier_release_left_is_completed(
 
 @FULL
 @pytest.mark.parametrize("databases", ["sqlite", "postgres"], indirect=True)
-def test_the_command_of_a_host_project_completes_our_migrations(databases: Databases) -> None:
+def test_plain_django_migrate_completes_interrupted_gossip_migrations(databases: Databases) -> None:
     ours = [each for each in migrations(every=True) if each.startswith("gossip.")]
     whole, killed = databases.new(), {databases.new(): moment for moment in ours}
     databases.migrate("django", killed | {whole: "never"})

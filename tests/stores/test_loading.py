@@ -34,7 +34,7 @@ def test_tombstones_are_loaded_with_their_stored_hash(either: str) -> None:
     assert gone._hashes == Entry("gone", 2, None).hashes()
 
 
-def test_a_different_thread_may_load_each_batch(either: str) -> None:
+def test_each_batch_can_be_loaded_from_different_thread(either: str) -> None:
     upsert_entries(either, [Entry(key, 1, b"0") for key in "abc"])
     batches = load_entries(batch=1, alias=either)
     keys = []
@@ -44,7 +44,7 @@ def test_a_different_thread_may_load_each_batch(either: str) -> None:
     assert keys == ["a", "b", "c"]
 
 
-def test_an_incarnation_is_the_wall_time_or_one_more_than_the_last(either: str) -> None:
+def test_incarnation_is_greater_of_wall_time_and_previous_plus_one(either: str) -> None:
     incarnations = [begin_epoch("me", wall, alias=either)[0] for wall in (1_000, 1_000, 900, 5_000)]
     assert incarnations == [1_000, 1_001, 1_002, 5_000]
 
@@ -55,7 +55,7 @@ def test_each_start_increments_the_epoch_whatever_the_clock_and_the_node_id(eith
     assert epochs == [1, 2, 3, 4]
 
 
-def test_the_epoch_is_greater_than_any_that_others_saw(either: str) -> None:
+def test_new_epoch_exceeds_epoch_seen_by_other_processes(either: str) -> None:
     seen = (0, 41, 7)
     assert [begin_epoch("a", 1, after_epoch=it, alias=either).epoch for it in seen] == [1, 42, 43]
 
@@ -89,7 +89,7 @@ def test_a_renamed_node_keeps_its_data_and_logs_the_change(either: str) -> None:
     assert list(load_entries(alias=either)) == [(Entry("k", 1, b"0"),)]
 
 
-def test_a_damaged_member_stops_the_start_and_names_the_file(alias: str, file: Path) -> None:
+def test_damaged_member_row_raises_error_with_database_path(alias: str, file: Path) -> None:
     execute(
         alias,
         "INSERT INTO gossip_peer (node_id, public_key, region, capabilities, version,"
@@ -99,7 +99,7 @@ def test_a_damaged_member_stops_the_start_and_names_the_file(alias: str, file: P
         load_peers(alias=alias)
 
 
-def test_a_damaged_file_stops_the_start_and_names_it(alias: str, file: Path) -> None:
+def test_corrupt_database_file_raises_error_with_path(alias: str, file: Path) -> None:
     with transaction.atomic(using=alias):
         upsert_entries(alias, [Entry(f"key-{number}", 1, b"0") for number in range(2_000)])
     connections[alias].close()
@@ -111,7 +111,9 @@ def test_a_damaged_file_stops_the_start_and_names_it(alias: str, file: Path) -> 
 
 
 @pytest.mark.parametrize("kept", [0.3, 0.501, 0.99])
-def test_a_truncated_file_stops_the_start_and_names_it(alias: str, file: Path, kept: float) -> None:
+def test_truncated_database_file_raises_error_with_path(
+    alias: str, file: Path, kept: float
+) -> None:
     with transaction.atomic(using=alias):
         upsert_entries(alias, [Entry(f"key-{number}", 1, b"0") for number in range(2_000)])
     connections[alias].close()
@@ -121,7 +123,7 @@ def test_a_truncated_file_stops_the_start_and_names_it(alias: str, file: Path, k
         list(load_entries(alias=alias))
 
 
-def test_a_database_without_tables_stops_the_start_and_is_named(empty: str, file: Path) -> None:
+def test_database_without_tables_raises_error_with_path(empty: str, file: Path) -> None:
     for read in (load_peers, lambda alias: begin_epoch("me", 1, alias=alias)):
         with pytest.raises(ConfigurationError, match=f"{file} cannot be used: no such table"):
             read(alias=empty)

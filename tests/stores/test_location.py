@@ -1,4 +1,4 @@
-"""The data directory records where the state is."""
+"""The data directory records which database holds the node's data."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ from gossip.stores.rows import upsert_entries
 from tests.stores.databases import database_at, database_on
 
 SERVER = "postgres://me:secret@db.example/node?sslmode=require"
-"""Never connected to."""
+"""A database URL that the tests only parse, and never connect to."""
 
 
 @pytest.mark.parametrize(
@@ -24,12 +24,12 @@ SERVER = "postgres://me:secret@db.example/node?sslmode=require"
         ("postgres:///node", "postgres:///node"),
     ],
 )
-def test_a_database_on_a_server_is_named_without_secrets(url: str, name: str) -> None:
+def test_database_name_omits_user_and_password(url: str, name: str) -> None:
     with database_on(url) as alias:
         assert database_name(alias) == name
 
 
-def test_the_data_directory_names_the_server_that_has_the_state(tmp_path: Path) -> None:
+def test_data_directory_records_url_of_database_server(tmp_path: Path) -> None:
     assert external_database(tmp_path) is None
     for url in (SERVER, SERVER.replace("db", "new")):
         with database_on(url) as alias:

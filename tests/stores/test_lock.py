@@ -44,7 +44,7 @@ def holder(data_dir: Path) -> Iterator[tuple[subprocess.Popen[str], int]]:
         process.communicate()
 
 
-def test_a_second_engine_is_refused_and_told_which_process_runs_the_node(tmp_path: Path) -> None:
+def test_lock_error_includes_pid_and_port_of_holder(tmp_path: Path) -> None:
     with holder(tmp_path) as (process, _):
         with pytest.raises(ConfigurationError) as refusal:
             EngineLock(tmp_path).acquire(4002)
@@ -64,7 +64,7 @@ def test_a_killed_process_frees_the_lock_even_if_its_child_lives_on(tmp_path: Pa
     assert json.loads((tmp_path / "engine.lock").read_text())["pid"] == os.getpid()
 
 
-def test_a_refused_engine_does_not_overwrite_the_holders_record(tmp_path: Path) -> None:
+def test_failed_acquire_does_not_overwrite_lock_file(tmp_path: Path) -> None:
     EngineLock(tmp_path).path.write_text("left by a crash")
     first = EngineLock(tmp_path)
     first.acquire(4001)
@@ -76,7 +76,7 @@ def test_a_refused_engine_does_not_overwrite_the_holders_record(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("text", [b"", b"{}", b"\xff"])
-def test_a_lock_is_respected_before_its_holder_has_written_its_record(
+def test_acquire_fails_even_if_holder_has_not_written_lock_file_yet(
     tmp_path: Path, text: bytes
 ) -> None:
     first = EngineLock(tmp_path)
@@ -120,7 +120,7 @@ def test_workers_share_the_lock_of_a_data_directory(tmp_path: Path) -> None:
     first.release()
 
 
-def test_an_embedded_node_does_not_share_the_lock_with_workers(tmp_path: Path) -> None:
+def test_exclusive_lock_fails_while_workers_hold_shared_lock(tmp_path: Path) -> None:
     first, second = EngineLock(tmp_path), EngineLock(tmp_path)
     first.acquire(4001, shared=True)
     second.acquire(4001, shared=True)
@@ -131,7 +131,7 @@ def test_an_embedded_node_does_not_share_the_lock_with_workers(tmp_path: Path) -
     EngineLock(tmp_path).acquire(4002)
 
 
-def test_a_worker_does_not_share_the_lock_with_an_embedded_node(tmp_path: Path) -> None:
+def test_shared_lock_fails_while_embedded_node_holds_exclusive_lock(tmp_path: Path) -> None:
     embedded = EngineLock(tmp_path)
     embedded.acquire(4001)
     with pytest.raises(ConfigurationError, match="on port 4001"):

@@ -38,12 +38,12 @@ def test_a_data_directory_that_cannot_be_created_is_refused(tmp_path: Path) -> N
         assert "\n" not in str(refusal.value)
 
 
-def test_a_data_directory_in_which_no_file_can_be_created_is_refused() -> None:
+def test_unwritable_data_directory_is_rejected() -> None:
     with pytest.raises(ConfigurationError, match=r"^GOSSIP_DATA_DIR=/proc cannot be written"):
         prepare_directory(Path("/proc"))
 
 
-def test_a_file_that_is_no_database_is_refused(empty: str, file: Path) -> None:
+def test_file_that_is_not_sqlite_database_is_rejected(empty: str, file: Path) -> None:
     file.write_text("Dear diary, " * 100)
     with pytest.raises(
         ConfigurationError, match=r"gossip\.sqlite3 cannot be used: .*not a database"

@@ -84,7 +84,7 @@ def test_writes_do_not_resume_if_only_the_file_was_moved_away_and_back(alias, fi
         with pytest.raises(Error, match="deleted or replaced"):
             writer.commit([Entry("during", 1, b"1")], nothing)
 
-        # An owner who begins a restore removes these files, but the reader still has them open.
+        # An operator who begins a restore removes these files, but the reader still has them open.
         file.with_name(f"{file.name}-wal").unlink()
         file.with_name(f"{file.name}-shm").unlink()
         moved.rename(file)

@@ -1,4 +1,4 @@
-"""What only a database on a server does: it goes away, and serves other clients as well."""
+"""Behavior specific to PostgreSQL, such as server restarts, lost connections and other clients."""
 
 import asyncio
 import threading
@@ -41,7 +41,7 @@ def alias(postgres_url: str, django_db_blocker: DjangoDbBlocker) -> Iterator[str
 
 @pytest.fixture
 def server(postgres_server: Postgres) -> Iterator[Postgres]:
-    """The server, which runs again after the test, whatever the test did."""
+    """The PostgreSQL server. It is restarted afterwards if the test leaves it stopped."""
     yield postgres_server
     if not postgres_server.is_running:
         postgres_server.start()
@@ -64,7 +64,7 @@ def write(journal: DatabaseJournal, request: int) -> None:
 
 @contextmanager
 def breaking(monkeypatch: pytest.MonkeyPatch, *, before: bool) -> Iterator[threading.Event]:
-    """Break the connection before or after the next commit. Yields an event, then set."""
+    """Break the connection before or after the next commit, and set the yielded event then."""
     commit, broken = psycopg.Connection.commit, threading.Event()
 
     def break_off(self: psycopg.Connection) -> None:
@@ -84,7 +84,7 @@ def breaking(monkeypatch: pytest.MonkeyPatch, *, before: bool) -> Iterator[threa
 
 @contextmanager
 def setting(server: Postgres, name: str, value: str) -> Iterator[None]:
-    """Run the server with another setting within this block; a change takes a moment to apply."""
+    """Change a server setting for this block, and wait until the change has taken effect."""
 
     def change(sql: str) -> None:
         server.execute(f"ALTER SYSTEM {sql}")
@@ -151,7 +151,7 @@ async def test_a_commit_with_an_unknown_outcome_is_retried_until_it_is_known(
         assert set(await stored(alias)) == {"learned", "key-1"}
 
 
-async def test_writes_behind_a_commit_with_an_unknown_outcome_are_refused(
+async def test_writes_queued_behind_commit_with_unknown_outcome_fail(
     alias: str, server: Postgres, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with running(alias) as (journal, answers):
@@ -188,7 +188,7 @@ def _second_attempt_waits(monkeypatch: pytest.MonkeyPatch, thread: threading.Thr
     monkeypatch.setattr(Transactions, "commit", waiting)
 
 
-async def test_a_write_whose_outcome_is_unknown_at_a_takeover_gets_no_answer(
+async def test_write_with_unknown_outcome_gets_no_response_after_takeover(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with running(alias) as (journal, answers):
@@ -275,7 +275,7 @@ def test_commits_are_flushed_to_disk_whatever_the_servers_default(
 
 @pytest.fixture
 def scandinavian(postgres_server: Postgres, django_db_blocker: DjangoDbBlocker) -> Iterator[str]:
-    """A database that sorts by the rules of a language, Swedish."""
+    """The alias of a database with a Swedish collation."""
     name = postgres_server.new_database(
         "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'sv' LOCALE 'C.UTF-8'"
     )
@@ -284,7 +284,7 @@ def scandinavian(postgres_server: Postgres, django_db_blocker: DjangoDbBlocker) 
         yield alias
 
 
-def test_an_index_sorts_keys_by_code_point_whatever_the_databases_language(
+def test_keys_are_sorted_by_code_point_using_index_despite_collation(
     scandinavian: str,
 ) -> None:
     keys = sorted(["b", "B", "a", "A", "ö", "z", "a b", "ab", "a-c", "😀", "\ufffd", "\x00"])

@@ -31,7 +31,7 @@ ASCENDING = (
     Entry("k", 3, None, expires_at=9_000),
     Entry("k", 4, b"null"),
 )
-"""Entries of one key, each of which wins over those before it (E3)."""
+"""Entries for the same key, each of which wins over those before it."""
 
 entries = st.builds(
     Entry,
@@ -49,7 +49,7 @@ def stored(alias: str) -> list[Entry]:
 
 
 @given(entries)
-def test_an_entry_comes_back_from_its_row_unchanged_and_with_its_hashes(entry: Entry) -> None:
+def test_entry_round_trips_through_row_with_hashes(entry: Entry) -> None:
     back = entry_from_row((*entry_to_row(entry), None))
     assert (back, back.timestamp, back.origin) == (entry, entry.timestamp, entry.origin)
     assert back._hashes == entry.hashes()
@@ -65,7 +65,7 @@ def test_keys_are_stored_byte_for_byte(either: str, key: str) -> None:
     assert [entry.value for entry in stored(either) if entry.key == key] == [b"1"]
 
 
-def test_the_greater_of_two_entries_stays_whichever_comes_first(either: str) -> None:
+def test_upsert_keeps_winning_entry_in_either_order(either: str) -> None:
     pairs = list(permutations(range(len(ASCENDING)), 2))
     keyed = [
         [
@@ -82,7 +82,7 @@ def test_the_greater_of_two_entries_stays_whichever_comes_first(either: str) -> 
     }
 
 
-def test_entries_stored_at_once_end_like_those_stored_one_by_one(either: str) -> None:
+def test_bulk_upsert_gives_same_result_as_single_upserts(either: str) -> None:
     rng = Random(1)
     chosen = [(rng.choice(ASCENDING), rng.randrange(60), time) for time in range(350)]
 
@@ -101,7 +101,7 @@ def test_entries_stored_at_once_end_like_those_stored_one_by_one(either: str) ->
     assert rows("b") == rows("a")
 
 
-def test_statements_have_no_more_parameters_than_old_versions_of_sqlite_take(alias: str) -> None:
+def test_upsert_stays_within_999_parameter_limit_of_old_sqlite(alias: str) -> None:
     connections[alias].ensure_connection()
     connections[alias].connection.setlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER, 999)
     assert upsert_entries(alias, [Entry(f"{number}", 1, b"1") for number in range(1_050)]) == 1_050
@@ -143,7 +143,7 @@ def test_deleting_a_peer_leaves_the_others(either: str) -> None:
     assert [peer.node_id for peer in load_peers(alias=either)] == ["b"]
 
 
-def test_a_process_of_another_epoch_cannot_change_the_node_row(either: str) -> None:
+def test_lock_epoch_fails_unless_epoch_matches(either: str) -> None:
     assert not lock_epoch(either, 0)
     assert stored_epoch(either) is None
     epoch = begin_epoch("me", 1, alias=either).epoch
@@ -174,7 +174,7 @@ def test_sqlite_sorts_keys_as_python_does(alias: str) -> None:
     assert [entry.key for entry in stored(alias)] == sorted(keys)
 
 
-def test_no_clock_decides_which_entry_stays(either: str) -> None:
+def test_upsert_keeps_entry_with_version_far_in_future(either: str) -> None:
     future = Entry("k", 2**52, b"2")
     assert upsert_entries(either, [future]) == 1
     assert upsert_entries(either, [Entry("k", 1_700_000_000_000, b"1")]) == 0

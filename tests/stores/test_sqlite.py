@@ -54,7 +54,7 @@ def _open_files() -> list[str]:
     return [str(link.readlink()) for link in links if link.is_symlink()]
 
 
-def test_the_database_of_a_host_project_keeps_its_rights(
+def test_file_permissions_of_host_project_database_are_not_changed(
     file: Path, alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file.chmod(0o664)

@@ -1,4 +1,4 @@
-"""No step of work on the database grows with the size of the values."""
+"""Bulk database operations work in chunks, so large values don't exhaust the memory."""
 
 import tracemalloc
 from collections import deque
@@ -18,7 +18,7 @@ KEYS = [f"{number:03}" for number in range(COUNT)]
 
 
 def large(version=2):
-    """Yield entries that each have a value of their own, as those of a file do."""
+    """Yield large entries that each have a separate copy of the value, as if read from a file."""
     return (Entry(key, version, bytes(bytearray(VALUE))) for key in KEYS)
 
 
@@ -43,7 +43,7 @@ WORK = {
 
 
 @pytest.mark.parametrize("work", WORK)
-def test_work_on_large_values_holds_few_of_them(either, work):
+def test_bulk_operations_keep_few_large_values_in_memory(either, work):
     upsert_entries(either, large())
     tracemalloc.start()
     try:
@@ -54,7 +54,7 @@ def test_work_on_large_values_holds_few_of_them(either, work):
     assert peak < COUNT * len(VALUE) / 2
 
 
-def test_steps_that_end_early_lose_no_entry(either):
+def test_chunks_cut_short_by_size_limit_skip_no_entries(either):
     upsert_entries(either, large())
     for steps in (load_entries(alias=either), restore_entries(alias=either)):
         assert [entry.key for step in steps for entry in step] == KEYS

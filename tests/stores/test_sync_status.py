@@ -18,7 +18,7 @@ def started(alias: str, wall: int = 1_000_000) -> SyncStatus:
     return begin_epoch("me", wall, alias=alias).sync_status
 
 
-def test_a_store_is_new_until_a_node_says_otherwise_even_if_an_import_filled_it(
+def test_database_stays_incomplete_after_import_until_marked_complete(
     either: str,
 ) -> None:
     upsert_entries(either, [Entry("imported", 1, b"1")])
@@ -30,13 +30,13 @@ def test_a_store_is_new_until_a_node_says_otherwise_even_if_an_import_filled_it(
     assert is_complete(either)
 
 
-def test_a_store_of_an_earlier_release_is_complete_and_has_met_its_cluster(either: str) -> None:
+def test_database_from_earlier_release_counts_as_complete_and_joined(either: str) -> None:
     NodeRow.objects.using(either).create(node_id="me", incarnation=900, clock_floor=0)
     assert is_complete(either)
     assert [started(either), started(either)] == [SyncStatus(contact=900)] * 2
 
 
-def test_a_run_of_an_earlier_release_in_between_counts_as_contact(either: str) -> None:
+def test_temporary_downgrade_updates_contact_and_resets_inherited(either: str) -> None:
     started(either)
     write_sync_status(either, SETTLED)
     NodeRow.objects.using(either).update(incarnation=2_000_000)
@@ -48,7 +48,7 @@ def test_a_run_of_an_earlier_release_in_between_counts_as_contact(either: str) -
 @pytest.mark.parametrize(
     "damage", ["content = x'37'", "content = CAST(x'ff' AS TEXT)", "checksum = 1", "part = 'x'"]
 )
-def test_a_store_with_a_damaged_standing_starts_and_is_not_complete(
+def test_damaged_sync_status_marks_database_incomplete_at_startup(
     alias: str, part: str, damage: str
 ) -> None:
     started(alias)
@@ -69,7 +69,7 @@ def test_withheld_keys_that_did_not_change_are_not_written_again(alias: str) -> 
     assert StandingRow.objects.using(alias).count() == 2
 
 
-def test_a_first_start_between_two_queries_does_not_look_like_an_earlier_release(
+def test_is_complete_is_false_if_first_start_runs_concurrently(
     alias: str,
 ) -> None:
     def start_before_the_second(execute, sql, *arguments):

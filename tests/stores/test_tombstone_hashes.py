@@ -1,4 +1,4 @@
-"""The hashes of dropped tombstones survive a restart, and a damaged one deletes no key."""
+"""The hashes of discarded tombstones survive a restart, and a damaged hash never deletes a key."""
 
 import pytest
 from django.db import connections, transaction
@@ -32,7 +32,7 @@ def restarted(alias: str) -> TombstoneHashes:
     return hashes
 
 
-def test_a_hash_replaces_its_tombstone_and_a_signed_one_stays_whole(either: str) -> None:
+def test_discarded_tombstone_is_stored_as_hash_unless_signed(either: str) -> None:
     drop(either, *tombstones(0, 3), SIGNED)
     hashes = restarted(either)
     assert list(load_entries(alias=either)) == []
@@ -41,7 +41,7 @@ def test_a_hash_replaces_its_tombstone_and_a_signed_one_stays_whole(either: str)
     assert (found, found.timestamp, found.signature) == (SIGNED, 7, SIGNED.signature)
 
 
-def test_blocks_fill_up_and_the_oldest_goes(either: str, monkeypatch) -> None:
+def test_oldest_hash_block_is_deleted_at_block_limit(either: str, monkeypatch) -> None:
     monkeypatch.setattr(tombstone_hashes, "BLOCKS", 3)
     monkeypatch.setattr(tombstone_hashes, "_AT_ONCE", 2)
     drop(either, SIGNED)
@@ -63,7 +63,7 @@ def test_blocks_fill_up_and_the_oldest_goes(either: str, monkeypatch) -> None:
         "signed = 1",
     ],
 )
-def test_a_damaged_block_is_left_out_with_a_warning(alias: str, damage: str) -> None:
+def test_damaged_hash_block_is_skipped_with_warning(alias: str, damage: str) -> None:
     drop(alias, *tombstones(0, 1))
     with transaction.atomic(using=alias), connections[alias].cursor() as cursor:
         cursor.execute(f"UPDATE gossip_hash_block SET {damage}")
@@ -74,7 +74,7 @@ def test_a_damaged_block_is_left_out_with_a_warning(alias: str, damage: str) -> 
     assert [line["event"] for line in logs] == ["hashes_damaged"]
 
 
-def test_an_import_without_a_node_undoes_no_dropped_delete(either: str) -> None:
+def test_offline_import_does_not_restore_key_whose_tombstone_was_discarded(either: str) -> None:
     drop(either, *tombstones(0, 2))
     old, later = Entry("key 0", 100, b"1"), Entry("key 1", 102, b"1")
     assert dict(archive.with_stored([old], alias=either)) == {old: tombstones(0, 1)[0]}

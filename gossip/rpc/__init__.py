@@ -1,19 +1,22 @@
-"""Connects the processes of one node: one, the worker, runs the engine; the others are its clients.
+"""Lets the other processes of a node call the worker, which is the process that runs the engine.
+
+Start with `remote`, which the other processes use in place of the engine, and then read `protocol`.
 
     a client process                              the engine's process
       peers     ── ForwardingHub ──┐
       requests  ── RemoteNode ─────┴─ RpcClient ── WebSocket ──▶ RpcServer ──▶ hub and port
 
-Calls travel over WebSockets, because a channel layer may lose messages: on a Unix socket in the
-data directory, or to the address that the lease in Redis names (`gossip.host.redis.addresses`).
+Calls use WebSockets, because a Channels layer may lose messages. A process connects either to a
+Unix socket in the data directory, or to the address that the worker publishes with its lease in
+Redis (see `gossip.host.redis.addresses`).
 
 | module | content |
 |---|---|
 | `protocol`, `client`, `server` | requests and responses, and both ends of a connection |
 | `remote`, `subscriptions` | the proxy for the node, and its watchers and listeners |
-| `forwarding` | the links of peers that reach a client process |
-| `read_cache` | entries that clients on the engine's machine cache; no write waits for them |
-| `database_reads`, `snapshot` | entries and cluster state while no process runs the engine |
-| `settings_check` | comparison of each process's settings with the engine's |
-| `tag_follower` | replication of the node's tags, for the next engine |
+| `forwarding` | forwards the connections of peers to the worker |
+| `read_cache` | caches entries in processes on the worker's machine, without delaying writes |
+| `database_reads`, `snapshot` | provide entries and cluster status while there is no worker |
+| `settings_check` | compares each process's settings with the worker's |
+| `tag_follower` | keeps a copy of the node's tags, so that they survive a takeover |
 """

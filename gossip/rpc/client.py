@@ -32,24 +32,31 @@ NO_WORKER: Final = (
     "no worker of this node answers at present"
     " (with Redis, only `manage.py rungossip --no-web` is one)"
 )
-"""The error message for users."""
+"""The error message that users see when no worker can be reached."""
 TAKEOVER_TIMEOUT: Final = 1.0
-"""Seconds that calls wait for another process to take the node over: longer than an election on one
-machine."""
+"""Seconds that calls wait for another process to take over after the worker is lost.
+
+This is long enough for processes on the same machine to elect a new worker.
+"""
 RECONNECT_INTERVAL: Final = 0.1
 """Seconds between two attempts to find the node, while none is found."""
 CHECK_INTERVAL: Final = 1.0
 """Seconds between two health checks of a connected node."""
 RESPONSE_TIMEOUT: Final = 2.5
-"""Seconds without a response after which the node counts as lost: it may be paused."""
+"""Seconds without a response after which the worker counts as lost, for example if it is paused."""
 CONNECT_WITHIN: Final = RESPONSE_TIMEOUT
-"""Seconds to connect. The handshake is a response too, and a busy node is slow to give it."""
+"""The connection timeout. A busy worker is as slow to complete a handshake as to answer a call."""
 RESTART_WITHIN: Final = 10.0
-"""Seconds after a graceful stop until the log calls it an outage: time to start a process."""
+"""Seconds to allow for a new worker to start after a graceful stop, before logging an outage."""
 CACHED_METHODS: Final = {RemotePort.vitals: 0.0, RemotePort.overview: 0.0, RemotePort.members: 10.0}
-"""Methods whose last results are served while the node does not respond, and the seconds between
-refreshes of each. A list of a thousand members has 300 kB. The worker's snapshot in the cache
-cannot replace them: Redis may be down as well, and a node need not have one."""
+"""Maps each method whose result is cached to the minimum number of seconds between refreshes.
+
+The cached results are served while the worker doesn't respond. The member list is refreshed less
+often, because a thousand members take 300 kB.
+
+The worker's snapshot in Django's cache can't replace these results, because Redis may be down too,
+and not every node has a snapshot.
+"""
 
 _log = get_logger()
 
@@ -59,12 +66,13 @@ class WrongWorker(Unavailable):
 
 
 class RpcClient:
-    """Calls the node in whichever process runs it. Use it in one event loop.
+    """Calls the worker, whichever process that currently is. Use it from a single event loop.
 
-    `find` returns where that process listens, or None. It may raise `Unavailable`, which leaves the
-    open connections alone, or `WrongWorker`, which closes them. `on_silence` is called when that
-    process does not respond, although its connections are open. The log calls that process `name`;
-    without one, its outages are not logged.
+    Args:
+        find: Returns the worker's address, or None. It may raise `Unavailable`, which leaves the
+            open connections alone, or `WrongWorker`, which closes them.
+        on_silence: Called when the worker stops responding although its connections are open.
+        name: The name of the worker in log events. If it is empty, outages aren't logged.
     """
 
     def __init__(
@@ -88,22 +96,22 @@ class RpcClient:
         self._monitor_task: asyncio.Task[None] | None = None
         self._outage = Outage(name) if name else None
         self.last_error = NO_WORKER
-        """Why the node does not respond, for users."""
+        """A message for users that explains why the worker can't be reached."""
         self.stale: str | None = None
-        """`NodePort.stale` of the last response that a caller got."""
+        """Why the latest response may be stale, or None. See `NodePort.stale`."""
         self.partial = False
-        """Likewise `NodePort.partial`."""
+        """Whether the latest listing omitted damaged keys. See `NodePort.partial`."""
         self.skew = 0
-        """Milliseconds by which the node's clock is ahead of ours, at least."""
+        """A lower bound on how many milliseconds the worker's clock is ahead of ours."""
 
     @property
     def connected(self) -> bool:
-        """Whether a process runs the node, and responds."""
+        """Whether this process is connected to a worker that is responding."""
         return self._responsive.is_set()
 
     @property
     def session(self) -> object | None:
-        """Identifies the present connection for calls; None while the node does not respond."""
+        """An object that identifies the current RPC connection, or None if the worker is down."""
         return self._session if self._responsive.is_set() else None
 
     @property
@@ -115,7 +123,7 @@ class RpcClient:
 
     @property
     def silent_for(self) -> float:
-        """Seconds since the node responded; 0 while it does."""
+        """Seconds since the worker last responded, or 0 while it is connected."""
         return 0.0 if self.connected else monotonic() - self._last_response_at
 
     async def begin(self) -> None:
@@ -124,15 +132,15 @@ class RpcClient:
         self._monitor_task = self._tasks.start(self._monitor())
 
     def reconnect_now(self) -> None:
-        """Find the node again at once, because another process may run it now.
+        """Look for the worker again immediately, because another process may have taken over.
 
-        Cancels the current attempt, which may wait for the former process.
+        This cancels the current attempt, which may be stuck waiting for the previous worker.
         """
         if self._monitor_task is not None:
             self._monitor_task = self._tasks.start(self._monitor(self._monitor_task))
 
     async def wait_connected(self, within: float | None) -> None:
-        """Return once the node responds. Raises `Unavailable`."""
+        """Wait up to `within` seconds for the worker to respond, or raise `Unavailable`."""
         try:
             async with asyncio.timeout(within):
                 await self._responsive.wait()
@@ -140,10 +148,10 @@ class RpcClient:
             raise Unavailable(self.last_error) from None
 
     async def call(self, method: Method[P, T], *arguments: P.args, **_: P.kwargs) -> T:
-        """Call this method of the node with all its arguments, and return its result.
+        """Call a method in the worker and return its result. Pass all arguments, by position.
 
-        Raises what the method raises; `Unavailable` if the node is not there; and `WriteUnanswered`
-        if a write was sent and its response is lost.
+        This re-raises the method's errors. It raises `Unavailable` if the worker can't be reached,
+        and `WriteUnanswered` if a write was sent but its response was lost.
         """
         session = await self._wait_for_session()
         result: T = protocol.result_of(
@@ -154,7 +162,10 @@ class RpcClient:
     async def stream(
         self, within: float | None, method: Stream[P, T], *arguments: P.args, **_: P.kwargs
     ) -> AsyncGenerator[T, None]:
-        """Yield the items of this stream, as `call` does; each must come `within` seconds."""
+        """Call a streaming method in the worker, and yield its items.
+
+        Raises `Unavailable` if the worker is lost, or if an item takes more than `within` seconds.
+        """
         await self._wait_for_session()
         connection = await self.connect(protocol.STREAM)
         try:
@@ -167,7 +178,7 @@ class RpcClient:
                 if (item := protocol.result_of(method, self._result(response))) is None:
                     return
                 yield item
-                # `recv` returns at once for messages that came together: let other tasks run.
+                # Let other tasks run, because `recv` doesn't yield while messages are buffered.
                 await asyncio.sleep(0)
         except (ConnectionClosed, TimeoutError) as error:
             raise Unavailable("the worker was lost") from error
@@ -175,7 +186,10 @@ class RpcClient:
             protocol.abort(connection)
 
     async def connect(self, path: str) -> ClientConnection:
-        """Open a connection for one path of `protocol`. Raises `Unavailable`."""
+        """Open a connection to a path on the worker, such as `protocol.STREAM`.
+
+        Raises `Unavailable` if the worker can't be reached.
+        """
         if (address := self._address) is None:
             raise Unavailable(self.last_error)
         connection = await _open_connection(address, path)
@@ -192,18 +206,18 @@ class RpcClient:
         return result
 
     def kept_at(self, method: Callable[..., object]) -> float:
-        """Return the monotonic time of the result of `last`; minus infinity if there is none."""
+        """Return the monotonic time at which this method's result was cached, or minus infinity."""
         return self._cached.get(method, (-inf, None))[0]
 
     def _result(self, response: protocol.RpcResponse) -> msgspec.Raw:
-        """Note the `stale` mark of a response, and return its result or raise its error."""
+        """Save the response's `stale` value, and return its result or raise its error."""
         self.stale = response.stale
         if response.fault is not None:
             raise protocol.to_exception(response.fault)
         return response.result
 
     async def _wait_for_session(self) -> "_Session":
-        """Return the connection for calls; wait for a new one if it was lost just now."""
+        """Return the current session. If it was lost recently, wait briefly for a new worker."""
         if not self.connected:
             await self.wait_connected(self._last_response_at + TAKEOVER_TIMEOUT - monotonic())
         if self._session is None:
@@ -214,7 +228,7 @@ class RpcClient:
         await cancel(*before)
         while True:
             await self._poll()
-            # The wait for a first worker is no outage.
+            # An empty cache means that no worker has responded yet. Don't log that as an outage.
             if self._cached and self.silent_for > RESTART_WITHIN:
                 self._log_outage()
             if self._session is None:
@@ -240,9 +254,11 @@ class RpcClient:
         self._abort_all()
 
     async def _connect_to_latest(self) -> None:
-        """Connect to the node, unless we are connected to its latest process.
+        """Connect to the worker, unless already connected to one with the same or a later epoch.
 
-        The former process may only be paused. After a fail-over, Redis may name the former one.
+        An open connection isn't enough, because it may lead to a paused worker that has been
+        replaced. An earlier epoch is ignored, because after a Redis failover, Redis may return the
+        address of a previous worker.
         """
         if (address := await self._find()) is None:
             raise Unavailable(NO_WORKER)
@@ -284,13 +300,14 @@ class RpcClient:
                 self._outage.end()
 
     def _is_deferred(self, method: Callable[..., object]) -> bool:
-        """Whether to skip refreshing the members: they are unchanged, or the call would block."""
+        """Return True if the cached member list is current, or if refreshing it would block."""
         if method is not RemotePort.members:
             return False
         then, now = self._listed_after, self.last(RemotePort.overview)
         if then is not None and not members_outdated(then, now, monotonic() - self.kept_at(method)):
             return True
-        # The node responds only once its first dials have settled.
+        # A starting node returns its members only after its first connection attempts have
+        # finished.
         return Problem.STARTING in now.problems
 
     def _note_lost(self, session: "_Session") -> None:
@@ -322,7 +339,10 @@ class RpcClient:
 
 
 class _Session:
-    """The connection for all calls of this process. Calls `lost` once it is closed."""
+    """One connection to the worker, which carries all the calls of this process.
+
+    `lost` is called when the connection closes.
+    """
 
     def __init__(
         self, connection: ClientConnection, tasks: Tasks, lost: Callable[["_Session"], None]
@@ -348,11 +368,11 @@ class _Session:
             del self._pending[number]
 
     async def ended(self, within: float) -> None:
-        """Return once the connection is gone, or after these seconds."""
+        """Wait until the connection closes, for at most `within` seconds."""
         await asyncio.wait((self._reader,), timeout=within)
 
     async def settle(self) -> None:
-        """Give the pending calls as much time as a node that stops gives its writes."""
+        """Wait for pending calls to finish, for as long as a stopping node waits for its writes."""
         if self._pending:
             futures = [future for _, future in self._pending.values()]
             await asyncio.wait(futures, timeout=SETTLE_WITHIN)
@@ -388,7 +408,8 @@ async def _open_connection(address: Address, path: str) -> ClientConnection:
         "additional_headers": {"Authorization": authorization(address.secret)},
         "compression": None,
         "max_size": None,
-        # `max_queue` counts messages, not bytes. A slow reader's backlog must stay at the worker.
+        # `max_queue` counts messages, not bytes, and stream messages can be large. Buffer only one,
+        # so that a slow reader's backlog stays in the worker.
         "max_queue": 1 if path == protocol.STREAM else 16,
         "open_timeout": None,
         "close_timeout": CONNECT_WITHIN,

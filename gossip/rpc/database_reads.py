@@ -1,4 +1,4 @@
-"""Reads entries directly from the node's database: while no worker responds, and under gevent."""
+"""Reads entries directly from the node's database, while the worker is down or under gevent."""
 
 import asyncio
 import os
@@ -28,40 +28,46 @@ from gossip.utils.circumstances import NEEDS_THREADS
 T = TypeVar("T")
 
 READ_WITHIN: Final = 2.5
-"""Seconds for one read of the database."""
+"""The timeout for one database read, in seconds."""
 KEEP_OPEN: Final = 0.1
-"""Seconds for which the connection waits for another read, so that a page opens it only once. It
-does not stay longer, because SQLite empties its log only when the last connection closes."""
+"""Seconds to keep the connection open after a read, so that a web page's reads can share it.
+
+This is short because SQLite empties its write-ahead log only when the last connection closes.
+"""
 KEYS: Final = 32
-"""Keys in one step of `get_many`: few queries, and 4 MiB with the largest values."""
+"""The maximum number of keys that one `get_many` call reads, which limits it to 4 MiB of values."""
 _STOPPING: Final = "this process is stopping"
 
 _submitting: Final = threading.RLock()
-"""A fork holds it too, so that no read opens a connection meanwhile."""
+"""Held while submitting a read, and during a fork so that no read opens a connection then."""
 _disconnecting: Final["WeakKeyDictionary[StoredEntries, Future[None]]"] = WeakKeyDictionary()
-"""The last job of each reader, which closes its connection."""
+"""Maps each reader to the last job in its thread, which is the one that closes its connection."""
 
 
 class StoredEntries:
-    """Reads in one thread and on one connection, because a server allows few.
+    """Reads entries from the database in a single thread, so that it needs only one connection.
 
-    All calls raise `Unavailable` at a damaged row, and where the database may lack a key. Without
-    an `alias` every call raises it, because this process does not have that node's database.
+    Database servers allow only a limited number of connections.
+
+    Reads raise `Unavailable` if a row is damaged, or if the database may be missing a requested
+    key. If `alias` is None, this process has no access to the node's database, and every read
+    raises it.
     """
 
     def __init__(self, alias: str | None) -> None:
         self._alias = alias or ""
         self._thread = ThreadPoolExecutor(1, "reads")
         self._more_work = threading.Event()
-        """Ends the thread's wait after the latest read."""
+        """Set to interrupt the thread while it keeps the connection open after the latest read."""
         self._file: object = None
         """The `_file_identity` at the last read."""
         self._closed = False
 
     def close(self) -> None:
-        """Refuse the reads that wait and all later ones, and end the thread."""
+        """Make all queued and future reads raise `Unavailable`, and stop the thread."""
         self._closed = True
-        # Cancelling the waiting reads would cancel their requests, which then get no response.
+        # Don't cancel the queued reads. That would cancel the requests that are waiting for them,
+        # and those would never get a response.
         self._thread.shutdown(wait=False)
 
     def disconnect(self) -> None:
@@ -77,7 +83,7 @@ class StoredEntries:
         return self.read_now(lambda: [_get(self._alias, key) for key in keys])
 
     def read_now(self, read: Callable[[], T]) -> T:
-        """Run these queries in the thread, and block until they return."""
+        """Run `read` in the reader's thread, and block until it returns."""
         reading = self._submit(read)
         try:
             return reading.result(READ_WITHIN)
@@ -92,7 +98,7 @@ class StoredEntries:
             after = step[-1].key
 
     async def contents(self) -> Contents:
-        """Return what the database holds."""
+        """Return a summary of the database's contents."""
         return await self._run(partial(contents, alias=self._alias))
 
     async def _run(self, read: Callable[[], T]) -> T:
@@ -136,12 +142,15 @@ class StoredEntries:
             self._disconnect()
 
     def _disconnect(self) -> None:
-        """Call it in the thread: each thread has a connection of its own."""
+        """Close the connection. Call this in the reader's thread, as connections are per thread."""
         connections[self._alias].close()
 
 
 def _before_fork() -> None:
-    """Close the connections: a child that inherits one cannot use SQLite (`stores.sqlite`)."""
+    """Close the readers' connections, because a child that inherits one can't use the database.
+
+    See `gossip.stores.sqlite`.
+    """
     _submitting.acquire()
     for reader, job in list(_disconnecting.items()):
         reader.disconnect()
@@ -150,7 +159,7 @@ def _before_fork() -> None:
 
 
 def _after_fork() -> None:
-    # A server that forks in C may call only this hook.
+    # The lock may not be held, because a server that forks from C code may skip `_before_fork`.
     with suppress(RuntimeError):
         _submitting.release()
 
@@ -159,19 +168,21 @@ os.register_at_fork(before=_before_fork, after_in_parent=_after_fork, after_in_c
 
 
 def _file_identity(alias: str) -> object:
-    """Return a value that changes when an open connection to SQLite would miss what is there."""
+    """Return a value that changes whenever the SQLite file needs to be reopened to see its data."""
     if (connection := connections[alias]).vendor == "sqlite":
         with suppress(OSError):
             status = (file := Path(connection.settings_dict["NAME"])).stat()
-            # A copy onto the file keeps its inode. A read-only connection ignores later writers.
+            # Include the change time, because copying over the file keeps its inode. Include
+            # `is_read_only`, because a read-only connection doesn't see later writes.
             return status.st_dev, status.st_ino, status.st_ctime_ns, is_read_only(file)
     return None
 
 
 class DirectReads:
-    """The part of `NodePort` that reads entries, without a thread: each caller runs its queries.
+    """Implements the read methods of `NodePort` by querying the database in the caller's thread.
 
-    It raises `Unavailable` where `StoredEntries` does.
+    This is for processes that can't use a background thread. It raises `Unavailable` in the same
+    cases as `StoredEntries`.
     """
 
     loop: Final = NO_LOOP
@@ -203,7 +214,8 @@ class DirectReads:
         except SynchronousOnlyOperation:
             raise Unavailable(NEEDS_THREADS) from None
         finally:
-            # Each of a thousand green threads would keep a connection of its own.
+            # Always close the connection. Otherwise, each of thousands of green threads would keep
+            # its own.
             with suppress(SynchronousOnlyOperation):
                 connections[self._alias].close()
 
@@ -212,12 +224,14 @@ def _get(alias: str, key: str) -> Entry | None:
     if (entry := load_entry(key, alias=alias)) is not None:
         return entry
     _refuse_gap(alias, key=key)
-    # A worker may have closed the gap, with this very key, since the first read.
+    # Read again, because the worker may have saved this key and completed its sync since the first
+    # read.
     return load_entry(key, alias=alias)
 
 
 def _step(alias: str, prefix: str, after: str) -> list[Entry]:
-    # Before and after, because a worker may close a gap meanwhile, or move a row aside.
+    # Check for missing entries both before and after the read, because in the meantime the worker
+    # may complete its sync or quarantine a row.
     _refuse_gap(alias, prefix, after)
     step = next(load_entries(STEP, size=STEP_BYTES, prefix=prefix, after=after, alias=alias), ())
     _refuse_gap(alias, prefix, after)

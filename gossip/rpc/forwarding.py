@@ -1,7 +1,8 @@
-"""Forwards the frames of peers that connect to a process which does not run the node.
+"""Forwards the WebSocket connections of peers from a web process to the worker.
 
-When one end closes, so does the other, and the peer dials again. While no process runs the node, a
-peer waits, because a standby takes over within seconds.
+When either side of a forwarded connection closes, the other side is closed too, and the peer
+reconnects. While there is no worker, a new connection waits, because a standby takes over within
+seconds.
 """
 
 import asyncio
@@ -17,16 +18,19 @@ from gossip.runtime.ports import OpenLink, Unavailable, Wire
 from gossip.runtime.tasks import Tasks
 
 WORKER_TIMEOUT: Final = 10.0
-"""Seconds that a peer waits for a process that runs the node."""
+"""Seconds that a peer's new connection waits for a worker to become available."""
 LINGER: Final = 1.0
-"""Seconds that peers may stay when this process stops. Often the node stops at the same time, and
-peers that miss its `leave` take it for lost."""
+"""Seconds to keep forwarding after this process begins to stop.
+
+The worker often stops at the same time. Peers that miss its `leave` message would treat that as a
+crash.
+"""
 _SENDABLE: Final = {*range(1000, 1004), *range(1007, 1015), *range(3000, 5000)}
 """Close codes that may be sent in a frame (RFC 6455, 7.4)."""
 
 
 class ForwardingHub:
-    """The `Hub` of a process that does not run the node."""
+    """A `Hub` that forwards the connections of peers to the worker, instead of handling them."""
 
     def __init__(self, upstream: RpcClient) -> None:
         self._upstream = upstream
@@ -40,7 +44,7 @@ class ForwardingHub:
         remote_is_loopback: bool = False,
         tls: bool = False,
     ) -> OpenLink:
-        """Register an accepted connection; this process dials nobody."""
+        """Start forwarding an incoming connection. Only the worker opens outgoing connections."""
         if dialed is not None:
             raise ValueError("only the process that runs the node dials")
         link = ForwardedLink(wire, self._upstream, self._tasks)
@@ -49,13 +53,13 @@ class ForwardingHub:
         return link
 
     async def close(self) -> None:
-        """Close all connections; if the node stops too, after its last frames."""
+        """Close all connections, after waiting briefly for a stopping worker's last frames."""
         await self._tasks.ended(LINGER)
         await self._tasks.stop()
 
 
 class ForwardedLink:
-    """One peer's connection. Implements `OpenLink`."""
+    """Relays frames between one peer and the worker. Implements `OpenLink`."""
 
     def __init__(self, wire: Wire, upstream: RpcClient, tasks: Tasks) -> None:
         self._wire = wire
@@ -67,12 +71,12 @@ class ForwardedLink:
         """Set once we are connected to the node, or have given up."""
 
     def received(self, data: str | bytes) -> bool:
-        """Take one message of the peer. Returns False, because `room` sends it."""
+        """Queue a peer's frame. Returns False, so that the caller awaits `room` to send it."""
         self._waiting.append(data)
         return False
 
     async def room(self) -> None:
-        """Send the message on. Meanwhile nobody reads the peer's socket."""
+        """Send the queued frames to the worker. The peer's socket isn't read meanwhile."""
         await self._tried.wait()
         while self._waiting:
             frame = self._waiting.pop(0)
@@ -84,9 +88,10 @@ class ForwardedLink:
                     return
 
     def closed(self, code: int | None) -> None:
-        """The peer's socket is gone. The node still gets what came before."""
+        """Handle the peer's disconnection: forward its queued frames, and then its close code."""
         if not self._upstream.connected:
-            # No node may ever take these frames, and thousands of peers may leave some.
+            # Discard the queued frames to save memory. A worker may never come to receive them, and
+            # thousands of peers could leave some behind.
             self._waiting.clear()
         self._tasks.start(self._close_upstream(code if code and code in _SENDABLE else 1000))
 
@@ -96,7 +101,7 @@ class ForwardedLink:
             await self._connection.close(code)
 
     async def forward(self, path: str) -> None:
-        """Connect to this path of the node, and send its frames until one end closes."""
+        """Connect to the worker, and relay its frames to the peer until one side closes."""
         try:
             await self._upstream.wait_connected(WORKER_TIMEOUT)
             self._connection = connection = await self._upstream.connect(path)

@@ -1,9 +1,10 @@
 """The RPC protocol between the processes of a node: the methods of `NodePort`, called by name.
 
-A method's annotations determine how its arguments and its result are encoded. A process opens one
-connection for all its calls; requests and responses are sent in groups. It opens one for each
-stream, so that a slow reader delays only itself, and one for each peer, which carries the peer's
-frames.
+A method's type annotations determine how its arguments and its result are encoded.
+
+A process opens one connection for all its calls, on which requests and responses are sent in
+groups. It opens a separate connection for each stream, so that a slow reader delays only itself,
+and one for each peer whose frames it forwards.
 """
 
 import asyncio
@@ -43,49 +44,53 @@ from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 CALLS: Final = "/calls"
 STREAM: Final = "/stream"
 TAGS: Final = "/tags"
-"""See `gossip.rpc.tag_follower`."""
+"""The path for replicating the node's tags. See `gossip.rpc.tag_follower`."""
 SETTINGS: Final = "/settings"
-"""See `gossip.rpc.settings_check`."""
+"""The path for comparing settings between processes. See `gossip.rpc.settings_check`."""
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
 """The path for a peer that runs on the same machine as the process that forwards it."""
 BY_TLS: Final = "/tls"
-"""Appended to the path if the peer came by TLS."""
+"""The suffix for a peer's path if the peer connected over TLS."""
 WORKER: Final = Mark.WORKER
-"""The value of `NodePort.stale` in a process that responds without the one that runs the node."""
+"""The value of `NodePort.stale` for a result that was produced while the worker was unavailable."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
-"""The methods that may have changed something if their response is lost."""
+"""Methods with side effects. If the response to one is lost, its outcome is unknown."""
 
 GROUP: Final = 64
-"""Maximum messages in a group."""
+"""The maximum number of requests or responses to send in one WebSocket message."""
 GROUP_BYTES: Final = 4_194_304
-"""Bytes that end a group. With one more batch it is still far below what the server accepts."""
+"""The size in bytes at which a group of requests or responses is full.
+
+The last item may exceed this, but even with a batch write, the group stays far below the server's
+message size limit.
+"""
 _TICK: Final = 0.05
 
 
 class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
-    """Changes for a watcher. The first batch has none: it says that the watch has begun."""
+    """Changes for a watcher. The first batch is empty, and confirms that the watch has started."""
 
     start: str
-    """This and `resumed` have the meaning that they have in `Watch`."""
+    """The value of `Watch.start` in the worker. Likewise, `resumed` is `Watch.resumed`."""
     resumed: bool
     changes: list[Change]
 
 
 class RemotePort(NodePort, Protocol):
-    """What other processes may call."""
+    """The methods that other processes can call in the worker."""
 
     async def counters(self) -> Location | None:
-        """See `gossip.runtime.change_counters.ChangeCounters.location`."""
+        """Return where to find the shared change counters that invalidate read caches, if any."""
 
     async def step(self, prefix: str, after: str) -> tuple[list[Entry], bool]:
-        """Return the first step of `NodePort.entries`, and `NodePort.partial`."""
+        """Return the first chunk of `NodePort.entries`, and whether damaged keys were omitted."""
 
     def changes(self, interest: ChangeFilter, after: str | None) -> AsyncIterator[ChangeBatch]:
-        """`NodePort.watch` as a stream."""
+        """Stream the changes that match `interest`. See `NodePort.watch`."""
 
     def messages(self, topics: Topics) -> AsyncIterator[list[Message | Gap]]:
-        """`NodePort.listen` as a stream. The first list is empty: it says that it has begun."""
+        """Stream the messages for these topics. An initial empty list confirms the subscription."""
 
 
 P = ParamSpec("P")
@@ -96,7 +101,7 @@ Stream: TypeAlias = Callable[Concatenate[RemotePort, P], AsyncIterator[T]]
 
 
 class RpcRequest(msgspec.Struct, frozen=True, array_like=True):
-    """A call; its number, chosen by the caller, returns with the response."""
+    """A method call. The caller chooses `number`, and uses it to match the response to the call."""
 
     number: int
     method: str
@@ -112,7 +117,7 @@ class RpcFault(msgspec.Struct, frozen=True, array_like=True):
 
 
 class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
-    """The result of the call with this number, or the next item of a stream; None ends it."""
+    """The result of the call with this `number`, or the next item of a stream (None at its end)."""
 
     number: int
     result: msgspec.Raw
@@ -120,7 +125,7 @@ class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
     stale: str | None = None
     """`NodePort.stale` at the time of this response, which saves the caller another call."""
     partial: bool = False
-    """`NodePort.partial`, in the responses of a listing."""
+    """In the responses to a listing, whether damaged keys were omitted. See `NodePort.partial`."""
 
 
 _ERRORS: Final[dict[str, type[GossipError]]] = {
@@ -191,12 +196,12 @@ def error_response(number: int, error: GossipError, stale: str | None = None) ->
 
 
 def result_of(method: Callable[..., object], result: msgspec.Raw) -> Any:
-    """Return what this method returned, or the next item of its stream; None at its end."""
+    """Decode a method's result, or the next item of its stream, which is None at the end."""
     return _decoders(method.__name__)[1].decode(result)
 
 
 def to_exception(fault: RpcFault) -> GossipError:
-    """Return the error to raise here for one that was raised there."""
+    """Recreate the exception that the method raised in the worker."""
     kind = _ERRORS.get(fault.kind, Unavailable)
     error = kind.__new__(kind, fault.text)
     vars(error).update(fault.attributes)
@@ -204,10 +209,10 @@ def to_exception(fault: RpcFault) -> GossipError:
 
 
 class SendBuffer:
-    """Sends the messages of one iteration of the event loop as one group.
+    """Collects the messages from one event loop iteration, and sends them as one group.
 
-    A group costs hardly more than one message. So the responses to writes of the same commit are
-    sent together.
+    Sending a group costs little more than sending one message. For example, the responses to all
+    writes in the same commit are sent together.
     """
 
     def __init__(self, connection: Connection, tasks: Tasks) -> None:
@@ -216,9 +221,9 @@ class SendBuffer:
         self._waiting: deque[msgspec.Raw] = deque()
 
     def put(self, message: RpcRequest | RpcResponse) -> None:
-        """Send a message soon. If the connection breaks, its reader notices.
+        """Queue a message. Connection errors are left to the task that reads from the connection.
 
-        Raises what `encode` raises, such as `UnicodeEncodeError` for half a surrogate pair.
+        Raises encoding errors, such as `UnicodeEncodeError` for a lone surrogate.
         """
         self._waiting.append(msgspec.Raw(encode(message)))
         if len(self._waiting) == 1:
@@ -240,7 +245,8 @@ class SendBuffer:
 
 def abort(connection: Connection) -> None:
     """Drop a connection without a close frame, unless it is closed."""
-    # asyncio's `abort` raises if the transport was closed with data waiting, as of a large batch.
+    # asyncio's `abort` raises an error if the transport was already closed while it had unsent
+    # data, such as a large batch.
     if connection.state is not State.CLOSED:
         connection.transport.abort()
 
@@ -249,8 +255,9 @@ def abort(connection: Connection) -> None:
 async def lag_tolerant_timeout(seconds: float | None) -> AsyncIterator[None]:
     """A timeout that excludes local event-loop lag: one iteration counts for at most 50 ms.
 
-    A response needs several iterations until its caller has it. Under a burst of requests these
-    take seconds, although the other process responded at once.
+    A response takes several event loop iterations to reach its caller. During a burst of requests,
+    those can take seconds, so an ordinary timeout would expire although the other process responded
+    immediately.
     """
     if seconds is None:
         yield

@@ -8,22 +8,25 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.change_counters import CounterReader
 
 MAX_BYTES: Final = 8 * 1_048_576
-"""Memory at which all entries are dropped: a guess, about 10,000 small ones."""
+"""The size at which the cache is cleared. This is a rough guess, for about 10,000 small entries."""
 _OVERHEAD: Final = 700
-"""Bytes that an entry and its place here take without key and value."""
+"""The memory in bytes that one cached entry needs, excluding its key and value."""
 
 
 class ReadCache:
-    """The responses of one engine. Any thread may call `peek`; the rest is for one event loop."""
+    """Caches the entries read from one engine.
+
+    Any thread may call `peek`. Call `keep` only from a single event loop.
+    """
 
     def __init__(self, counters: CounterReader) -> None:
         self.counters = counters
         self._entries: dict[str, tuple[int, bool, Entry | None]] = {}
-        """For each key: its count, whether it had a value then, and its entry."""
+        """Maps each key to its change counter, whether it had a live value, and its entry."""
         self._size = 0
 
     def keep(self, key: str, count: int, requested_at: int, entry: Entry | None) -> None:
-        """Keep a response. The key's `count` and the wall time are from before the request."""
+        """Cache an entry. Read the change counter `count` and `requested_at` before fetching it."""
         if (former := self._entries.get(key)) is not None:
             self._size -= _size(key, former[2])
         if self._size + _size(key, entry) > MAX_BYTES:
@@ -34,7 +37,8 @@ class ReadCache:
     def peek(self, keys: Iterable[str]) -> dict[str, Entry] | None:
         """See `NodePort.peek_many`."""
         found: dict[str, Entry] = {}
-        # All before the first check: another thread may keep a later part of a batch meanwhile.
+        # Look up all keys before checking any counter. Otherwise, another thread could cache newer
+        # entries in between, and the result could show only part of a batch write.
         for key, kept in [(key, self._entries.get(key)) for key in keys]:
             if kept is None:
                 return None
@@ -43,7 +47,9 @@ class ReadCache:
                 return None
             if entry is None:
                 continue
-            # If the clock has passed the expiry, either way, the node decides: it may be behind.
+            # If the clock has crossed the expiry time in either direction since the entry was
+            # cached, report a miss and let the worker decide. A node that hasn't caught up with its
+            # cluster can't be sure that an expired key is absent.
             if entry.expires_at is not None and entry.lasts(time_ns() // 10**6) != was_live:
                 return None
             if was_live:
@@ -52,6 +58,6 @@ class ReadCache:
 
 
 def _size(key: str, entry: Entry | None) -> int:
-    # The key is here twice, with up to four bytes for a character.
+    # The key is stored twice (in the dict and in the entry), with up to four bytes per character.
     each = len(key) if key.isascii() else 4 * len(key)
     return _OVERHEAD + 2 * each + (0 if entry is None else len(entry.value or b""))

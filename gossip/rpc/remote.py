@@ -35,25 +35,27 @@ from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 
 BLOCK_WITHIN = 1.0
-"""Seconds for which a plain read in the event loop waits for the node."""
+"""Seconds that a synchronous read may block the event loop while it waits for the worker."""
 KEPT_STREAMS = 16
-"""Listings that keep a stream open. Each takes about a megabyte, here and at the worker."""
+"""The maximum number of listings that keep a stream open. Each uses about 1 MB at both ends."""
 
 
 class RemoteNode:
-    """Implements `gossip.runtime.registry.NodeHandle` and `gossip.runtime.ports.NodePort`.
+    """A proxy for the engine in the worker process. Implements `NodeHandle` and `NodePort`.
 
-    Create it in the event loop that uses it. `find` and `name` are those of `RpcClient`; `alias`
-    names the node's database, which has every acknowledged write. While the node does not respond,
-    entries come from there. Other reads return this process's last response or the worker's
-    snapshot from the cache, whichever is newer.
+    Create it in the event loop that uses it. `find` and `name` are passed to `RpcClient`. `alias`
+    is the alias of the node's database, which has every acknowledged write.
+
+    While the worker doesn't respond, entries are read from that database. The member list and the
+    node's status then come from the last response or from the worker's snapshot in Django's cache,
+    whichever is newer.
     """
 
     def __init__(
         self, find: Callable[[], Awaitable[Address | None]], alias: str | None, name: str = "worker"
     ) -> None:
         self.held = AsyncExitStack()
-        """What `close` releases at the end."""
+        """Additional resources that `close` releases after everything else."""
         self.client = RpcClient(find, self._end_streams, name)
         self.stored = StoredEntries(alias)
         self._kept_streams = asyncio.Semaphore(KEPT_STREAMS)
@@ -63,11 +65,11 @@ class RemoteNode:
         self._watches = RemoteWatches(self.client)
         self._listeners = RemoteListeners(self.client)
         self._cache: tuple[object, ReadCache | None] = None, None
-        """A session and its read cache; None if its engine cannot share its counters."""
+        """The RPC session and its read cache, which is None if the worker can't share counters."""
         self.in_other_thread: Callable[[], RemoteNode] | None = None
-        """Returns a second connection to this node, through which `get_now` asks."""
+        """Returns another proxy for this node that runs in a different thread, for `get_now`."""
         self._asking: Future[list[Entry | None]] | None = None
-        """The last request of `get_now`. While it has no response, the node counts as silent."""
+        """The latest request by `get_now`. While it is pending, `get_now` reads the database."""
         self._snapshot: ClusterSnapshot | None = None
         self._snapshot_at = -inf
         """When the worker took `_snapshot`, by the monotonic clock of this process."""
@@ -79,9 +81,9 @@ class RemoteNode:
         """
 
     def keep_snapshot(self, snapshot: ClusterSnapshot) -> None:
-        """Keep a snapshot from the cache, even after the cache loses it."""
+        """Remember the worker's snapshot, so that it stays available if Django's cache loses it."""
         now = instant()
-        # The worker's clock may be ahead of ours.
+        # Don't allow a negative age, because the worker's clock may be ahead of ours.
         self._snapshot, self._snapshot_at = (
             snapshot,
             now.monotonic - max(0, now.wall - snapshot.at) / 1000,
@@ -89,7 +91,8 @@ class RemoteNode:
 
     async def close(self) -> None:
         """Close all connections."""
-        # First, because this may take a second, in which requests go on.
+        # Close the hub first, because that can take a second, and requests should keep working
+        # meanwhile.
         await self._hub.close()
         if self._asking is not None:
             self._asking.cancel()
@@ -159,9 +162,10 @@ class RemoteNode:
             return entries
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:
-        """Ask through another thread: no response could arrive here while we block the loop.
+        """Read these keys synchronously, by calling the worker from another thread.
 
-        The database is only the fallback, because it gets the writes of peers after the node.
+        This call blocks our event loop, so our own connection couldn't receive the response. The
+        database is only a fallback, because writes from peers reach it with a delay.
         """
         if self.in_other_thread is not None and self._responds_at_once():
             other = self.in_other_thread()
@@ -184,12 +188,12 @@ class RemoteNode:
 
     def _responds_at_once(self) -> bool:
         silent = self._asking is not None and not self._asking.done()
-        # A node that is catching up lets a read wait for seconds.
+        # During the initial sync, the worker can hold a read for several seconds.
         catching_up = self.client.stale in (Mark.PROVISIONAL, Mark.BEHIND) and not self.ready
         return self.client.connected and not (silent or catching_up)
 
     async def get_from_node(self, keys: list[str]) -> list[Entry | None]:
-        """Read all these keys at the node, however long it is away."""
+        """Read all these keys from the worker, waiting indefinitely if it is disconnected."""
         entries: list[Entry | None] = []
         while step := keys[len(entries) : len(entries) + STEP]:
             await self.client.wait_connected(None)
@@ -219,12 +223,12 @@ class RemoteNode:
 
     async def _get(self, keys: list[str]) -> list[Entry | None]:
         if len(keys) == 1:
-            # A worker of an earlier release knows only this.
+            # Use `get` for a single key, because workers of earlier releases have no `get_many`.
             return [await self._call_if_connected(RemotePort.get, keys[0])]
         return await self._call_if_connected(RemotePort.get_many, keys)
 
     async def _read_cache(self) -> ReadCache | None:
-        """Return the cache of this session. Its first read asks the engine for the counters."""
+        """Return the session's read cache, which is created on first use, or None."""
         self._require_connection()
         if (session := self.client.session) is not self._cache[0]:
             self._cache, requested_at = (session, None), monotonic_ns()
@@ -242,7 +246,7 @@ class RemoteNode:
         return self._cache[1]
 
     async def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
-        """See `NodePort.entries`. If the node is lost on the way, the database has the rest."""
+        """See `NodePort.entries`. If the worker is lost midway, continue from the database."""
         try:
             self._require_connection()
             within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + CATCH_UP_WITHIN
@@ -262,9 +266,15 @@ class RemoteNode:
     async def _listing(
         self, within: float, prefix: str, after: str
     ) -> AsyncGenerator[list[Entry], None]:
-        """Yield the steps. Beyond `KEPT_STREAMS`, listings take turns to fetch one step each."""
+        """Yield a listing from the worker in chunks.
+
+        If `KEPT_STREAMS` listings already have an open stream, this one opens a short-lived stream
+        for each chunk, taking turns with other listings.
+        """
         while self.client.lost_socket:
-            # The data directory is gone, so an export may save the last copy of the keys.
+            # The socket file is gone, so no stream can be opened. Use the existing connection
+            # instead. If the whole data directory was deleted, this listing may be an export that
+            # rescues the last copy of the data.
             step, self.client.partial = await self.client.call(RemotePort.step, prefix, after)
             if not step:
                 return
@@ -292,7 +302,8 @@ class RemoteNode:
         try:
             return await self._call_if_connected(RemotePort.find_members, wanted)
         except Unavailable:
-            # The worker is away, or of an earlier release.
+            # The worker is unreachable, or runs an earlier release without this method. Filter
+            # locally.
             return wanted.select(await self.members())
 
     async def absent(self) -> list[MemberView]:
@@ -301,7 +312,8 @@ class RemoteNode:
     async def overview(self) -> Overview:
         found = await self._latest(RemotePort.overview)
         reasons = tuple(dict.fromkeys((*found.reasons, *self.reasons)))
-        # Callers take this for the present time, also while the node is away.
+        # Callers use `me.last_seen` as the current time, so update it even if the overview is
+        # cached.
         me = msgspec.structs.replace(found.me, last_seen=instant().wall)
         return msgspec.structs.replace(found, me=me, reasons=reasons, stale=self.stale)
 

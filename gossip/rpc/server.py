@@ -37,7 +37,7 @@ from gossip.utils.log import get_logger
 from gossip.utils.unix_sockets import short_path
 
 STOP_WITHIN: Final = 0.5
-"""Seconds that a stop waits until the responses are sent."""
+"""Seconds that a stopping server waits for its pending responses to be sent."""
 SOCKET: Final = "node.sock"
 """The name of the Unix socket in the data directory. Only its owner may connect."""
 
@@ -49,7 +49,8 @@ _library_log.setLevel(logging.WARNING)
 _OPTIONS: Final[dict[str, Any]] = {
     "logger": _library_log,
     "compression": None,
-    # All watchers of the other processes may return at once.
+    # Allow many pending connections, because the watchers of all other processes may reconnect at
+    # the same time.
     "backlog": 1_024,
     "max_size": MESSAGE_LIMIT,
     "ping_interval": PING_INTERVAL,
@@ -60,21 +61,24 @@ _OPTIONS: Final[dict[str, Any]] = {
 
 
 class Store(msgspec.Struct, frozen=True):
-    """The store of a worker: see `gossip.host.redis.store_check`."""
+    """Identifies a worker's database, so that other processes can check that they use the same one.
+
+    See `gossip.host.redis.store_check`.
+    """
 
     node_id: str
     incarnation: int
     host: str
     data_dir: str
     database: str
-    """A file, or a URL without user and password."""
+    """The path of the SQLite file, or the database's URL without the user name and password."""
 
 
 class Address(msgspec.Struct, frozen=True, array_like=True):
     """The address of an `RpcServer`."""
 
     epoch: int = 0
-    """The epoch of its process; a later one replaces it."""
+    """The worker's epoch. Clients switch to a worker with a greater epoch."""
     host: str = ""
     port: int = 0
     secret: str = ""
@@ -82,11 +86,11 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
     """The path of a Unix socket, instead of host, port and secret. It may be too long for
     `connect()`, so use `gossip.utils.unix_sockets.connected_socket`."""
     store: Store | None = None
-    """None for a Unix socket, and from a worker of an earlier release."""
+    """The worker's database. None for a Unix socket, or if the worker runs an earlier release."""
 
 
 class Shared(Protocol):
-    """What an engine shares with other processes beside its port."""
+    """The state that an engine shares with other processes, in addition to its `NodePort`."""
 
     @property
     def counters(self) -> ChangeCounters: ...
@@ -95,15 +99,18 @@ class Shared(Protocol):
 
 
 async def _no_check() -> None:
-    """Check nothing: the lock of the data directory keeps other processes out."""
+    """The default `check`. Without Redis, the lock on the data directory prevents a takeover."""
 
 
 class RpcServer:
-    """Admits processes that know the secret.
+    """Serves calls, streams and forwarded peer connections from the node's other processes.
 
-    A socket in the data directory needs none: the permissions of the directory protect it. `check`
-    returns once it is certain that this process still runs the node, and raises `Unavailable` if
-    another does. `lease_left` returns the seconds for which no other can.
+    Clients must send `secret`. A Unix socket needs no secret, because the permissions of the data
+    directory protect it.
+
+    `check` returns once it is certain that this process is still the worker, and raises
+    `Unavailable` if another process has taken over. `lease_left` returns the number of seconds
+    during which no other process can take over.
     """
 
     def __init__(
@@ -126,7 +133,7 @@ class RpcServer:
         self._server: Server | None = None
         self._call_tasks = Tasks()
         self._callers: WeakSet[ServerConnection] = WeakSet()
-        """All connections but those of peers."""
+        """All open connections, except the forwarded connections of peers."""
         self._handlers: dict[str, Callable[[ServerConnection], Awaitable[None]]] = {
             protocol.CALLS: self._serve_calls,
             protocol.STREAM: self._serve_stream,
@@ -153,7 +160,7 @@ class RpcServer:
         return max(0, self._connected - self._standbys)
 
     async def open(self, host: str, port: int = 0) -> int:
-        """Listen at this address. Returns the port: a free one, if this one is taken."""
+        """Listen on TCP, and return the port. If `port` is in use, choose a free one instead."""
         options = {"process_request": self._admit, **_OPTIONS}
         try:
             self._server = await serve(self._serve, host, port, **options)
@@ -177,9 +184,9 @@ class RpcServer:
             self._server = await unix_serve(self._serve, short, **options)
 
     async def close(self) -> None:
-        """Wait a moment until the last responses are sent, and admit nobody any more.
+        """Wait briefly for pending responses to be sent, and then shut down the server.
 
-        The node itself closes the connections of its peers, after its last frames.
+        The connections of peers stay open. The engine closes them after sending its last frames.
         """
         await self._call_tasks.ended(STOP_WITHIN)
         await self._call_tasks.stop()
@@ -223,16 +230,18 @@ class RpcServer:
                             protocol.error_response(request.number, error, protocol.WORKER)
                         )
                     continue
-                # Every process calls once a second, so this needs no timer.
+                # Renew the lease on the shared change counters. No timer is needed, because every
+                # connected process makes a call once a second.
                 self._extend_counters()
                 for request in group:
                     handling = self._handle_request(responses, request)
                     if request.method in {"get", "get_many"} and self._port.ready:
-                        # It waits for nothing, so it needs no task.
+                        # On a ready node, these reads never wait, so skip the cost of creating a
+                        # task.
                         await handling
                     else:
                         self._call_tasks.start(handling)
-                # `recv` returns at once for messages that came together: let other tasks run.
+                # Let other tasks run, because `recv` doesn't yield while messages are buffered.
                 await asyncio.sleep(0)
         finally:
             self._connected -= 1
@@ -286,7 +295,8 @@ class RpcServer:
         sending = asyncio.create_task(
             self._send(connection, items, listing=request.method == "entries")
         )
-        # Notice when the reader leaves: the next change may be hours away.
+        # Also wait for the client to disconnect. Otherwise, we would notice only when sending the
+        # next change, which may be hours away.
         closed = asyncio.create_task(connection.wait_closed())
         try:
             await asyncio.wait((sending, closed), return_when=asyncio.FIRST_COMPLETED)
@@ -296,7 +306,7 @@ class RpcServer:
     async def _send(
         self, connection: ServerConnection, items: AsyncGenerator[object, None], *, listing: bool
     ) -> None:
-        """Send all items, and their end, without which a broken stream would look complete."""
+        """Send all items and then an end marker, which shows that the stream wasn't cut short."""
         port = self._port
         with suppress(ConnectionClosed):
             try:
@@ -348,12 +358,12 @@ class RpcServer:
 
 
 def authorization(secret: str) -> str:
-    """Return the header with which a process opens each connection."""
+    """Return the `Authorization` header that a process sends when it connects to the worker."""
     return f"Bearer {secret}"
 
 
 def local_address(data_dir: Path) -> Address | None:
-    """Return where the node of this directory listens; None if we can use no socket there."""
+    """Return the address of the socket in this data directory, or None if there isn't one."""
     # The directory may not exist yet, or be another user's.
     with suppress(OSError):
         if (data_dir / SOCKET).is_socket():
@@ -366,7 +376,7 @@ async def serve_locally(server: RpcServer, data_dir: Path) -> AsyncIterator[None
     """Let other processes on this machine reach the node during this block."""
     path, ours = data_dir / SOCKET, None
     try:
-        # We have won the election, so the process that left a socket here no longer counts.
+        # This process is now the worker, so any existing socket file belongs to a previous worker.
         path.unlink(missing_ok=True)
         await server.open_socket(str(path))
         path.chmod(0o600)
@@ -378,7 +388,7 @@ async def serve_locally(server: RpcServer, data_dir: Path) -> AsyncIterator[None
     finally:
         # A disk that became read-only must not keep the node from stopping.
         with suppress(OSError):
-            # After a takeover the socket is that of the other worker.
+            # Remove only our own socket. After a takeover, the file belongs to the new worker.
             if ours is not None and os.path.samestat(ours, path.stat()):
                 path.unlink()
         await server.close()

@@ -1,8 +1,11 @@
-"""Compares the engine's settings with those of another process: both ends of the connection.
+"""Compares the settings of the worker with those of another process. Has both client and server.
 
-The other process sends its digests, the engine's process responds with its own, and both log what
-differs. The engine's health names it for as long as the connection lasts, so the reason ends with
-either process. They compare again while they differ, because the operator may correct a file.
+The other process sends digests of its settings, the worker responds with its own, and both log the
+settings that differ. The worker's health check reports the difference for as long as the connection
+is open, so the warning disappears when either process exits.
+
+While the settings differ, the comparison is repeated, because the operator may correct a file that
+they are read from.
 """
 
 import asyncio
@@ -62,7 +65,7 @@ async def _ask(connection: Connection, settings: NodeSettings, known: Iterable[s
 
 
 async def serve(settings: NodeSettings, connection: Connection) -> None:
-    """Respond to one process, and name its other settings in health until it is gone."""
+    """Compare settings with one process. The health check reports differences until it exits."""
     names: list[str] = []
 
     def problems() -> tuple[str, ...]:
@@ -85,7 +88,7 @@ async def _send(connection: Connection, settings: NodeSettings) -> Digests:
 
 
 def _compare(ours: Digests, message: bytes, known: Iterable[str]) -> list[str]:
-    """Return the variables that differ, and log them unless all are known."""
+    """Return the names of the settings that differ, and log them unless all are in `known`."""
     theirs = msgspec.msgpack.decode(message, type=_Profile)
     names = differing(ours, theirs.digests)
     if set(names).difference(known):

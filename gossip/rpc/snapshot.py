@@ -1,7 +1,7 @@
-"""The snapshot of the cluster that the worker leaves in the cache, and its validation.
+"""Creates and validates the snapshot of the cluster's status that the worker saves in the cache.
 
-What a process reads there may be of another release, or of no node at all. It reaches pages and
-metrics, so `parse` accepts only what they can show.
+The cached value may have been written by another release, or by something other than a node. It is
+shown in web pages and metrics, so `parse` accepts only values that are safe to display.
 """
 
 import json
@@ -21,54 +21,60 @@ from gossip.runtime.timers import instant
 from gossip.version import __version__
 
 MAX_NUMBER: Final = 2**63
-"""No counter gets there, and arithmetic with smaller numbers does not overflow a float."""
+"""The limit for numbers in a snapshot, to avoid float overflows. No real counter reaches it."""
 MAX_TIME: Final = 2**47
-"""Milliseconds: the year 6429. Python's dates end with 9999."""
+"""The limit for timestamps, in milliseconds. It is in the year 6429; Python's dates end at 9999."""
 
 KEPT_PER_MEMBER: Final = 0.1
-"""If no status or tag has changed, a list of members is reused for this many seconds per member.
-Only its counters and links age meanwhile, and an idle second then costs the same in a cluster of
-any size."""
+"""Seconds per member for which a member list is reused, if no status or tag has changed.
+
+Only the counters and connection details in the list become outdated. Because the interval grows
+with the cluster, the cost per second of refreshing the list is the same for any cluster size.
+"""
 
 _LIMITS: Final = Limits()
 _STATUSES: Final = frozenset(map(str, Status))
 
 
 class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
-    """The results of three methods of `NodePort`, under their names, at one instant."""
+    """The results of `NodePort.overview`, `vitals` and `members` at one point in time."""
 
     release: str
     at: int
-    """Milliseconds of the worker's wall time."""
+    """When the snapshot was taken, as Unix time in milliseconds by the worker's clock."""
     overview: Overview
     vitals: Vitals
     members: list[MemberView]
 
 
 def members_outdated(then: Overview, now: Overview, age: float) -> bool:
-    """Whether a list of members is outdated that was read `age` seconds ago, after `then`."""
+    """Return True if a member list that was fetched `age` seconds ago needs to be refreshed.
+
+    `then` is the overview from just before the list was fetched, and `now` is the current overview.
+    """
     changed = (then.members_root, then.by_status) != (now.members_root, now.by_status)
     return changed or age >= KEPT_PER_MEMBER * (now.listed + now.lost)
 
 
 class EncodedMembers:
-    """The members as JSON, so that a cache stores them again without encoding each of them.
+    """A member list encoded as JSON once, so that it can be cached repeatedly without re-encoding.
 
-    Whoever reads the cache gets a plain list.
+    Reading it back from the cache returns an ordinary list.
     """
 
     def __init__(self, members: list[MemberView]) -> None:
         self.json = msgspec.json.encode(members)
 
     def __reduce__(self) -> tuple[object, ...]:
-        # Django's cache in memory pickles its values.
+        # Django's local-memory cache pickles its values. Make this object unpickle as a plain list.
         return json.loads, (self.json,)
 
 
 async def take(port: NodePort, members: EncodedMembers | None = None) -> dict[str, Any]:
-    """Return the present snapshot as plain data, which shares nothing with the node.
+    """Return a current snapshot as built-in types that share no mutable state with the node.
 
-    `members` stand in for the present ones; such a snapshot is plain once it has passed a cache.
+    If `members` is given, it is used instead of the current member list. It becomes a plain list
+    only when the snapshot is read back from the cache.
     """
     snapshot = ClusterSnapshot(
         release=__version__,
@@ -82,7 +88,7 @@ async def take(port: NodePort, members: EncodedMembers | None = None) -> dict[st
 
 
 def parse(plain: object) -> ClusterSnapshot:
-    """Return the snapshot that `take` gave. Raises `ValueError`, and `RecursionError`."""
+    """Validate and convert the result of `take`. Raises `ValueError` or `RecursionError`."""
     if not isinstance(plain, dict) or plain.get("release") != __version__:
         raise ValueError("the view in the cache is not of this release")
     snapshot = msgspec.convert(plain, ClusterSnapshot, dec_hook=_counter)

@@ -1,6 +1,6 @@
-"""The watchers and listeners of a process that does not run the node.
+"""Relays key changes and messages from the worker to watchers and listeners in another process.
 
-Each has a connection to the worker.
+Each subscription has its own connection to the worker.
 """
 
 import asyncio
@@ -33,7 +33,10 @@ B = TypeVar("B")
 
 
 class _Subscriptions(Generic[T]):
-    """Relays items from the worker to this process. `identity` is equal for copies of an item."""
+    """Relays items from the worker to the subscribers in this process.
+
+    `identity` returns the same value for all copies of an item, and is used to deduplicate them.
+    """
 
     def __init__(self, kind: ReaderKind, identity: Callable[[T], Hashable]) -> None:
         self._identity = identity
@@ -41,7 +44,7 @@ class _Subscriptions(Generic[T]):
         self._relays: dict[Subscription[T], asyncio.Task[None]] = {}
         self._beginning = 0
         self._waiting: WeakValueDictionary[Hashable, T] = WeakValueDictionary()
-        """The items that some reader still holds."""
+        """Maps identities to the items that a subscriber still references."""
 
     @property
     def counts(self) -> WatchCounts:
@@ -54,7 +57,10 @@ class _Subscriptions(Generic[T]):
             self._leave(watch)
 
     def end_silent(self) -> None:
-        """End clients' subscriptions, which can fail over. Internal ones wait for the worker."""
+        """End the subscriptions of clients when the worker stops responding, so they can fail over.
+
+        Internal subscriptions keep waiting for the worker.
+        """
         for watch in self._watchers:
             if not watch.interest.internal:
                 watch.end(WatchEnded("lost", "the worker does not answer"))
@@ -96,7 +102,8 @@ class _Subscriptions(Generic[T]):
                     if not all(watch.put(self._deduplicate(item)) for item in items(batch)):
                         self._watchers.drop(watch)
                         return
-                    # The next batch may be hours away, and this one has copies of its own.
+                    # Free this batch's duplicate items now, because the next batch may be hours
+                    # away.
                     items(batch).clear()
         except WatchEnded as ended:
             watch.end(ended)
@@ -106,7 +113,7 @@ class _Subscriptions(Generic[T]):
             self._leave(watch)
 
     def _deduplicate(self, item: T) -> T:
-        """Return the one copy of this item for all readers: each connection brings its own."""
+        """Return a shared copy of the item, since each subscriber's connection delivers its own."""
         identity = self._identity(item)
         shared = self._waiting.get(identity)
         if shared is None:
@@ -120,7 +127,7 @@ class _Subscriptions(Generic[T]):
 
 
 class RemoteWatches(_Subscriptions[Change]):
-    """Begins watches at the worker."""
+    """Watches keys through the worker."""
 
     def __init__(self, client: RpcClient) -> None:
         super().__init__(OF_CHANGES, lambda change: change.id)
@@ -139,7 +146,11 @@ class RemoteWatches(_Subscriptions[Change]):
 
 
 class RemoteListeners(_Subscriptions[Message | Gap]):
-    """Listens at the worker. A message for one has no id, so equal ones share a copy too."""
+    """Listens for messages through the worker.
+
+    A message addressed to a single node has no ID, so messages are deduplicated by comparing all
+    their fields.
+    """
 
     def __init__(self, client: RpcClient) -> None:
         super().__init__(listeners.LISTENERS, msgspec.structs.astuple)
@@ -157,6 +168,6 @@ class RemoteListeners(_Subscriptions[Message | Gap]):
 
     def _deduplicate(self, item: Message | Gap) -> Message | Gap:
         if isinstance(item, Message) and item.deadline is not None:
-            # The worker may run on a machine with another clock.
+            # Convert the deadline to our clock, because the worker may run on another machine.
             item = msgspec.structs.replace(item, deadline=item.deadline - self._client.skew)
         return super()._deduplicate(item)

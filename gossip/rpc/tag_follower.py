@@ -1,11 +1,12 @@
-"""Replicates a node's run-time tags to its other processes: both ends of the connection.
+"""Replicates the tags that were set at run time from the worker to the node's other processes.
 
-    follower  its table, as an offer                    confirms each
-    engine                             its table, and again after each change
+Each of those processes is a *follower*. When a follower connects, it offers its own copy of the tag
+table to the worker. The worker then sends the current table, and sends it again after each change.
+The follower confirms each table that it receives.
 
-The engine continues without a follower that is silent for `CONFIRM_WITHIN`. A follower that was
-paused for nearly as long cannot know whether that has happened, so it drops its table and
-reconnects. See `gossip.runtime.shared_tags` for the takeover.
+The worker disconnects a follower that doesn't confirm within `CONFIRM_WITHIN` seconds. A follower
+that was paused for nearly that long may have missed a change, so it discards its table and
+reconnects. See `gossip.runtime.shared_tags` for what happens in a takeover.
 """
 
 import asyncio
@@ -26,12 +27,12 @@ from gossip.runtime.tasks import cancel
 from gossip.utils.log import get_logger
 
 CONFIRM_WITHIN: Final = 5.0
-"""Seconds that a change of a tag waits for a frozen process. Its caller waits twice as long."""
+"""Seconds that a tag change waits for a follower to confirm. Its caller waits twice as long."""
 STALL: Final = 4.0
-"""Seconds without an iteration of its event loop after which a follower drops its table."""
+"""A follower discards its tag table if its event loop stalls for more than this many seconds."""
 _TICK: Final = 1.0
 _RETRY: Final = 0.25
-"""Seconds between two tries while the engine refuses: it stops, or is of an earlier release."""
+"""Seconds between connection attempts, as when the worker is stopping or is an older release."""
 
 _log = get_logger()
 
@@ -45,7 +46,7 @@ class FollowerHello(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Upstream(Protocol):
-    """What a follower needs of `RpcClient`."""
+    """The part of the `RpcClient` interface that a `TagFollower` uses."""
 
     @property
     def session(self) -> object | None: ...
@@ -54,10 +55,10 @@ class Upstream(Protocol):
 
 
 class TagFollower:
-    """The copy of the table in a process that does not run the engine."""
+    """Keeps a copy of the worker's tags in another process, so that they survive a takeover."""
 
     def __init__(self, on_tags: Callable[[], None], *, standby: bool = False) -> None:
-        """`on_tags` is called for each table that has tags."""
+        """`on_tags` is called whenever the worker sends a tag table that isn't empty."""
         self._on_tags = on_tags
         self._standby = standby
         self._released = False
@@ -73,7 +74,7 @@ class TagFollower:
         return self._table
 
     def release(self) -> bool:
-        """Stop following, unless this may be the last copy. Returns whether it has stopped."""
+        """Stop following and return True, unless this may be the last copy of the tags."""
         relied_on = self._connection is None or self._table.orphaned
         if not (relied_on and self._table.lasting().tags):
             self._released = True
@@ -124,7 +125,9 @@ class TagFollower:
             await asyncio.sleep(_TICK)
             self._check_stall()
             if upstream.session not in (None, self._session):
-                # Another engine may run, while a child of the former keeps our connection open.
+                # The RPC client has reconnected, perhaps to a new worker, so reconnect too. Our
+                # connection may not close by itself if a child of the previous worker has inherited
+                # it.
                 self._disconnect()
 
     def _check_stall(self) -> None:
@@ -140,7 +143,10 @@ class TagFollower:
 
 
 async def serve_follower(connection: Connection, tags: SharedTags, hello: FollowerHello) -> None:
-    """Take the offer of a follower, and keep its copy current until it is gone or silent."""
+    """Offer a follower's tag table to the engine, and then send the follower every change.
+
+    This ends when the follower disconnects, or doesn't confirm a change in time.
+    """
     tags.offer(hello.table.shifted(monotonic()))
     with tags.copy() as copy, suppress(TimeoutError):
         closed = asyncio.create_task(connection.wait_closed())

@@ -1,4 +1,4 @@
-"""A process forwards peers and calls to the one that runs the node, through a real `RpcServer`."""
+"""Forwarding peer connections and calls to the worker, through a real `RpcServer`."""
 
 import asyncio
 import time
@@ -24,7 +24,7 @@ WRITE = RemotePort.write, "k", b"1", None, None, None
 
 
 class Wire:
-    """The socket of a peer."""
+    """A fake WebSocket to a peer, which records the frames and close codes that are sent to it."""
 
     def __init__(self) -> None:
         self.frames: list[str] = []
@@ -41,7 +41,7 @@ class Wire:
 
 
 class World:
-    """The door to a node that only records, and the hub of another process."""
+    """An `RpcServer` for a fake node, with the RPC client and forwarding hub of another process."""
 
     def __init__(self) -> None:
         self.node = Listening()
@@ -55,12 +55,12 @@ class World:
         return self.place
 
     async def open(self, epoch: int = 1) -> Address:
-        """Open the door, and publish where it is."""
+        """Start the RPC server, and make its address available to the client."""
         self.place = Address(epoch, "127.0.0.1", await self.rpc_server.open("127.0.0.1"), "secret")
         return self.place
 
     async def connected(self, wire: Wire, *, local: bool = False) -> tuple[OpenLink, Link]:
-        """Connect a peer; return its links in the other process and at the node."""
+        """Connect a peer, and return its connections in the forwarding process and the worker."""
         before = len(self.node.links)
         near = self.hub.opened(wire, remote_is_loopback=local)
         await until(lambda: len(self.node.links) > before)
@@ -74,7 +74,7 @@ class World:
 
 @pytest.fixture(autouse=True)
 def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Wait but a moment for a node that stops."""
+    """Shorten the time that a closing hub waits for the worker's last frames."""
     monkeypatch.setattr(forwarding, "LINGER", 0.05)
 
 
@@ -89,7 +89,7 @@ async def world() -> AsyncIterator[World]:
 
 @pytest.fixture
 async def lonely(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[World]:
-    """No process runs the node yet, and peers wait for a moment only."""
+    """A `World` whose RPC server hasn't started yet, with short timeouts."""
     monkeypatch.setattr(forwarding, "WORKER_TIMEOUT", 0.1)
     monkeypatch.setattr(upstream, "RECONNECT_INTERVAL", 0.01)
     made = World()
@@ -99,7 +99,7 @@ async def lonely(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[World]:
 
 
 async def send(link: OpenLink, *frames: str | bytes) -> None:
-    """Give the link what a peer sends, as transports do."""
+    """Pass frames from a peer to the connection, in the same way as a real transport."""
     for frame in frames:
         if not link.received(frame):
             await link.room()
@@ -119,7 +119,7 @@ async def test_frames_are_forwarded_both_ways_in_order(world: World) -> None:
 
 
 @pytest.mark.parametrize("local", [False, True])
-async def test_the_node_learns_that_a_peer_came_by_tls(world: World, local: bool) -> None:
+async def test_worker_is_told_whether_forwarded_peer_uses_tls(world: World, local: bool) -> None:
     await world.connected(Wire(), local=local)
     world.hub.opened(Wire(), remote_is_loopback=local, tls=True)
     await until(lambda: len(world.node.links) == 2)
@@ -127,7 +127,7 @@ async def test_the_node_learns_that_a_peer_came_by_tls(world: World, local: bool
     assert origins == [(local, False), (local, True)]
 
 
-async def test_a_close_is_forwarded_both_ways_with_its_code(world: World) -> None:
+async def test_close_code_is_forwarded_in_both_directions(world: World) -> None:
     near, far = await world.connected(Wire())
     near.received("leave")
     near.closed(4410)
@@ -139,14 +139,14 @@ async def test_a_close_is_forwarded_both_ways_with_its_code(world: World) -> Non
     await until(lambda: wire.codes == [4401])
 
 
-async def test_a_peer_that_leaves_at_once_is_heard(world: World) -> None:
+async def test_frames_are_forwarded_if_peer_disconnects_immediately(world: World) -> None:
     near = world.hub.opened(Wire())
     near.received("leave")
     near.closed(1000)
     await until(lambda: world.node.links and world.node.links[0].frames == ["leave"])
 
 
-async def test_a_peer_that_does_not_read_does_not_delay_other_peers(world: World) -> None:
+async def test_slow_peer_does_not_delay_other_peers(world: World) -> None:
     slow, quick = Wire(), Wire()
     slow.reads.clear()
     _, first = await world.connected(slow)
@@ -165,7 +165,7 @@ async def send_much(link: Link) -> None:
         await link.wire.send("x" * 100_000)
 
 
-async def test_a_peer_waits_for_the_node_for_a_limited_time(
+async def test_peer_connection_waits_for_worker_until_timeout(
     lonely: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(forwarding, "WORKER_TIMEOUT", 30.0)
@@ -188,7 +188,7 @@ async def test_a_peer_waits_for_the_node_for_a_limited_time(
     assert refused.codes == [1013]
 
 
-async def test_peers_get_the_last_frames_of_a_node_that_stops_with_all_its_processes(
+async def test_last_frames_reach_peer_when_worker_and_forwarder_stop_together(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(forwarding, "LINGER", 60.0)
@@ -202,7 +202,7 @@ async def test_peers_get_the_last_frames_of_a_node_that_stops_with_all_its_proce
     assert (wire.frames, wire.codes) == (["leave"], [1000])
 
 
-async def test_another_process_gets_the_same_answers_and_refusals(world: World) -> None:
+async def test_rpc_call_returns_result_or_raises_error_from_worker(world: World) -> None:
     assert (await world.client.call(*WRITE)).result == await world.port.get("k")
     world.port.refusal = WriteRefused("clock", "it is off")
     with pytest.raises(WriteRefused, match="it is off") as refused:
@@ -210,7 +210,9 @@ async def test_another_process_gets_the_same_answers_and_refusals(world: World) 
     assert refused.value.reason == "clock"
 
 
-async def test_a_write_whose_answer_is_lost_may_still_happen(world: World) -> None:
+async def test_write_raises_write_unanswered_if_worker_stops_before_responding(
+    world: World,
+) -> None:
     world.port.gate.clear()
     calling = asyncio.create_task(world.client.call(*WRITE))
     await until(lambda: world.port.waiting)
@@ -223,7 +225,7 @@ async def test_a_write_whose_answer_is_lost_may_still_happen(world: World) -> No
     world.port.gate.set()
 
 
-async def test_a_write_under_way_gets_its_answer_while_its_process_stops(world: World) -> None:
+async def test_closing_client_waits_for_response_to_pending_write(world: World) -> None:
     world.port.gate.clear()
     calling = asyncio.create_task(world.client.call(*WRITE))
     await until(lambda: world.port.waiting)
@@ -234,7 +236,7 @@ async def test_a_write_under_way_gets_its_answer_while_its_process_stops(world: 
     await closing
 
 
-async def test_a_call_that_cannot_be_encoded_fails_alone(world: World) -> None:
+async def test_unencodable_call_does_not_affect_other_calls(world: World) -> None:
     wrong = RemotePort.write, "\ud800", b"1", None, None, None
     asked = (world.client.call(*call) for call in (WRITE, wrong, WRITE))
     first, second, third = await asyncio.gather(*asked, return_exceptions=True)
@@ -242,14 +244,14 @@ async def test_a_call_that_cannot_be_encoded_fails_alone(world: World) -> None:
     assert first.result.key == third.result.key == "k"  # type: ignore[union-attr]
 
 
-async def test_calls_wait_for_the_process_that_takes_over(lonely: World) -> None:
+async def test_calls_wait_for_new_worker(lonely: World) -> None:
     asked = [asyncio.create_task(lonely.client.call(*WRITE)) for _ in range(3)]
     await asyncio.sleep(0.05)
     await lonely.open()
     assert all(await asyncio.gather(*asked))
 
 
-async def test_a_node_that_does_not_answer_is_lost(
+async def test_client_disconnects_from_unresponsive_worker_and_reconnects_later(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 0.05)
@@ -263,17 +265,17 @@ async def test_a_node_that_does_not_answer_is_lost(
     await world.client.wait_connected(5)
 
 
-async def test_a_busy_process_does_not_take_the_node_for_lost(
+async def test_local_event_loop_stall_is_not_logged_as_worker_outage(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(upstream, "RESPONSE_TIMEOUT", 1.5)
-    # A check that began with the longer patience ends here.
+    # Cancel any health check that started with the original, longer timeout.
     world.client.reconnect_now()
     await world.client.call(*WRITE)
     stalls = [1.6]
 
     async def stall_once() -> None:
-        # This stands for a burst of requests, which takes one turn of the loop.
+        # Simulate a burst of requests by blocking one iteration of the event loop.
         if stalls:
             time.sleep(stalls.pop())  # noqa: ASYNC251
 
@@ -284,7 +286,7 @@ async def test_a_busy_process_does_not_take_the_node_for_lost(
     assert logged == []
 
 
-async def test_the_door_listens_on_the_given_port_unless_it_is_in_use(world: World) -> None:
+async def test_rpc_server_uses_requested_port_or_falls_back_to_free_port(world: World) -> None:
     port = free_port()
     first, second = (RpcServer(world.node, world.port, "secret") for _ in range(2))
     try:
@@ -295,7 +297,7 @@ async def test_the_door_listens_on_the_given_port_unless_it_is_in_use(world: Wor
         await second.close()
 
 
-async def test_the_door_refuses_connections_without_the_secret(world: World) -> None:
+async def test_rpc_server_rejects_wrong_secret(world: World) -> None:
     assert world.place is not None
     guessed = Address(2, world.place.host, world.place.port, "guessed")
 
@@ -309,14 +311,14 @@ async def test_the_door_refuses_connections_without_the_secret(world: World) -> 
     assert world.client.connected
 
 
-async def test_an_invalid_call_closes_only_its_own_connection(world: World) -> None:
+async def test_malformed_request_closes_only_its_own_connection(world: World) -> None:
     connection = await world.client.connect(protocol.CALLS)
     await connection.send(b"\xc1")
     await asyncio.wait_for(connection.wait_closed(), 5)
     assert await world.client.call(*WRITE)
 
 
-async def test_a_process_follows_the_node_to_a_later_epoch_only(
+async def test_client_switches_only_to_worker_with_later_epoch(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The connections to the former worker stay open, as if that worker were paused."""
@@ -335,7 +337,7 @@ async def test_a_process_follows_the_node_to_a_later_epoch_only(
     await other.close()
 
 
-async def test_news_of_another_worker_end_the_wait_for_a_paused_one(
+async def test_reconnect_now_cancels_connection_attempt_to_paused_worker(
     lonely: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(upstream, "CONNECT_WITHIN", 60.0)

@@ -1,4 +1,4 @@
-"""A crowd of listings in a process that does not run the node."""
+"""Many concurrent key listings in a process other than the worker."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -12,7 +12,7 @@ from tests.support.runtime import until
 __all__ = ["socket_path"]
 
 
-async def test_listings_that_stall_keep_few_streams_and_miss_no_key(socket_path: str) -> None:
+async def test_stalled_listings_share_limited_streams_and_return_all_keys(socket_path: str) -> None:
     keys = [f"{number:04}" for number in range(2 * STEP)]
     async with same_machine(socket_path) as made:
         await made.port.batch([KeyWrite(key, b"1") for key in keys])

@@ -1,4 +1,4 @@
-"""A process that does not run the node reads from it, and from its database while it is away."""
+"""`RemoteNode` reads from the worker, and falls back to the database while the worker is down."""
 
 import asyncio
 from collections import Counter
@@ -37,7 +37,10 @@ STORED = [Entry(f"k{number:04}", 1, b"0") for number in range(STEP + 2)]
 
 
 class World:
-    """A node, and another process; the database has other entries than the node."""
+    """A fake worker and a `RemoteNode` that is connected to it.
+
+    The database has different entries from the worker, which shows where a result came from.
+    """
 
     def __init__(self, alias: str, path: Path) -> None:
         self.node = FakePort()
@@ -70,7 +73,7 @@ def alias(tmp_path: Path, django_db_blocker: DjangoDbBlocker) -> Iterator[str]:
 
 @pytest.fixture
 async def world(alias: str, tmp_path: Path) -> AsyncIterator[World]:
-    # The path of a socket has a limit, which this one exceeds.
+    # Use a directory whose path exceeds the length limit for Unix sockets.
     directory = tmp_path / ("long" * 40)
     directory.mkdir()
     made = World(alias, directory)
@@ -79,7 +82,7 @@ async def world(alias: str, tmp_path: Path) -> AsyncIterator[World]:
     await made.remote.close()
 
 
-async def test_the_node_answers_while_it_is_there(world: World) -> None:
+async def test_reads_and_writes_go_to_connected_worker(world: World) -> None:
     written = (await world.remote.write("k", b"1")).result
     assert await world.remote.get("k") == written
     assert await world.remote.get("x") is None
@@ -87,7 +90,7 @@ async def test_the_node_answers_while_it_is_there(world: World) -> None:
     await world.stop()
 
 
-async def test_a_caller_that_can_neither_await_nor_ask_reads_the_database(
+async def test_get_now_reads_database_if_no_other_thread_is_available(
     world: World, alias: str
 ) -> None:
     assert [world.remote.get_now([entry.key])[0] for entry in STORED] == STORED
@@ -103,7 +106,7 @@ def in_database(alias: str, sync_status: SyncStatus) -> None:
 
 
 @pytest.mark.parametrize("call", [("write", "k", b"1"), ("batch", []), ("merge", [])])
-async def test_a_bug_during_a_write_is_an_unknown_outcome(
+async def test_unexpected_worker_exception_during_write_raises_write_unanswered(
     world: World, monkeypatch: pytest.MonkeyPatch, call: tuple[str, ...]
 ) -> None:
     async def write(*_: object) -> None:
@@ -114,7 +117,7 @@ async def test_a_bug_during_a_write_is_an_unknown_outcome(
         await getattr(world.remote, call[0])(*call[1:])
 
 
-async def test_the_database_answers_while_no_process_runs_the_node(world: World) -> None:
+async def test_reads_fall_back_to_database_after_worker_stops(world: World) -> None:
     await world.stop()
     assert await world.remote.get("k0001") == STORED[1]
     assert await world.remote.get("x") == Entry("x", 1, None)
@@ -125,7 +128,7 @@ async def test_the_database_answers_while_no_process_runs_the_node(world: World)
     assert await world.listed("y") == []
 
 
-async def test_the_database_answers_while_the_node_is_paused(
+async def test_reads_fall_back_to_database_while_worker_hangs(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(remote, "RESPONSE_TIMEOUT", 0.05)
@@ -145,7 +148,7 @@ async def test_the_database_answers_while_the_node_is_paused(
 
 
 @pytest.mark.parametrize("how", ["lost", "stopped"])
-async def test_a_listing_goes_on_from_the_database_when_the_node_is_gone(
+async def test_listing_continues_from_database_if_worker_is_lost_midway(
     world: World, monkeypatch: pytest.MonkeyPatch, how: str
 ) -> None:
     gone = asyncio.Event()
@@ -165,7 +168,7 @@ async def test_a_listing_goes_on_from_the_database_when_the_node_is_gone(
     assert [each.key async for step in listing for each in step] == ["k0500", "k0501", "x"]
 
 
-async def test_the_last_state_of_a_lost_node_stays_known(
+async def test_cached_overview_and_members_are_served_after_worker_stops(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
@@ -189,20 +192,20 @@ async def test_the_last_state_of_a_lost_node_stays_known(
         await world.remote.history("", None, None)
 
 
-async def test_the_newer_of_the_cached_view_and_the_last_answer_is_served(world: World) -> None:
+async def test_newer_of_snapshot_and_last_response_is_served_without_worker(world: World) -> None:
     await world.stop()
     world.node.know("0xlater")
     plain = await take(world.node)
     world.remote.keep_snapshot(parse(plain | {"at": plain["at"] - 3_600_000}))
     assert await world.remote.members() == []
     assert world.remote.stale_for < 3_600
-    # By a clock that is ahead.
+    # This snapshot is newer, and comes from a worker whose clock is an hour ahead.
     world.remote.keep_snapshot(parse(plain | {"at": plain["at"] + 3_600_000}))
     assert await world.remote.members() == world.node.views
     assert world.remote.stale_for >= 0
 
 
-async def test_a_watch_ends_with_the_reason_that_the_node_gives(world: World) -> None:
+async def test_watch_ends_with_reason_sent_by_worker(world: World) -> None:
     first, second = [
         await world.remote.watch(ChangeFilter(), None, world.remote.loop) for _ in range(2)
     ]
@@ -215,14 +218,14 @@ async def test_a_watch_ends_with_the_reason_that_the_node_gives(world: World) ->
     await world.stop()
 
 
-async def test_a_watch_ends_when_its_process_stops(world: World) -> None:
+async def test_watch_ends_when_remote_node_is_closed(world: World) -> None:
     watch = await world.remote.watch(ChangeFilter(), None, world.remote.loop)
     await world.remote.close()
     async with asyncio.timeout(5):
         assert [change async for change in watch] == []
 
 
-async def test_a_process_seldom_asks_for_the_members_that_nobody_wants(
+async def test_health_checks_do_not_fetch_member_list_every_time(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(upstream, "CHECK_INTERVAL", 0.01)
@@ -246,7 +249,7 @@ async def test_a_process_seldom_asks_for_the_members_that_nobody_wants(
     await world.stop()
 
 
-async def test_copies_and_their_time_out_travel(world: World) -> None:
+async def test_copies_count_and_unconfirmed_write_error_are_passed_over_rpc(world: World) -> None:
     assert (await world.remote.write("k", b"1", copies=3)).copies == 3
     assert (await world.remote.batch([], "all")).copies == 1
     world.node.refusal = WriteUnconfirmed(2, "the write is made")
@@ -256,7 +259,7 @@ async def test_copies_and_their_time_out_travel(world: World) -> None:
     await world.stop()
 
 
-async def test_each_answer_brings_the_doubt_of_the_node(world: World) -> None:
+async def test_responses_update_stale_and_partial_flags(world: World) -> None:
     for world.node.stale in ("minority", None):
         await world.remote.get("k")
         assert world.remote.stale == world.node.stale
@@ -271,7 +274,7 @@ async def test_each_answer_brings_the_doubt_of_the_node(world: World) -> None:
     assert (await world.remote.overview()).stale == "worker"
 
 
-async def test_reads_are_refused_and_not_cancelled_when_this_process_stops(alias: str) -> None:
+async def test_closing_database_reader_fails_pending_reads_without_cancelling(alias: str) -> None:
     stored = StoredEntries(alias)
     reads = [asyncio.create_task(stored.get_many(["k0001"])) for _ in range(200)]
     await asyncio.sleep(0)
@@ -280,7 +283,7 @@ async def test_reads_are_refused_and_not_cancelled_when_this_process_stops(alias
     assert set(map(type, results)) - {list} == {Unavailable}
 
 
-async def test_a_node_is_found_before_its_first_dials_have_settled(
+async def test_client_connects_to_starting_worker_without_waiting_for_member_list(
     alias: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world = World(alias, tmp_path_factory.mktemp("node"))
@@ -292,7 +295,7 @@ async def test_a_node_is_found_before_its_first_dials_have_settled(
     await world.remote.close()
 
 
-async def test_a_listing_from_the_database_has_few_large_values_in_a_step(world, alias):
+async def test_database_listing_limits_chunk_size_in_bytes(world, alias):
     large = [Entry(f"large{number}", 1, b'"%b"' % (b"x" * 40_000)) for number in range(5)]
     await asyncio.to_thread(lambda: (upsert_entries(alias, large), connections[alias].close()))
     await world.stop()
@@ -300,7 +303,9 @@ async def test_a_listing_from_the_database_has_few_large_values_in_a_step(world,
 
 
 @pytest.mark.parametrize("closed", [False, True])
-async def test_an_idle_or_closed_reader_leaves_no_connection_open(alias: str, closed: bool) -> None:
+async def test_idle_or_closed_database_reader_closes_its_connection(
+    alias: str, closed: bool
+) -> None:
     with closing(StoredEntries(alias)) as stored:
         used = stored.read_now(lambda: connections[alias])
         await stored.get_many(["k0001"])
@@ -310,7 +315,7 @@ async def test_an_idle_or_closed_reader_leaves_no_connection_open(alias: str, cl
 
 
 @pytest.mark.parametrize("worker", ["present", "of an earlier release", "away"])
-async def test_a_search_for_members_works_with_any_worker(
+async def test_find_members_works_with_current_older_or_stopped_worker(
     world: World, monkeypatch: pytest.MonkeyPatch, worker: str
 ) -> None:
     monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
@@ -326,7 +331,7 @@ async def test_a_search_for_members_works_with_any_worker(
     assert world.remote.stale == ("worker" if worker == "away" else None)
 
 
-async def test_the_members_of_a_large_cluster_are_fetched_again_only_after_a_change(
+async def test_member_list_of_large_cluster_is_refetched_only_after_change(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def kept() -> list[str]:

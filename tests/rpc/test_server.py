@@ -9,7 +9,7 @@ from tests.support.fake_port import FakePort
 from tests.support.hub import Listening
 
 
-async def test_a_socket_that_cannot_be_made_or_removed_does_not_stop_the_node(
+async def test_failure_to_create_unix_socket_is_logged_but_not_fatal(
     tmp_path: Path,
 ) -> None:
     (tmp_path / SOCKET).mkdir()
@@ -19,7 +19,7 @@ async def test_a_socket_that_cannot_be_made_or_removed_does_not_stop_the_node(
     assert [each["event"] for each in logs] == ["no_socket"]
 
 
-async def test_a_worker_that_was_replaced_leaves_the_socket_of_its_successor(
+async def test_replaced_worker_does_not_remove_socket_of_new_worker(
     tmp_path: Path,
 ) -> None:
     former = serve_locally(RpcServer(Listening(), FakePort()), tmp_path)

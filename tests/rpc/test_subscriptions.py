@@ -1,4 +1,4 @@
-"""The watches of a process that does not run the node."""
+"""Watchers and listeners in a process other than the worker."""
 
 import asyncio
 
@@ -28,7 +28,7 @@ async def test_watchers_share_one_copy_of_a_change(world: World) -> None:
     await world.stop()
 
 
-async def test_listeners_share_a_message_and_learn_that_the_worker_is_lost(world: World) -> None:
+async def test_listeners_share_one_message_copy_and_end_when_worker_is_lost(world: World) -> None:
     first, second = [await world.remote.listen(Topics(), world.remote.loop) for _ in range(2)]
     world.node.listeners.deliver(
         [user_messages.DeliveredMessage("b", "a", b"1"), user_messages.DeliveryGap("b")]
@@ -44,7 +44,7 @@ async def test_listeners_share_a_message_and_learn_that_the_worker_is_lost(world
 
 
 @pytest.mark.parametrize("skew", [0, 3_600_000])
-async def test_a_query_expires_by_the_clock_of_the_worker(world: World, skew: int) -> None:
+async def test_query_deadline_is_adjusted_for_worker_clock_skew(world: World, skew: int) -> None:
     def update_last_seen() -> int:
         now = instant().wall + skew
         world.node.set_overview(me=msgspec.structs.replace(me, last_seen=now))
@@ -59,6 +59,6 @@ async def test_a_query_expires_by_the_clock_of_the_worker(world: World, skew: in
         for topic, left in (("first", 60_000), ("abandoned", 300), ("wanted", 60_000))
     )
     assert (await anext(listener)).key == "first"
-    await asyncio.sleep(0.6)  # Slowness is the input.
+    await asyncio.sleep(0.6)  # Let the second query expire.
     assert (await anext(listener)).key == "wanted"
     await world.stop()

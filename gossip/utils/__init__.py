@@ -1,1 +1,4 @@
-"""Small helpers that need no node. They import nothing of `gossip` outside this package."""
+"""Small helpers that work without a node, and import nothing else from `gossip`.
+
+The modules can be read in any order. The most widely used one is `log`.
+"""

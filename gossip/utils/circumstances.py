@@ -1,6 +1,6 @@
 """Detects how this process runs: in tests, under gevent or uWSGI, or while Django loads.
 
-Django has no API for these facts. `gossip.lookup` acts on them.
+Django has no API for this. `gossip.lookup` uses the results to decide how to reach the node.
 """
 
 import inspect
@@ -26,11 +26,14 @@ _LOADING: Final = frozenset(
     step.__code__
     for step in (ManagementUtility.execute, BaseCommand.create_parser, BaseCommand.check)
 )
-"""What loads a command: Django's setup, the command's module and options, and the system checks,
-which import the URLs."""
+"""The code of the Django functions that run before a management command begins its work.
+
+They set up Django, import the command, parse its options and run the system checks, which import
+the URLconf.
+"""
 _MIGRATE: Final = "django.core.management.commands.migrate"
 _MIGRATORS: Final = {"migrate": _MIGRATE, "rungossip": "gossip.stores.migrating"}
-"""These commands import the migrations of all apps only once they run, through these modules."""
+"""Maps commands that import migrations while they run to the module that does the importing."""
 _PREPARING: Final = frozenset({"importlib._bootstrap", _MIGRATE, "django.db.migrations.executor"})
 """The modules that are on the stack during an import or a migration."""
 
@@ -53,19 +56,20 @@ _IS_RUNNER: Final = _is_runner()
 _MAIN_GREENLET: Final = (
     import_module("greenlet").getcurrent() if _IS_RUNNER and find_spec("greenlet") else None
 )
-"""Taken while Django loads the apps, because no other thread can ask for it."""
+"""The main thread's greenlet in a test run, saved at import because other threads can't get it."""
 
 
 def suspended_test_frame() -> FrameType | None:
-    """Return where the test runner waits while another greenlet has its thread, as Playwright's."""
+    """Return the test runner's stack frame if its greenlet is suspended, as by Playwright."""
     return None if _MAIN_GREENLET is None else _MAIN_GREENLET.gr_frame
 
 
 def is_tested() -> bool:
-    """Whether tests run in this process, or it serves them for `ChannelsLiveServerTestCase`.
+    """Return True in a test run, or in the server process of a `ChannelsLiveServerTestCase`.
 
-    Every runner calls `setup_test_environment`, which leaves a mark to refuse a second call. The
-    settings that it changes prove nothing: runners change them again, and sites set them too.
+    Every test runner calls `setup_test_environment`, which sets `_TestState.saved_data` to detect a
+    second call. This checks for that attribute. The settings that the function changes aren't
+    reliable, because runners change them again and sites may set the same values.
     """
     django = sys.modules.get("django.test.utils")
     if _IS_RUNNER or hasattr(getattr(django, "_TestState", None), "saved_data"):
@@ -75,15 +79,16 @@ def is_tested() -> bool:
 
 
 def can_have_threads() -> bool:
-    """Whether this process may run an event loop in a thread, as a node or a connection needs."""
+    """Return True if this process can safely run an event loop in a background thread."""
     return not (_is_green() or _uwsgi_will_fork())
 
 
 def _is_green() -> bool:
     """Whether gevent or eventlet has patched this process.
 
-    An event loop in a green thread seems to run in all others too, and Django refuses their
-    queries. One in a real thread hangs in gevent's selector, or crashes gunicorn's processes.
+    Such a process can't run an event loop in a background thread. A loop in a green thread appears
+    to be running in all other green threads too, so Django rejects their database queries. A loop
+    in a real thread hangs in gevent's selector, or crashes gunicorn's processes.
     """
     gevent = sys.modules.get("gevent.monkey")
     if gevent and any(map(gevent.is_module_patched, ("threading", "selectors"))):
@@ -95,7 +100,7 @@ def _is_green() -> bool:
 def _uwsgi_will_fork() -> bool:
     """Whether uWSGI forks its web processes from this one.
 
-    It forks in C. If another thread holds the interpreter's lock just then, the child hangs.
+    uWSGI forks from C code. If another thread holds the GIL at that moment, the child hangs.
     """
     uwsgi = sys.modules.get("uwsgi")
     if uwsgi is None or not hasattr(uwsgi, "masterpid"):
@@ -109,9 +114,9 @@ def _uwsgi_will_fork() -> bool:
 def command_is_loading() -> bool:
     """Whether the caller is a management command that has not begun its work.
 
-    Django sends no signal when a command begins its work, so this inspects the stack, innermost
-    frame first. A request or a task has no loading step on its stack, or runs within a command's
-    `run_from_argv`, where the search ends.
+    Django sends no signal when a command begins its work, so this searches the stack for one of the
+    `_LOADING` functions, innermost frame first. A request or a task either has none of them on its
+    stack, or runs inside a command's `run_from_argv`, where the search stops.
     """
     importing, migrator = False, _MIGRATORS.get("".join(sys.argv[1:2]), "")
     frame = inspect.currentframe()

@@ -1,7 +1,7 @@
 r"""Writes control characters as escapes such as `\u001b`.
 
-Text from other nodes and from clients must not direct a terminal, nor look like lines of ours. And
-two keys that differ must look different.
+Text from other nodes and from clients must not be able to control a terminal or to forge lines of
+our output. Also, different keys must never look the same.
 """
 
 import json
@@ -16,13 +16,16 @@ _of_text: Final = re.compile(f"[{_CONTROLS}]").sub
 _of_line: Final = re.compile(f"[{_CONTROLS}\t\n]").sub
 
 _of_key: Final = re.compile(r"[^ -~]|\A | \Z| (?= )|(?<= ) |\\(?=u[0-9a-f]{4})").sub
-"""Finds what `visible` must look at: all but printable ASCII, spaces that a browser would drop, and
-a backslash that could be mistaken for one of our escapes."""
+"""Substitutes the characters that `visible` may need to escape.
+
+These are everything except printable ASCII, spaces that a browser would collapse, and backslashes
+that could be mistaken for one of our escapes.
+"""
 _is_blank: Final = re.compile(
     r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0"
     r"\U000e0100-\U000e01ef]"
 ).match
-"""Letters and marks without a shape: fillers, variation selectors, the empty Braille pattern."""
+"""Matches printable but invisible characters: fillers, variation selectors and blank Braille."""
 _escapes: Final = re.compile(
     r"\\ud[89ab][0-9a-f]{2}\\ud[c-f][0-9a-f]{2}|\\u(?!d[89a-f])[0-9a-f]{4}"
 ).sub
@@ -33,20 +36,20 @@ class _Stream(Protocol):
 
 
 def for_stream(text: str, stream: _Stream) -> str:
-    """Return what to write to this stream: `in_text` for a terminal, else the exact text.
+    """Escape control characters if the stream is a terminal, and otherwise return `text` as is.
 
-    Whatever a command prints of keys, values, files or nodes passes here, or `in_line`.
+    Commands must use this or `in_line` for any output that comes from keys, values, files or nodes.
     """
     return in_text(text) if stream.isatty() else text
 
 
 def in_text(text: str) -> str:
-    """Return the text with its tabs and line ends, but without other control characters."""
+    """Escape all control characters except tabs and newlines."""
     return _of_text(_escape, text)
 
 
 def in_line(text: str) -> str:
-    """Return the text in one line, without control characters."""
+    """Escape all control characters, including tabs and newlines, to produce a single line."""
     return _of_line(_escape, text)
 
 
@@ -59,7 +62,7 @@ def visible(key: str) -> str:
 
 
 def literal(shown: str) -> str:
-    """Return the text that `visible` shows like this. Half a surrogate pair stays as it is."""
+    """Undo the escaping of `visible`. The escape for a lone surrogate is left unchanged."""
     return _escapes(lambda found: json.loads(f'"{found[0]}"'), shown)
 
 
@@ -71,6 +74,6 @@ def _escape_unseen(found: re.Match[str]) -> str:
 
 
 def _escape(found: re.Match[str]) -> str:
-    """Return the escape of JSON: beyond U+FFFF, a surrogate pair."""
+    """Return the character's JSON escape, which is a surrogate pair for characters above U+FFFF."""
     code = ord(found[0])
     return f"\\u{code:04x}" if code <= 0xFFFF else json.dumps(found[0]).strip('"')

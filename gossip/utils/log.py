@@ -21,7 +21,7 @@ from gossip.utils.escaping import in_line
 
 NAME: Final = "gossip"
 WARN_EVERY: Final = 60.0
-"""Seconds between two warnings of one kind."""
+"""The minimum number of seconds between two throttled warnings with the same event name."""
 _LEVELS: Final = {
     "debug": logging.DEBUG,
     "info": logging.INFO,
@@ -51,11 +51,12 @@ class _Logger:
 
 
 def _emit(level: int, event: str, /, exc_info: Any, **fields: object) -> None:
-    # Not at import: `LOGGING` may disable the loggers that exist before Django reads it.
+    # Don't create the logger at import time, because Django's `LOGGING` setting may disable loggers
+    # that already exist.
     logger = logging.getLogger(NAME)
     if logger.isEnabledFor(level):
         fields = {"event": event, **fields}
-        # The record names the first caller outside this module as its origin.
+        # Attribute the log record to the first caller outside this module.
         stack = enumerate(walk_stack(currentframe()), 1)
         depth = next((at for at, (frame, _) in stack if frame.f_globals is not globals()), 1)
         extra = {NAME: fields}
@@ -81,7 +82,7 @@ _log = get_logger()
 
 
 class ThrottledWarnings:
-    """Logs each kind of warning at most once in `WARN_EVERY`, with the count since the last."""
+    """Logs each warning at most once every `WARN_EVERY` seconds, with a count of occurrences."""
 
     def __init__(self) -> None:
         self._unreported: Counter[str] = Counter()
@@ -95,7 +96,7 @@ class ThrottledWarnings:
 
 
 class Outage:
-    """Logs `<name>_failing` as it begins and `<name>_recovered` as it ends."""
+    """Logs `<name>_failing` once when an outage begins, and `<name>_recovered` when it ends."""
 
     def __init__(self, name: str) -> None:
         self._name = name

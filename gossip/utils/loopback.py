@@ -1,6 +1,6 @@
 """Checks whether a client is on this machine, and is not a proxy that forwards for others.
 
-The same rule decides who may write without a token, and whose endpoints may name this machine.
+This decides who may write without a token, and which peers may announce a loopback address.
 """
 
 import ipaddress
@@ -21,7 +21,8 @@ def is_loopback(host: str) -> bool:
 def is_loopback_address(text: str) -> bool:
     """Return whether this is a loopback address, perhaps an IPv4 address mapped into IPv6.
 
-    A text that is not an address, such as the path of a Unix socket, belongs to a proxy.
+    Returns False for anything that isn't an IP address. For example, a client on a Unix socket is
+    assumed to be a proxy.
     """
     try:
         address = ipaddress.ip_address(text)
@@ -32,6 +33,6 @@ def is_loopback_address(text: str) -> bool:
 
 
 def is_forwarded(headers: Iterable[str]) -> bool:
-    """Return whether one of these header names, in any case, shows that a proxy forwards."""
+    """Return True if any of these header names indicates a proxy. The check is case-insensitive."""
     names = (name.lower() for name in headers)
     return any(name in _NAMES or name.startswith(_PREFIX) for name in names)

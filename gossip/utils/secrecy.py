@@ -1,7 +1,8 @@
-"""Keeps a secret out of messages, if an operator has put it into the wrong variable.
+"""Hides secrets in error messages, in case an operator has put one in the wrong variable.
 
 A secret can look like anything, so a long word is shown only if it looks like a number, an address
-or a file. That hides some harmless values too, but the message still names its variable.
+or a file name. That hides some harmless values too, but the message still includes the name of the
+variable.
 """
 
 import os
@@ -22,7 +23,7 @@ _HARMLESS: Final = re.compile(
     re.VERBOSE,
 )
 _FILE_NAME: Final = re.compile(r"[a-z]{1,15}(_[a-z]{1,15})+")
-"""A name such as `gossip_cluster_keys`, as the secrets of containers have."""
+"""Matches file names such as `gossip_cluster_keys`, which are typical of container secrets."""
 
 
 def without_secrets(text: str) -> str:
@@ -31,14 +32,14 @@ def without_secrets(text: str) -> str:
 
 
 def named_file(variable: str, path: Path) -> str:
-    """Return `VARIABLE=path` for a message, and hide a missing part that looks like a secret.
+    """Format `VARIABLE=path` for a message, hiding any nonexistent part that looks like a secret.
 
-    An operator may have put a file's content, such as a key, in place of its path.
+    An operator may have set the variable to a file's content, such as a key, instead of its path.
     """
     # `Path.exists` raises an error for a name that is too long.
     there = next((each for each in (path, *path.parents) if os.path.exists(each)), Path())  # noqa: PTH110
     missing = str(path.relative_to(there))
-    # What stands before an @ may be the password in a URL.
+    # The text before an @ may be the password in a URL.
     hidden = "@" in missing or not (
         without_secrets(missing) == missing or _FILE_NAME.fullmatch(missing)
     )

@@ -1,4 +1,4 @@
-"""The format of server-sent events, and how to refuse an `EventSource` without losing it."""
+"""Formats server-sent events, and rejects an `EventSource` in a way that makes it retry."""
 
 from typing import Final
 
@@ -13,9 +13,9 @@ HEADERS: Final = {
     "X-Accel-Buffering": "no",
 }
 RETRY: Final = 3_000
-"""Milliseconds after which a refused browser connects again, as after a lost connection."""
+"""Milliseconds that a browser waits before it reconnects after its stream was rejected."""
 
-# The ends of paths: a node may be served below a prefix.
+# These are matched as suffixes, because a node may be served under a URL prefix.
 _STREAMS: Final = ("/gossip/events", "/gossip/messages")
 
 _encode = msgspec.json.Encoder().encode
@@ -34,10 +34,14 @@ def end(reason: str, message: str) -> bytes:
 
 
 def is_event_source(method: str | None, path: str, accept: str) -> bool:
-    """Whether an `EventSource` opens a stream. It gives up for good after any status but 200."""
+    """Return True if the request looks like a browser's `EventSource` opening one of our streams.
+
+    These requests need special handling, because an `EventSource` stops reconnecting after any
+    status other than 200.
+    """
     return method == "GET" and EVENT_STREAM in accept and path.removesuffix("/").endswith(_STREAMS)
 
 
 def retry_stream(message: str) -> bytes:
-    """Return what an `EventSource` gets in place of a 503: a stream that ends at once."""
+    """Return the body to send to an `EventSource` instead of a 503, so that it retries later."""
     return b"retry: %d\n%b" % (RETRY, end("refused", message))

@@ -1,9 +1,13 @@
 """A non-blocking standard error, so that a node keeps running while nobody reads its log.
 
-A thread does the writing, because a write to a full pipe or a stopped terminal blocks, and the
-descriptor cannot be made non-blocking: other processes share that flag. The caller waits a moment
-for its line, so a log that flows has each line at once, even if the process is killed next. Lines
-that wait are bounded. The oldest are dropped, since the last ones say why a node has stopped.
+A background thread does the writing, because a write to a full pipe or a stopped terminal blocks.
+The descriptor can't be made non-blocking, because other processes share that flag.
+
+The caller waits briefly for its line to be written. As long as the log is being read, the line
+therefore appears even if the process is killed right afterwards.
+
+The queue has a size limit. When it is full, the oldest lines are dropped, because the last lines
+explain why a node stopped.
 """
 
 import atexit
@@ -22,18 +26,21 @@ from typing import Final
 from gossip.utils.escaping import for_stream
 
 QUEUED: Final = 1_048_576
-"""Bytes that may wait for the reader: some thousand lines."""
+"""The maximum number of unwritten bytes to queue, which is a few thousand lines."""
 WRITE_TIMEOUT: Final = 0.1
-"""Seconds that a caller waits for its line, unless an earlier one has waited in vain."""
+"""Seconds that a caller waits for its line. After a timeout, callers stop waiting for a while."""
 AT_EXIT: Final = 1.0
-"""Seconds that the end of the process waits for the reader."""
+"""Seconds that an exiting process waits for the queued lines to be written."""
 _DESCRIPTOR: Final = 2
 _waits: Final = ContextVar("waits", default=True)
 
 
 @contextmanager
 def without_waiting() -> Iterator[None]:
-    """Only queue the lines of this block. On a busy machine, each wait costs a turn at a core."""
+    """Queue the lines that are logged in this block, without waiting for them to be written.
+
+    On a busy machine waiting is slow, because the calling thread gives up the CPU for each line.
+    """
     token = _waits.set(False)
     try:
         yield
@@ -42,24 +49,28 @@ def without_waiting() -> Iterator[None]:
 
 
 class Stderr(TextIOBase):
-    """A text stream for any thread. It drops what it cannot write, and says so once it can."""
+    """A thread-safe standard error stream that drops lines instead of blocking.
+
+    It logs the number of dropped lines once it can write again.
+    """
 
     def __init__(self) -> None:
         self._reset()
         atexit.register(self.wait)
-        # A child has neither our thread nor a right to our lines.
+        # Reset after a fork. The child has no writer thread, and must not repeat the parent's
+        # queued lines.
         os.register_at_fork(after_in_child=self._reset)
 
     def _reset(self) -> None:
         self.dropped = 0
-        """Lines that this process has lost."""
+        """The total number of lines that this process has dropped."""
         self._reported = 0
         self._flows = True
-        """False from a wait in vain until the reader has caught up."""
+        """Whether callers wait for their lines. False from a timeout until the queue is empty."""
         self._changed = threading.Condition()
         self._queue: deque[bytes] = deque()
         self._unwritten = 0
-        """Bytes in the queue, and in the write under way."""
+        """The number of bytes that are queued or currently being written."""
         self._thread: threading.Thread | None = None
 
     def fileno(self) -> int:
@@ -114,7 +125,7 @@ def _notice(count: int) -> bytes:
 
 
 def _write(data: bytes) -> bool:
-    """Write all of it. Returns False if the reader has left, or the disk is full."""
+    """Write all of `data`. Returns False on an error, such as a closed pipe or a full disk."""
     while data:
         try:
             data = data[os.write(_DESCRIPTOR, data) :]
@@ -129,6 +140,6 @@ STDERR: Final = Stderr()
 
 
 def unblocked() -> TextIOBase:
-    """Return `STDERR`, unless the program has no standard error, or has put another in place."""
+    """Return `STDERR`, or `sys.stderr` if that is None or the program has replaced it."""
     usual = sys.stderr is not None and sys.stderr is sys.__stderr__
     return STDERR if usual else sys.stderr  # type: ignore[return-value]  # a text stream too

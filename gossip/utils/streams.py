@@ -1,7 +1,7 @@
-"""Tracks event streams, blocking queries and the links of peers, to end them when the server stops.
+"""Tracks event streams, blocking queries and peer connections, to end them when the server stops.
 
-These requests have no end, and a server that stops waits for its requests. A node that outlives
-the last request of its server must therefore end them first.
+A stopping server waits for its requests to finish, but these requests may never finish by
+themselves. If the node stops only after the server's last request, they must be ended first.
 """
 
 from collections.abc import Callable, Iterator
@@ -10,7 +10,10 @@ from contextvars import ContextVar
 from typing import Final
 
 IN_REQUEST: Final = ContextVar("in_request", default=False)
-"""Whether this task serves a request or a link. The watches of jobs and signals go on."""
+"""Whether the current task serves an HTTP request or a WebSocket connection.
+
+Only the streams of such tasks are ended. Watches for background jobs and signals keep running.
+"""
 
 
 class Streams:
@@ -22,7 +25,10 @@ class Streams:
 
     @contextmanager
     def opened(self, end: Callable[[], None]) -> Iterator[None]:
-        """Count a stream as open during the block, if a request has opened it. `end` ends it."""
+        """Register `end` as the function that ends a stream, for the duration of the block.
+
+        This does nothing outside a request.
+        """
         if not IN_REQUEST.get():
             yield
             return
@@ -35,7 +41,7 @@ class Streams:
             self._ends.discard(end)
 
     def end(self) -> None:
-        """End all streams, and each that opens later."""
+        """End all open streams, and immediately end any that are opened later."""
         self._ended = True
         for end in tuple(self._ends):
             end()

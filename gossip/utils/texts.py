@@ -1,7 +1,8 @@
-"""Converts input to plain UTF-8, which is all that the parsers read.
+"""Converts input to plain UTF-8, which is the only encoding that the parsers accept.
 
-Windows editors and shells begin a file with a byte-order mark, or write UTF-16. A text whose
-encoding neither a mark nor a declared charset gives is refused: a wrong guess would change values.
+Windows editors and shells often add a byte-order mark, or write UTF-16. Input that isn't UTF-8 is
+rejected unless a byte-order mark or a declared charset identifies its encoding, because a wrong
+guess would corrupt values.
 """
 
 import codecs
@@ -10,7 +11,7 @@ from io import BufferedReader, TextIOWrapper
 from typing import Final
 
 _MARKS: Final = (
-    # Before UTF-16, whose mark is the first half of this one.
+    # Check for UTF-32 first, because its little-endian byte-order mark starts with that of UTF-16.
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
@@ -22,11 +23,11 @@ _DECLARABLE: Final = {
     *("utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be"),
     *("iso8859-1", "cp1252"),
 }
-"""Charsets that clients declare and use. Some others of Python's take very long to decode."""
+"""The charsets that a client may declare. Some of Python's other codecs are very slow to decode."""
 
 
 class Undecodable(ValueError):
-    """The encoding of a text is not clear."""
+    """Raised when input isn't valid in its encoding, or its encoding can't be determined."""
 
     def __init__(self, line: int, problem: str) -> None:
         super().__init__(f"line {line} {problem}: write it in UTF-8, not compressed")
@@ -35,8 +36,9 @@ class Undecodable(ValueError):
 def utf8(data: bytes, declared: str = "") -> bytes:
     """Return the same text in UTF-8, without a byte-order mark. Raises `Undecodable`.
 
-    For texts without U+0000, such as JSON. Valid UTF-8 is returned as it is, whatever is declared:
-    JSON has no other charset (RFC 8259, 8.1), and some clients declare one that they do not use.
+    The text must not contain NUL characters, which is true of JSON. Valid UTF-8 is returned
+    unchanged, regardless of the `declared` charset. JSON must be UTF-8 (RFC 8259, 8.1), and some
+    clients declare a charset that they don't use.
     """
     if mark := _marked(data):
         return _decoded(data, mark).encode()
@@ -56,7 +58,8 @@ def lines(source: BufferedReader, longest: int) -> Generator[bytes, None, None]:
     Close the generator before the file. Raises `Undecodable`.
     """
     encoding = _marked(source.peek(_LONGEST_MARK)) or "utf-8"
-    # Bytes that cannot be decoded raise an error only at their line, whose number is then known.
+    # With `surrogateescape`, invalid bytes cause an error only when their line is encoded below, so
+    # the error can include the line number.
     text = TextIOWrapper(source, encoding, errors="surrogateescape")
     number = 1
     try:

@@ -1,4 +1,4 @@
-"""Keys that differ look different, and what a page shows leads back to the key."""
+"""Escaping makes different keys look different, and can be reversed."""
 
 import pytest
 from hypothesis import given
@@ -18,15 +18,15 @@ from gossip.utils.escaping import literal, visible
         (r"C:\users ü 𝄞 שלום 鍵", r"C:\users ü 𝄞 שלום 鍵"),
     ],
 )
-def test_only_what_a_reader_could_not_see_is_escaped(key: str, shown: str) -> None:
+def test_visible_escapes_only_invisible_or_ambiguous_characters(key: str, shown: str) -> None:
     assert visible(key) == shown
 
 
 @given(st.lists(st.sampled_from(["\\", "u", "000a", "d800", " ", "\n"]) | st.text()).map("".join))
-def test_a_key_can_be_read_back(key: str) -> None:
+def test_literal_reverses_visible(key: str) -> None:
     assert visible(key).isprintable()
     assert literal(visible(key)) == key
 
 
-def test_half_a_surrogate_pair_stays_text() -> None:
+def test_literal_leaves_lone_surrogate_escapes_unchanged() -> None:
     assert literal(r"\ud800 \udc00") == r"\ud800 \udc00"

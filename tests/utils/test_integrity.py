@@ -7,7 +7,7 @@ from tests.support.process import ROOT
 
 
 @pytest.mark.parametrize("imported", ["gossipnode.client", "gossipnode.cli.main", "gossip.apps"])
-def test_an_import_reports_another_package_that_overwrote_gossip(imported: str) -> None:
+def test_import_fails_if_another_package_overwrote_gossip(imported: str) -> None:
     overwritten = f"import gossip; del gossip.embed; import {imported}"
     command = [sys.executable, "-c", overwritten]
     ended = subprocess.run(command, check=False, cwd=ROOT, capture_output=True, text=True)

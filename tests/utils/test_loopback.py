@@ -8,17 +8,17 @@ OTHERS = ["", "unix:", "0.0.0.0", "::", "192.0.2.7", "::ffff:192.0.2.7", "localh
 
 
 @pytest.mark.parametrize("host", ADDRESSES + NAMES)
-def test_loopback_names_and_addresses_mean_this_machine(host: str) -> None:
+def test_is_loopback_accepts_localhost_and_loopback_addresses(host: str) -> None:
     assert is_loopback(host)
 
 
 @pytest.mark.parametrize("host", OTHERS)
-def test_other_names_and_addresses_mean_other_machines(host: str) -> None:
+def test_is_loopback_rejects_other_names_and_addresses(host: str) -> None:
     assert not is_loopback(host)
     assert not is_loopback_address(host)
 
 
-def test_the_address_of_a_client_is_never_a_name() -> None:
+def test_is_loopback_address_rejects_host_names() -> None:
     assert all(is_loopback_address(address) for address in ADDRESSES)
     assert not any(is_loopback_address(name) for name in NAMES)
 
@@ -26,7 +26,7 @@ def test_the_address_of_a_client_is_never_a_name() -> None:
 @pytest.mark.parametrize(
     "header", ["Forwarded", "VIA", "x-real-ip", "X-Forwarded-For", "x-forwarded-proto"]
 )
-def test_a_proxy_is_recognized_by_its_headers(header: str) -> None:
+def test_forwarding_headers_indicate_proxy(header: str) -> None:
     assert is_forwarded(["host", header])
 
 

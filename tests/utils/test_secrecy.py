@@ -1,4 +1,4 @@
-"""A message shows an ordinary slip, and hides what a generator has made."""
+"""Error messages show ordinary mistyped values, but hide those that look like generated secrets."""
 
 import base64
 from random import Random
@@ -16,12 +16,12 @@ from gossip.utils.secrecy import named_file, without_secrets
         *("${GOSSIP_PUBLIC_URL}", "$GOSSIP_PUBLIC_URL", "production/eu-west-1"),
     ],
 )
-def test_an_ordinary_slip_is_shown(slip):
+def test_ordinary_mistyped_value_is_not_hidden(slip):
     assert without_secrets(slip) == slip
 
 
 @pytest.mark.parametrize("missing", ["secrets/cluster_keys", "gossip_cluster_keys"])
-def test_a_missing_file_is_named(tmp_path, missing):
+def test_ordinary_path_of_missing_file_is_not_hidden(tmp_path, missing):
     assert named_file("FILE", tmp_path / missing) == f"FILE={tmp_path / missing}"
 
 

@@ -3,10 +3,11 @@
 A standalone node imports these modules when the admin's URLs are first needed, so the admin costs
 nothing on a node where nobody uses it. All changes go through `gossip.services`.
 
+Start reading at `tables`, which registers the four model admins with any admin site.
+
 - `live` has the base class of all four model admins, which adds the health warning.
 - `node`, `members` and `history` show what the running node has in memory. They are built on
   `read_only`.
 - `entries`, the `entry_*` modules and `changelist` show and edit the table of entries.
-- `tables` registers the four model admins with any admin site.
 - `site`, `auth`, `guards`, `login_limit` and `urls` are used only by a standalone node.
 """

@@ -1,4 +1,4 @@
-"""The admin site of the project."""
+"""The app config that installs the admin site of a standalone node."""
 
 from typing import Final
 
@@ -11,12 +11,15 @@ _OURS: Final = frozenset({"django.contrib.auth", "django.contrib.contenttypes", 
 
 
 class NodeAdminConfig(SimpleAdminConfig):
-    """Django's admin with the pages of a node, which is loaded on demand."""
+    """Replaces Django's `AdminConfig`, so that the admin's modules are imported on first use."""
 
     default_site = "gossip.admin.site.NodeAdminSite"
 
     def ready(self) -> None:
-        """Load the admin at once if another app has pages in it: the system checks need them."""
+        """Run admin autodiscovery at startup only if the project added an app with an admin module.
+
+        The system checks can validate that app's model admins only after they are registered.
+        """
         super().ready()
         added = (app for app in apps.get_app_configs() if app.name not in _OURS)
         if any(module_has_submodule(app.module, "admin") for app in added):

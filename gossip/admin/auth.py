@@ -19,9 +19,9 @@ _log = get_logger()
 
 
 def make_first_user(name: str, password: str, email: str) -> None:
-    """Create this superuser unless the name exists; never change a password.
+    """Create a superuser, unless a user with this name exists. An existing user isn't changed.
 
-    Blocks for a third of a second if it creates one: password hashes are slow on purpose.
+    Creating the user blocks for about a third of a second, because password hashing is slow.
     """
     from django.contrib.auth import get_user_model
     from django.db import connection
@@ -30,7 +30,8 @@ def make_first_user(name: str, password: str, email: str) -> None:
     users = model._default_manager  # noqa: SLF001  (documented)
     fields = {field.name for field in model._meta.get_fields()}  # noqa: SLF001  (documented)
     field = "username" if "username" in fields else model.USERNAME_FIELD
-    # As Django stores it: Unicode has two ways to write an accented letter.
+    # Normalize the name as Django does when it saves a user. Otherwise, the lookup could miss a
+    # name with an accented letter, which Unicode can represent in two ways.
     named: dict[str, Any] = {field: model.normalize_username(name)}
     address = {"email": email} if "email" in fields else {}
     try:
@@ -38,7 +39,8 @@ def make_first_user(name: str, password: str, email: str) -> None:
             return
         users.create_superuser(**address | named, password=password)
     except (TypeError, ValueError) as error:
-        # The project's users need other fields than the variables give.
+        # A custom user model may require fields that the `DJANGO_SUPERUSER_*` variables don't
+        # supply.
         _log.warning("administrator_not_made", detail=f"{error}: run `manage.py createsuperuser`")
         return
     finally:
@@ -47,7 +49,7 @@ def make_first_user(name: str, password: str, email: str) -> None:
 
 
 def form_refused(request: HttpRequest, reason: str = "") -> HttpResponseForbidden:
-    """Django's `CSRF_FAILURE_VIEW`."""
+    """Return a 403 response that explains a failed CSRF check. This is the `CSRF_FAILURE_VIEW`."""
     with suppress(TemplateDoesNotExist):
         return HttpResponseForbidden(render_to_string("403_csrf.html", request=request))
     text = NO_COOKIE if reason == REASON_NO_CSRF_COOKIE else reason

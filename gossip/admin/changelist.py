@@ -1,13 +1,16 @@
-"""The list of entries, whose table is too large to count or sort: search, pagination and filters.
+"""Search, pagination and filters for the admin's list of entries.
 
-The search finds keys by a prefix in any case. `ILIKE` would read every row, and knows only ASCII in
-SQLite and in PostgreSQL's collation "C". So the search is a skip scan of the index of keys: it
-reads one key, and jumps to the next text that could still be a case variant of the prefix. Case is
-as `str.casefold` defines it.
+The table of entries can be too large to count or sort, so these queries use the index on the key.
 
-Django puts a row's primary key into URLs, forms, messages and its log, where not every text
-survives: a browser turns a line break into CRLF and resolves `..`, and PostgreSQL refuses U+0000.
-So the rows that Django gets have an `alias` as primary key, and `literal` returns the stored one.
+The search is a case-insensitive prefix search, with case as `str.casefold` defines it. It doesn't
+use `ILIKE`, which would read every row, and which ignores case only for ASCII letters in SQLite and
+in PostgreSQL's "C" collation. Instead, it does a skip scan of the index: it reads one key, and then
+jumps to the next string that could be the prefix in a different case.
+
+Django puts a row's primary key into URLs, forms, messages and the admin log, where some keys would
+be altered or rejected. Browsers convert line breaks to CRLF and resolve `..`, and PostgreSQL
+rejects U+0000. So the rows that we pass to Django have an escaped primary key, called an *alias*.
+`alias()` escapes a key, and `literal()` converts an alias back to the stored key.
 """
 
 import time
@@ -26,17 +29,23 @@ from gossip.models import EntryRow, NodeRow
 from gossip.utils.escaping import visible
 
 MAX_ROWS: Final = 1_000
-"""The most rows that all pages of one list show together. Later rows need a search prefix or a
-start key, because the database reads all rows that an offset skips."""
+"""The maximum number of rows in a list, across all its pages.
+
+Deep pagination is slow, because the database reads every row that an offset skips. To see later
+rows, the user must search for a prefix or continue the list after a given key.
+"""
 JUMPS: Final = 1_000
-"""The most queries with which a search looks for the prefix in another case. A prefix of n letters
-has 2^n such variants."""
+"""The maximum number of queries that a search makes to find upper and lower case variants of a
+prefix. A prefix of n letters has 2^n such variants.
+"""
 FEW: Final = 20_000
-"""Most keys whose rows a filter fetches through the index. For more, one pass over the table is
-quicker: the index jumps all over the file."""
+"""The maximum number of keys for which a filtered list reads rows through the index.
+
+With more keys, a table scan is faster, because index lookups read the file in random order.
+"""
 _LAST: Final = "\U0010ffff"
 _CASED: Final = 0x20000
-"""The code point from which on no character has an upper and a lower case."""
+"""No character at or above this code point has upper and lower case forms."""
 _UNINDEXED: Final = Func(F("key"), template="(%(expressions)s || '')", output_field=AnyText())
 _HOUR: Final = 3_600_000
 _SPANS: Final = {
@@ -46,7 +55,7 @@ _SPANS: Final = {
 }
 
 Options = Mapping[str, tuple[str, Q]]
-"""For each value in the URL: its label, and the rows that it selects."""
+"""Maps each value of a filter's query parameter to its label and its condition on the rows."""
 
 
 class TooManyCaseVariants(Exception):
@@ -54,7 +63,7 @@ class TooManyCaseVariants(Exception):
 
 
 def case_variants(prefix: str) -> list[str]:
-    """Return the beginnings of stored keys that equal the prefix but for case, in order."""
+    """Return the spellings of `prefix`, ignoring case, that stored keys start with, in order."""
     if not prefix:
         return [""]
     folded, keys = prefix.casefold(), EntryRow.objects.order_by("key").values_list("key", flat=True)
@@ -70,9 +79,11 @@ def case_variants(prefix: str) -> list[str]:
 
 
 def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
-    """Return the key's prefix that matches `folded`, and the next text at which to seek a match.
+    """Match a stored key against the case-folded prefix `folded`, for one step of the skip scan.
 
-    Each is None if there is none.
+    Returns:
+        A pair. The first item is the key's matching prefix, or None if the key doesn't match. The
+        second is the string at which to continue the scan, or None if there are no more variants.
     """
     start = None
     for place in range(len(key) + 1):
@@ -88,15 +99,19 @@ def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
 
 
 def _letters(folded: str) -> set[str]:
-    """Return the characters with which a variant of this text can begin."""
+    """Return the characters that can start a string that matches `folded`, ignoring case."""
     others = _by_first_letter().get(folded[0], ())
-    # One character may stand for several: `ß` begins a variant of `sst`, and is one of `s`.
+    # One character can fold to several. For example, `ß` folds to `ss`, so it can start a match for
+    # `sst`, and it also matches the shorter prefix `s`.
     return {folded[0], *(each for each, its in others if its.startswith(folded[: len(its)]))}
 
 
 @cache
 def _by_first_letter() -> dict[str, list[tuple[str, str]]]:
-    """Map a first letter to the characters whose case folding begins with it, and their folds."""
+    """Return the characters that case folding changes, as pairs of character and folded form.
+
+    The pairs are grouped by the first letter of the folded form.
+    """
     found = defaultdict(list)
     for character in map(chr, range(_CASED)):
         if (folded := character.casefold()) != character:
@@ -112,9 +127,9 @@ def first_keys(
     *,
     descending: bool,
 ) -> list[str]:
-    """Return the first keys that have one of these ordered prefixes, and sort after `after`.
+    """Return up to `limit` keys that start with one of `prefixes` and sort after `after`.
 
-    `rows`: only the keys of these rows; None for all.
+    `prefixes` must be sorted. If `rows` isn't None, only keys from that queryset are returned.
     """
     found: list[str] = []
     for prefix in reversed(prefixes) if descending else prefixes:
@@ -130,7 +145,7 @@ def first_keys(
 
 
 def _within(rows: QuerySet[EntryRow], column: str, prefix: str, after: str) -> QuerySet[EntryRow]:
-    # Pass only one lower bound: given two, SQLite may start its scan at the lower one.
+    # Pass only one lower bound. Given two, SQLite may start its scan at the smaller one.
     bounds = {"gt": after} if after >= prefix else {"gte": prefix}
     if (end := prefix_end(prefix)) is not None:
         bounds["lt"] = end
@@ -138,25 +153,25 @@ def _within(rows: QuerySet[EntryRow], column: str, prefix: str, after: str) -> Q
 
 
 def prefix_end(prefix: str) -> str | None:
-    """Return the first text after all that begin with this prefix; None if there is none.
+    """Return the exclusive upper bound of the strings with this prefix, or None if there is none.
 
-    Texts are in order of code points. SQLite orders by the bytes of UTF-8, which is the same.
+    Strings are ordered by code point. SQLite compares UTF-8 bytes, which gives the same order.
     """
     head = prefix.rstrip(_LAST)
     if not head:
         return None
-    # Between these two are only surrogates, which UTF-8 cannot encode.
+    # Skip the code points between U+D7FF and U+E000. They are surrogates, which UTF-8 can't encode.
     successor = "\ue000" if head[-1] == "\ud7ff" else chr(ord(head[-1]) + 1)
     return head[:-1] + successor
 
 
 def alias(key: str) -> str:
-    """Return the text that stands for a primary key; for most keys, the key itself."""
+    """Return the escaped form of a key that is safe in URLs and forms. Most keys are unchanged."""
     return key.replace(".", "\\u002e") if key in {".", ".."} else visible(key)
 
 
 def now() -> int:
-    """Return the wall time in milliseconds."""
+    """Return the current Unix time in milliseconds."""
     return time.time_ns() // 1_000_000
 
 
@@ -176,12 +191,12 @@ class _ChoiceFilter(admin.SimpleListFilter):
 
 
 class StateFilter(_ChoiceFilter):
-    """Entries by whether they have a value, and for how long."""
+    """Filters entries by whether they have a value, will expire, or are deleted or expired."""
 
     title = parameter_name = "state"
 
     def options(self) -> Options:
-        """Return the states; an entry that expires later has a value as well."""
+        """Return the three states. "Has a value" includes entries that will expire later."""
         has_value, later = Q(value__isnull=False), Q(expires_at__gt=now())
         return {
             "live": ("Has a value", has_value & (Q(expires_at__isnull=True) | later)),
@@ -191,12 +206,12 @@ class StateFilter(_ChoiceFilter):
 
 
 class WrittenFilter(_ChoiceFilter):
-    """Entries by their age, on the writer's clock."""
+    """Filters entries by when they were written, according to the writer's clock."""
 
     title, parameter_name = "time of writing", "written"
 
     def options(self) -> Options:
-        """Return the spans of time up to now, and all that is older."""
+        """Return options for the last hour, day and week, and one for anything older."""
         recent = {
             value: (label, Q(timestamp__gte=now() - span))
             for value, (label, span) in _SPANS.items()
@@ -205,23 +220,26 @@ class WrittenFilter(_ChoiceFilter):
 
 
 class WriterFilter(_ChoiceFilter):
-    """Entries by the node that wrote them."""
+    """Filters entries by the node that wrote them."""
 
     title = parameter_name = "writer"
 
     def options(self) -> Options:
-        """Return two groups only: listing all writers would scan the table for every page."""
+        """Offer only this node and all others, because listing each writer needs a table scan."""
         here = Q(origin__in=NodeRow.objects.values("node_id"))
         return {"here": ("This node", here), "others": ("Other nodes", ~here)}
 
 
 class AfterKeyFilter(admin.SimpleListFilter):
-    """Shows that a list begins after a key, and links back. The list itself applies it."""
+    """Shows in the sidebar that the list starts after a given key, with a link to the beginning.
+
+    This class filters nothing. `EntryList` applies the `key__gt` parameter.
+    """
 
     title, parameter_name = "position", "key__gt"
 
     def lookups(self, _request: HttpRequest, _model_admin: Any) -> list[tuple[str, str]]:
-        """Return the present position, if there is one."""
+        """Return a single choice that shows the `key__gt` value, or none if it is unset."""
         return [(key, f"After {key}")] if (key := self.value()) else []
 
     def queryset(self, _request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:

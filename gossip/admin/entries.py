@@ -115,7 +115,11 @@ class EntryAdmin(GossipAdmin):
         return EntryList
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
-        """Give each row of the current page its alias, its verified entry and the member names."""
+        """Return the change list, with display data added to each row of the current page.
+
+        Each row's key is replaced by its escaped alias. `row.entry` is the full entry, or None if
+        the row is damaged, and `row.names` maps node IDs to member names.
+        """
         page = super().get_changelist_instance(request)
         intact = _intact_entries([row.key for row in page.result_list])
         names = member_names() if intact else {}
@@ -261,7 +265,7 @@ class EntryAdmin(GossipAdmin):
         try:
             return view(request, object_id, extra_context)
         except services.UnknownKey:
-            # This is also what the second request of a double click finds.
+            # The second request of a double click also ends up here.
             messages.info(request, "The entry is already deleted.")
             return self._redirect_to_list(request)
         except GossipError as error:
@@ -280,8 +284,8 @@ class EntryAdmin(GossipAdmin):
 
     def delete_model(self, request: HttpRequest, obj: EntryRow) -> None:
         """Delete the entry on all nodes, and then log the deletion."""
-        # Django logs deletions without a message, because a deleted object has no history page.
-        # A deleted entry still has one, where that would appear as an empty line.
+        # Django logs deletions without a message, because a deleted object has no history page. A
+        # deleted entry still has a history page, so add a message to avoid an empty line there.
         log: Any = partial(
             LogEntry.objects.log_actions, request.user.pk, [obj], DELETION, "Deleted."
         )

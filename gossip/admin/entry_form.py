@@ -28,7 +28,9 @@ from gossip.utils.escaping import in_line, literal
 MAX_QUOTED_LENGTH: Final = 1_000
 """The number of characters of the current value that a conflict message includes."""
 REPEAT_SECONDS: Final = 60
-"""For how long after a write an add-only user's identical submission counts as a double click."""
+"""How long an add-only user's repeated submission of the same value is treated as a double click,
+in seconds after the write. Later, it is reported as a conflict.
+"""
 
 
 def has_value(row: EntryRow) -> bool:
@@ -169,7 +171,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             current = services.get(key)
             if not self._is_already_stored(current, value):
                 raise self._conflict_error(current) from None
-            # The second request of a double click finds the value that the first one wrote.
+            # The entry already has this value, probably because the user double-clicked Save and
+            # the first request wrote it. Don't report a conflict.
             self.unchanged = True
 
     def _is_already_stored(self, current: Entry | None, value: bytes) -> bool:
@@ -179,7 +182,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         if current.expires_at is not None and self._remaining_ttl() is None:
             # The user wants a permanent entry, but the current one will expire.
             return False
-        # An add-only user may not be allowed to read values, so don't confirm guesses of old ones.
+        # An add-only user may not be allowed to read values. Report a match only for a recent
+        # write, so that the user can't discover an older value by guessing.
         return self.may_change or time.time() - current.timestamp / 1000 < REPEAT_SECONDS
 
     def _remaining_ttl(self) -> float | None:

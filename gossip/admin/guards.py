@@ -1,4 +1,4 @@
-"""The checks of requests that the admin site and the router of a standalone node have in common.
+"""Request checks that a standalone node applies in both its admin site and its router.
 
 The site applies them in its views, so that they work however Django resolves the path, for example
 under `i18n_patterns()`. The router applies them to every path that it recognizes as part of an

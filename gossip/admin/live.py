@@ -90,7 +90,7 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
 
     def get_urls(self) -> list[URLPattern]:
         """Return all URL patterns, with the health warning added to each view."""
-        # Our patterns must come first, because Django's treat any path as an object ID.
+        # Our patterns must come first, because Django's patterns match any path as an object ID.
         urls = [*self.own_urls(), *super().get_urls()]
         for url in urls:
             url.callback = self._with_warning(url.callback)

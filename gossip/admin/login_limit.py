@@ -10,9 +10,15 @@ from math import ceil
 from typing import Final, NamedTuple
 
 ATTEMPTS: Final = 10
-"""Failed logins of one address in `WINDOW`. An estimate: people need fewer, attackers many more."""
+"""The number of failed logins that one address may make within `WINDOW` seconds.
+
+This is an estimate: users who mistype need fewer attempts, and attackers need many more.
+"""
 PROXY_ATTEMPTS: Final = 100
-"""The same for all clients of one proxy, which may let a client forge its address."""
+"""The number of failed logins that all clients of one proxy together may make within `WINDOW`.
+
+A proxy may let a client forge its address, which would bypass the limit for each address.
+"""
 WINDOW: Final = 300.0
 """The number of seconds for which a failed login counts."""
 ADDRESSES: Final = 10_000
@@ -104,12 +110,16 @@ class _AttemptLog:
 
 
 def _network(address: str) -> str:
-    """Return an IPv4 address as it is, and for IPv6 the /64 network, which one subscriber has."""
+    """Return the key under which an address is counted: an IPv4 address, or an IPv6 /64 network.
+
+    One IPv6 subscriber controls a whole /64 network, and could otherwise keep changing addresses.
+    """
     try:
         parsed = ip_address(address)
     except ValueError:
         return address
     if not isinstance(parsed, IPv6Address):
         return address
-    # A socket that listens on `::` reports IPv4 clients as `::ffff:a.b.c.d`, all in the same /64.
+    # A socket that listens on `::` reports IPv4 clients as `::ffff:a.b.c.d`. Those addresses are
+    # all in the same /64 network, so count each by its IPv4 address instead.
     return str(parsed.ipv4_mapped or ip_network((address, 64), strict=False))

@@ -36,7 +36,7 @@ class NodeAdminSite(AdminSite):
     site_header = "gossipnode"
     site_title = "gossipnode"
     index_title = "This node"
-    # Back to the status page.
+    # The admin's "View site" link leads to the status page.
     site_url = "/"
 
     def __init__(self, name: str = "admin") -> None:

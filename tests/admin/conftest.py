@@ -11,13 +11,13 @@ from tests.support.fake_port import FakePort
 
 @pytest.fixture(autouse=True)
 def quick_passwords(settings: Settings) -> None:
-    """Hash passwords at once: Django's default takes a good part of a second for each."""
+    """Use a fast password hasher, because Django's default takes a large fraction of a second."""
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 
 
 @pytest.fixture
 def port() -> Iterator[FakePort]:
-    """The port of a node that runs in a thread of its own."""
+    """A fake node that runs in a background thread, and that `gossip.services` talks to."""
 
     async def make() -> FakePort:
         return FakePort()

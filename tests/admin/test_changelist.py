@@ -1,4 +1,4 @@
-"""The search for keys finds what a comparison of every key finds."""
+"""The admin's index-based key search returns the same results as comparing every key."""
 
 from itertools import product
 
@@ -19,7 +19,7 @@ def store(keys: list[str]) -> None:
     upsert_entries("default", [Entry(key, 1 + place % 2, b"1") for place, key in enumerate(keys)])
 
 
-def test_a_prefix_finds_its_keys_in_every_case() -> None:
+def test_prefix_search_is_case_insensitive_for_unicode_keys() -> None:
     store(KEYS)
     for prefix in (*LETTERS, "SS", "sss", "sst", "ßt", "ΣΣ", "i\u0307i", "x", ""):
         found = changelist.first_keys(
@@ -30,7 +30,7 @@ def test_a_prefix_finds_its_keys_in_every_case() -> None:
 
 @pytest.mark.parametrize("few", [1, 1_000])
 @pytest.mark.parametrize("descending", [False, True])
-def test_a_filter_finds_the_same_keys_with_the_index_and_without(
+def test_filtered_search_returns_same_keys_with_index_or_table_scan(
     monkeypatch: pytest.MonkeyPatch, few: int, descending: bool
 ) -> None:
     monkeypatch.setattr(changelist, "FEW", few)
@@ -43,7 +43,7 @@ def test_a_filter_finds_the_same_keys_with_the_index_and_without(
     assert found == sorted(wanted, reverse=descending)[:20]
 
 
-def test_the_bound_after_a_prefix_is_valid_text_or_none() -> None:
+def test_prefix_end_handles_last_code_point_and_skips_surrogates() -> None:
     assert changelist.prefix_end("\U0010ffff") is None
     assert changelist.prefix_end("a\U0010ffff") == "b"
     assert changelist.prefix_end("a\ud7ff") == "a\ue000"

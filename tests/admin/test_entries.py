@@ -34,7 +34,7 @@ pytestmark = pytest.mark.django_db
 
 LIST = "/admin/gossip/entryrow/"
 ROWS = 1_300
-"""More than `MAX_ROWS`."""
+"""The number of entries to create, which must exceed `MAX_ROWS`."""
 
 
 @pytest.fixture(autouse=True)
@@ -47,14 +47,14 @@ def entries(db: None) -> None:
 
 @pytest.fixture
 def client(admin_user: User) -> Client:
-    """Logged in."""
+    """A test client that is logged in as a superuser."""
     client = Client(headers={"host": "localhost"})
     client.force_login(admin_user)
     return client
 
 
 def listed(client: Client, query: str = "") -> tuple[str, list[str]]:
-    """The page, and the queries that it took."""
+    """Request the entry list, and return its HTML and the SQL queries that it ran."""
     with CaptureQueriesContext(
         connection,
     ) as captured:
@@ -67,11 +67,10 @@ def listed(client: Client, query: str = "") -> tuple[str, list[str]]:
     "query",
     ["", "?p=9", "?q=key/012", "?key__gt=key/01100", "?o=-1", "?o=3", "?o=-4.1", "?q=nothing"],
 )
-def test_a_list_takes_few_queries_and_none_reads_the_whole_table(
-    client: Client, query: str
-) -> None:
+def test_entry_list_runs_few_queries_and_no_full_table_scan(client: Client, query: str) -> None:
     _, queries = listed(client, query)
-    # The user, some spellings, the keys of the list, their number, the page and its rows.
+    # The queries load the user, look for case variants of the prefix, select and count the keys,
+    # and load the current page and its rows.
     assert len(queries) <= 11
     for sql in queries:
         with connection.cursor() as cursor:
@@ -83,14 +82,14 @@ def test_a_list_takes_few_queries_and_none_reads_the_whole_table(
             assert "SEARCH" in plan, sql
 
 
-def test_a_list_ends_at_its_maximum_of_entries(client: Client) -> None:
+def test_entry_list_is_limited_to_max_rows(client: Client) -> None:
     page, queries = listed(client)
     assert f"{MAX_ROWS} entries" in page
     assert f"LIMIT {MAX_ROWS}" in " ".join(queries)
     assert client.get(LIST + "?p=11").status_code == 302
 
 
-def test_the_last_page_links_to_the_entries_after_it(client: Client) -> None:
+def test_last_page_of_full_list_links_to_following_keys(client: Client) -> None:
     page, _ = listed(client, "?q=key/&p=10")
     assert "?key__gt=key%2F00999&amp;q=key%2F" in page
     page, _ = listed(client, "?key__gt=key/00999&q=key/")
@@ -100,12 +99,14 @@ def test_the_last_page_links_to_the_entries_after_it(client: Client) -> None:
 
 
 @pytest.mark.parametrize("query", ["?p=9", "?q=deleted", "?o=-1&p=10"])
-def test_no_page_links_to_entries_that_do_not_follow_it(client: Client, query: str) -> None:
+def test_next_keys_link_is_absent_unless_last_page_of_full_ascending_list(
+    client: Client, query: str
+) -> None:
     assert "__gt" not in listed(client, query)[0]
 
 
 @pytest.mark.parametrize("found", ["key/01234", "deleted"])
-def test_a_search_finds_keys_by_their_prefix(client: Client, found: str) -> None:
+def test_search_matches_key_prefix_but_not_substring(client: Client, found: str) -> None:
     page, _ = listed(client, f"?q={found[:-1]}")
     assert found in page
     page, _ = listed(client, f"?q={found[1:]}")
@@ -113,7 +114,7 @@ def test_a_search_finds_keys_by_their_prefix(client: Client, found: str) -> None
 
 
 @pytest.mark.parametrize("odd", ["\U0010ffff", "\ud7ff", "\ue000", "z"])
-def test_a_search_finds_every_character_after_the_prefix(client: Client, odd: str) -> None:
+def test_search_matches_prefix_ending_in_boundary_code_point(client: Client, odd: str) -> None:
     keys = [f"odd{odd}", f"odd{odd}\U0010ffff!", f"odd{odd}a"]
     upsert_entries("default", [Entry(key, 1, b"1") for key in [*keys, "odd ", "pdd"]])
     page, _ = listed(client, f"?q={quote(f'odd{odd}')}")
@@ -125,7 +126,7 @@ def keys_of(client: Client, query: str) -> list[str]:
     return re.findall(r'name="_selected_action" value="([^"]*)"', listed(client, query)[0])
 
 
-def test_a_search_ignores_case_and_reads_escapes(client: Client) -> None:
+def test_search_ignores_case_and_decodes_unicode_escapes(client: Client) -> None:
     keys = ["STRASSE/Ü", "Straße/ü\n", "strasse/u"]
     upsert_entries("default", [Entry(key, 1, b"1") for key in keys])
     assert keys_of(client, "?q=strasse/Ü") == ["STRASSE/Ü", r"Straße/ü\u000a"]
@@ -142,7 +143,7 @@ def test_search_with_too_many_case_variants_warns_and_is_case_sensitive(
     assert keys_of(client, "?q=aB") == ["aB"]
 
 
-def test_filters_choose_entries_by_state_age_and_writer(client: Client) -> None:
+def test_filters_select_entries_by_state_age_and_writer(client: Client) -> None:
     now = int(time.time() * 1_000)
     NodeRow.objects.create(node_id="0xme", incarnation=1, clock_floor=1)
     rows = [
@@ -204,7 +205,7 @@ def test_header_includes_node_name_only_after_login(client, settings, name, show
     assert shown not in client.get("/admin/login/").content.decode()
 
 
-def test_a_list_shows_only_the_beginning_of_a_value(client: Client) -> None:
+def test_list_truncates_long_values(client: Client) -> None:
     page, _ = listed(client, "?q=long")
     assert "1" * 79 + "…" in page
 
@@ -212,7 +213,7 @@ def test_a_list_shows_only_the_beginning_of_a_value(client: Client) -> None:
 @pytest.mark.parametrize(
     "change", ["value = '\"wrong\"'", "value = CAST(x'ff' AS TEXT)", "timestamp = 'wrong'"]
 )
-def test_the_admin_shows_nothing_of_a_damaged_row(client: Client, change: str) -> None:
+def test_damaged_row_is_marked_and_its_contents_are_hidden(client: Client, change: str) -> None:
     with connection.cursor() as cursor:
         cursor.execute(f"UPDATE gossip_entry SET {change} WHERE key = 'long'")
     page, _ = listed(client, "?q=long")
@@ -222,7 +223,7 @@ def test_the_admin_shows_nothing_of_a_damaged_row(client: Client, change: str) -
         assert ("is damaged" in page, "wrong" in page) == (True, False)
 
 
-def test_a_list_escapes_html_in_keys_and_values(client: Client) -> None:
+def test_list_escapes_html_in_keys_and_values(client: Client) -> None:
     upsert_entries("default", [Entry("<script>alert(1)</script>", 1, b'"<b>bold</b>"')])
     page, _ = listed(client, "?q=%3Cscript")
     assert "&lt;script&gt;" in page
@@ -245,7 +246,7 @@ def test_writes_report_error_when_no_node_is_running(client: Client) -> None:
 
 def test_list_explains_missing_table(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(_: EntryList, __: object) -> None:
-        # PostgreSQL's error; that of SQLite is an OperationalError.
+        # PostgreSQL raises this for a missing table. SQLite raises `OperationalError` instead.
         raise ProgrammingError('relation "gossip_entry" does not exist')
 
     monkeypatch.setattr(EntryList, "get_results", fail)
@@ -255,18 +256,16 @@ def test_list_explains_missing_table(client: Client, monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize("query", ["?value__regex=(", "?value__icontains=v", "?version__gt=1"])
-def test_the_url_of_a_list_accepts_no_other_lookups_than_its_links(
-    client: Client, query: str
-) -> None:
+def test_list_rejects_arbitrary_field_lookups_in_url(client: Client, query: str) -> None:
     assert client.get(LIST + query).status_code == 400
 
 
-# Who may do what
+# Deleting entries, and permissions
 
 
 @pytest.fixture
 def deleted(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The keys that the services were asked to delete."""
+    """Replace `services.delete()` with a fake, and return the list of keys passed to it."""
     keys: list[str] = []
     monkeypatch.setattr(services, "delete", keys.append)
     return keys
@@ -284,7 +283,7 @@ def test_selected_entries_are_deleted(client: Client, deleted: list[str]) -> Non
     assert "2 entries were deleted" in answer.content.decode()
 
 
-def test_entries_are_deleted_only_after_a_confirmation_that_lists_them(
+def test_bulk_delete_first_shows_confirmation_listing_selected_entries(
     client: Client, deleted: list[str]
 ) -> None:
     answer = select(client, "key/00001", "key/00002", "deleted").submit()
@@ -311,7 +310,7 @@ def test_double_click_on_bulk_delete_reports_no_failure(client, port):
     assert read_form(page, having="q")["q"] == "long"
 
 
-def test_failed_bulk_delete_names_key_at_which_it_stopped(client, port):
+def test_failed_bulk_delete_reports_key_at_which_deletion_stopped(client, port):
     port.refusal = WriteRefused("journal", "the disk is full")
     [error] = messages(read_form(select(client, "key/00001", "key/00002").submit()).submit())
     assert error.startswith("The deletion stopped at “key/00001”")
@@ -323,13 +322,13 @@ def test_show_all_link_appears_only_with_search_or_filter(client, query, shown):
     assert (link(client.get(LIST + query), "Show all") is not None) == shown
 
 
-def test_a_list_shortens_long_keys(client: Client) -> None:
+def test_list_truncates_long_keys(client: Client) -> None:
     upsert_entries("default", [Entry("w" * 512, 1, b"1")])
     page, _ = listed(client, "?q=www")
     assert f'<span title="{"w" * 512}">{"w" * 100}…</span>' in page
 
 
-def test_the_history_records_only_successful_deletions(
+def test_admin_log_records_only_successful_deletions(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def delete(key: str) -> None:
@@ -344,7 +343,7 @@ def test_the_history_records_only_successful_deletions(
     assert list(logged) == ["key/00001", "key/00003"]
 
 
-def test_only_one_page_of_entries_is_deleted_at_a_time(client: Client, deleted: list[str]) -> None:
+def test_bulk_delete_rejects_select_all_across_pages(client: Client, deleted: list[str]) -> None:
     answer = select(client, "key/00001").tamper(select_across="1").submit()
     assert deleted == []
     assert "one page at a time" in answer.content.decode()
@@ -360,7 +359,7 @@ def viewer() -> Client:
     return client
 
 
-def test_a_user_who_may_only_view_entries_cannot_delete_them(
+def test_view_only_user_cannot_delete_entries(
     client: Client, viewer: Client, deleted: list[str]
 ) -> None:
     assert viewer.get(LIST).status_code == 200
@@ -371,7 +370,7 @@ def test_a_user_who_may_only_view_entries_cannot_delete_them(
     assert deleted == []
 
 
-def test_live_pages_require_the_permissions_of_their_tables(viewer: Client) -> None:
+def test_members_history_and_node_pages_require_model_permissions(viewer: Client) -> None:
     for path in "peerrow/", "peerrow/0xa/change/":
         assert viewer.get(f"/admin/gossip/{path}").status_code == 403
     permission = Permission.objects.get(codename="view_peerrow")
@@ -385,7 +384,7 @@ def test_live_pages_require_the_permissions_of_their_tables(viewer: Client) -> N
     assert ("/peerrow/" in index, "/noderow/" in index) == (True, False)
 
 
-def test_a_wrong_password_within_a_session_counts_as_a_failed_login(
+def test_wrong_password_from_logged_in_user_counts_towards_login_limit(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # `admin.site` is a lazy proxy. Undoing a patch of the proxy would delete the real attribute.
@@ -400,19 +399,21 @@ def test_a_wrong_password_within_a_session_counts_as_a_failed_login(
 # Logins
 
 
-def test_every_page_requires_a_login() -> None:
+def test_anonymous_user_is_redirected_to_login() -> None:
     stranger = Client(headers={"host": "localhost"})
     for path in (LIST, "/admin/now/members/"):
         assert stranger.get(path).headers["Location"].startswith("/admin/login/")
 
 
-def test_a_form_without_its_csrf_token_is_refused(admin_user: User) -> None:
+def test_form_without_csrf_token_is_rejected(admin_user: User) -> None:
     strict = Client(enforce_csrf_checks=True, headers={"host": "localhost"})
     strict.force_login(admin_user)
     assert strict.post(LIST + "add/", {"key": "k", "value": "1"}).status_code == 403
 
 
-def test_a_login_lasts_12_hours(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_login_session_expires_after_12_hours(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
     began = time.time()
     for hours, status in ((11.9, 200), (12.1, 302)):
         later = SimpleNamespace(time=lambda hours=hours: began + hours * 3_600)
@@ -420,7 +421,7 @@ def test_a_login_lasts_12_hours(client: Client, monkeypatch: pytest.MonkeyPatch)
         assert client.get(LIST).status_code == status
 
 
-def test_another_secret_key_ends_all_logins(client: Client, settings: Settings) -> None:
+def test_changing_secret_key_invalidates_login_sessions(client: Client, settings: Settings) -> None:
     assert client.get(LIST).status_code == 200
     settings.SECRET_KEY = "another" * 10
     assert client.get(LIST).status_code == 302

@@ -295,7 +295,7 @@ def test_error_for_pasted_lines_suggests_plain_text(client, port, typed):
 @pytest.mark.parametrize(
     ("entry", "notice"), [(DELETED, "This entry is deleted."), (EXPIRED, "This entry has expired.")]
 )
-def test_page_of_entry_without_value_says_why(client, store, entry, notice):
+def test_change_page_reports_deleted_or_expired_entry(client, store, entry, notice):
     store(entry)
     page = client.get(CHANGE)
     assert messages(page) == [f"{notice} Save a value to create it again."]

@@ -1,4 +1,7 @@
-"""The admin's protections, both at a path that the router recognizes and at one that it doesn't."""
+"""The admin's login limit and cross-origin checks.
+
+The tests use both a path that the router recognizes as an admin path, and one that it doesn't.
+"""
 
 import asyncio
 import threading
@@ -122,7 +125,7 @@ async def test_admin_follows_x_frame_options_setting(web, root, settings):
     assert (await web.get(f"{root}login/")).headers["X-Frame-Options"] == "SAMEORIGIN"
 
 
-async def test_refusal_shows_forwarded_address_as_plain_text(web):
+async def test_login_limit_response_shows_forwarded_address_as_plain_text(web):
     headers = {"X-Forwarded-For": "<b>client</b>"}
     for _ in range(ATTEMPTS):
         await log_in(web, "/admin/", headers=headers)

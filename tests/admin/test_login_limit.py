@@ -40,7 +40,7 @@ def test_limit_blocks_only_failing_address_until_oldest_attempt_expires():
     assert try_login(limit, "a") == 1
 
 
-def test_successful_login_takes_back_only_own_attempt():
+def test_successful_login_does_not_reset_earlier_failures():
     limit = LoginLimit(clock := Clock())
     successful = limit.count("a", "a")
     clock.now += 100

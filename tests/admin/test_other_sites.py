@@ -1,4 +1,4 @@
-"""The tables and pages of a node in admin sites of a host project."""
+"""The node's admin pages, registered in a host project's own `AdminSite` instances."""
 
 import re
 from html import unescape
@@ -33,13 +33,13 @@ urlpatterns = [path(f"{name}/", site_called(name).urls) for name in ("admin", "b
 
 @pytest.fixture(params=["admin", "backoffice"])
 def name(request: pytest.FixtureRequest) -> str:
-    """The name of one of the sites, and its path."""
+    """The name of each admin site in turn, which is also its URL prefix."""
     return str(request.param)
 
 
 @pytest.fixture
 def client(admin_user: User) -> Client:
-    """Logged in."""
+    """A test client that is logged in as a superuser."""
     client = Client(headers={"host": "localhost"})
     client.force_login(admin_user)
     return client
@@ -59,7 +59,7 @@ def browse(client: Client, name: str, *texts: str) -> str:
     return page
 
 
-def test_a_lost_member_can_be_forgotten(client: Client, port: FakePort, name: str) -> None:
+def test_lost_member_can_be_forgotten(client: Client, port: FakePort, name: str) -> None:
     port.know("0xa", "lost", name="zulu")
     address = link(browse(client, name, "Members"), "Forget…")
     page = open_form(client, address).submit("Forget").text
@@ -99,14 +99,16 @@ def test_old_urls_and_url_names_redirect(
 
 
 @pytest.mark.parametrize("page", ["Members", "History", "Node"])
-def test_live_pages_do_not_query_node_database(client: Client, port: FakePort, page: str) -> None:
-    """With Redis, the node's SQLite file may be on another machine."""
+def test_members_history_and_node_pages_do_not_query_node_database(
+    client: Client, port: FakePort, page: str
+) -> None:
+    """These pages must work with Redis, where the node's SQLite file may be on another machine."""
     with CaptureQueriesContext(connection) as queries:
         browse(client, "admin", page)
     assert [query for query in queries if "gossip_" in query["sql"]] == []
 
 
-def test_a_user_who_may_only_view_cannot_forget(client: Client, port: FakePort) -> None:
+def test_view_only_user_cannot_forget_members(client: Client, port: FakePort) -> None:
     port.know("0xa", "lost")
     address = link(browse(client, "admin", "Members"), "Forget…")
     clerk = User.objects.create_user("clerk", is_staff=True)
@@ -119,7 +121,7 @@ def test_a_user_who_may_only_view_cannot_forget(client: Client, port: FakePort) 
     assert len(port.views) == 1
 
 
-def test_a_refused_deletion_leads_back_to_the_same_site(
+def test_rejected_deletion_redirects_to_same_admin_site(
     client: Client, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def delete(_key: str) -> None:

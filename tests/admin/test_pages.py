@@ -30,7 +30,7 @@ PAGES = MEMBERS, HISTORY, NODE
 
 @pytest.fixture
 def client(admin_user: User) -> Client:
-    """Logged in."""
+    """A test client that is logged in as a superuser."""
     client = Client(headers={"host": "localhost"})
     client.force_login(admin_user)
     return client
@@ -107,7 +107,7 @@ def test_pages_open_while_node_catches_up(client: Client, port: FakePort, path: 
 
 
 @pytest.mark.parametrize("reason", ["quota", "behind", "damaged"])
-def test_the_form_of_an_entry_shows_a_refusal_and_keeps_the_input(
+def test_entry_form_shows_write_rejection_and_keeps_input(
     client: Client, port: FakePort, reason: str
 ) -> None:
     port.refusal = WriteRefused(reason, "the words of the node")
@@ -155,7 +155,9 @@ def test_forget_reports_unavailable_node_once_and_changes_nothing(
     assert [view.record.node_id for view in port.views] == ["0xa"]
 
 
-def test_members_are_found_in_any_case_and_by_status(client: Client, port: FakePort) -> None:
+def test_member_search_ignores_case_and_combines_with_status_filter(
+    client: Client, port: FakePort
+) -> None:
     port.know("0xa", region="Zürich")
     port.know("0xb", "lost", region="zürich\u202e")
     page = client.get(f"{MEMBERS}?q=ZÜR").content.decode()
@@ -183,7 +185,7 @@ def test_member_list_is_paginated(client: Client, port: FakePort) -> None:
     assert table(bookmarked.text)[0]["Member"] == "n099"
 
 
-def test_history_can_be_filtered_by_trouble(client: Client, port: FakePort) -> None:
+def test_history_trouble_filter_shows_only_problem_events(client: Client, port: FakePort) -> None:
     port.past.add(1, "peer_removed", "0xa", "node3")
     port.past.add(2, "peer_joined", "0xa", "node3")
     page = client.get(f"{HISTORY}?q=NODE3&only=trouble").content.decode()
@@ -234,7 +236,7 @@ def test_node_page_explains_each_health_reason(client: Client, port: FakePort) -
         (0, (), ("ws://other/ws",), "isolated: No other node is connected"),
     ],
 )
-def test_each_page_warns_once_unless_node_is_healthy_or_standalone(
+def test_each_page_warns_once_unless_node_is_healthy_or_intentionally_alone(
     client, port, settings, path, active, reasons, peers, warning
 ):
     settings.GOSSIP = replace(settings.GOSSIP, bootstrap_peers=peers)
@@ -253,14 +255,14 @@ def test_login_page_explains_how_to_create_first_user() -> None:
     assert "createsuperuser" not in stranger.get("/admin/login/").text
 
 
-def test_members_are_shown_and_found_with_their_tags(client: Client, port: FakePort) -> None:
+def test_member_list_shows_tags_and_searches_by_tag(client: Client, port: FakePort) -> None:
     port.know("0xa", tags={"role": "signer", "note": "<b>"})
     port.know("0xb", tags={"role": "idle"})
     page = client.get(MEMBERS, {"q": "role=signer"}).content.decode()
     assert re.findall(r'class="tag">(.*?)<', page) == ["role=signer", "note=&lt;b&gt;"]
 
 
-def test_a_value_that_the_node_changes_is_saved_with_warnings(
+def test_value_with_rounded_number_and_duplicate_key_is_saved_with_warnings(
     client: Client, port: FakePort
 ) -> None:
     form = {"key": "k", "value": '{"<b>": 1, "<b>": 9007199254740993}', "seen": "0"}
@@ -270,7 +272,7 @@ def test_a_value_that_the_node_changes_is_saved_with_warnings(
     assert "&lt;b&gt;&#x27; is repeated" in repeated
 
 
-def test_an_unconfirmed_write_is_saved_and_logged_with_a_warning(
+def test_write_with_too_few_copies_is_saved_and_logged_with_warning(
     client: Client, port: FakePort
 ) -> None:
     port.refusal = WriteUnconfirmed(1, "the write has too few copies")
@@ -289,7 +291,7 @@ def test_old_urls_and_url_names_redirect(client: Client) -> None:
 
 
 def sections(page: str) -> list[list[str]]:
-    """Return the sections of an index or a sidebar: of each its name, then its lines."""
+    """Return each section of an admin index or sidebar as a list: its title, then its links."""
     return [
         re.findall(r'(?:<caption|<th scope="row")[^>]*>\s*<a [^>]*>(.*?)</a>', section)
         for section in re.findall(r"<caption>.*?</table>", page, re.DOTALL)
@@ -318,7 +320,7 @@ def fields(page: str) -> dict[str, str]:
     return {label: " ".join(unescape(strip_tags(html)).split()) for label, html in found}
 
 
-def test_node_page_shows_nine_specified_variables(client, port, settings, tmp_path):
+def test_node_page_shows_all_nine_gossip_protocol_settings(client, port, settings, tmp_path):
     variables = {
         "GOSSIP_BOOTSTRAP_PEERS": "ws://a:1/ws",
         "GOSSIP_INTERVAL": "1234",
@@ -343,7 +345,9 @@ def test_node_page_shows_nine_specified_variables(client, port, settings, tmp_pa
     }
 
 
-def test_node_page_shows_auto_for_unset_limits(client, port, settings, tmp_path):
+def test_node_page_shows_auto_for_unset_hop_limit_and_suspicion_timeout(
+    client, port, settings, tmp_path
+):
     settings.GOSSIP = load({}, tmp_path)
     shown = fields(client.get(NODE).text)
     assert shown["Hop limit"].startswith("auto (at least 5 hops")
@@ -361,7 +365,7 @@ def test_entry_page_warns_while_worker_does_not_respond(client, port):
     assert '"warning">The worker does not respond.' in client.get(f"{ENTRIES}add/").text
 
 
-def test_forget_returns_to_search_and_appears_in_recent_actions(client, port):
+def test_forget_returns_to_filtered_list_and_appears_in_recent_actions(client, port):
     port.know("0xa", "lost", name="zulu")
     confirmation = client.get(link(client.get(f"{MEMBERS}?q=zu&only=lost"), "Forget…"))
     assert link(confirmation, "No, go back") == f"{MEMBERS}?q=zu&only=lost"
@@ -390,7 +394,7 @@ def test_stored_members_are_listed_while_no_node_runs(client):
         ("view_entryrow", {"aside"}),
     ],
 )
-def test_old_urls_require_same_permissions_as_before(client, port, permission, allowed):
+def test_old_urls_require_same_permissions_as_target_pages(client, port, permission, allowed):
     client.force_login(clerk := User.objects.create_user("clerk", is_staff=True))
     clerk.user_permissions.add(Permission.objects.get(codename=permission))
     for name in "members", "forget", "history", "refused", "aside":
@@ -398,7 +402,7 @@ def test_old_urls_require_same_permissions_as_before(client, port, permission, a
         assert response.status_code == (200 if name in allowed else 403), name
 
 
-def test_login_hint_does_not_need_manage_py_in_wheel_installation(monkeypatch, tmp_path):
+def test_createsuperuser_hint_avoids_manage_py_in_wheel_installation(monkeypatch, tmp_path):
     monkeypatch.setattr("gossip.admin.site.MANAGE_PY", tmp_path / "manage.py")
     stranger = Client(headers={"host": "localhost"})
     failed_login = stranger.post("/admin/login/", {"username": "a", "password": "b"})
@@ -421,7 +425,7 @@ def test_change_history_does_not_reveal_members_to_user_without_permission(clien
         assert client.get(f"{MEMBERS}{node_id}/history/").status_code == 403
 
 
-def test_forget_page_explains_missing_node_to_user_who_may_only_forget(client):
+def test_forget_page_returns_503_without_node_for_user_with_only_delete_permission(client):
     user = User.objects.create_user("forgetter", is_staff=True)
     user.user_permissions.add(Permission.objects.get(codename="delete_peerrow"))
     client.force_login(user)

@@ -1,6 +1,12 @@
-"""The status page at `/`: the server renders it, and a small script keeps it current.
+"""The status page at `/`, which is rendered on the server and refreshed by a small script.
 
-`views` builds each view from `queries` (addresses, filters and paging), `rows` (formatting),
-`summaries` (headline and history), `facts` (this node), `tags` (services), `folders` (keys),
-`charts` and `texts`.
+Start reading at `views`, which builds each view (tab) of the page from the other modules:
+
+- `queries` handles query parameters, filters and pagination.
+- `rows` formats members, entries, times and sizes.
+- `summaries` writes the health headline and the history lines.
+- `facts` lists this node's settings and counters.
+- `tags` groups members by tag, and `folders` groups keys by prefix.
+- `charts` computes the statistics and the topology diagram.
+- `texts` contains the explanations of health problems.
 """

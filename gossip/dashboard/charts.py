@@ -14,15 +14,15 @@ from gossip.dashboard.rows import display_name
 from gossip.services import Record, Sample
 
 MINUTES: Final = 180
-"""Minutes that the numbers sum up; the charts go back further."""
+"""The number of minutes that the table of statistics covers. The charts go back further."""
 LABELLED: Final = 16
-"""Most nodes whose names fit; in a larger picture, a name appears under the pointer."""
+"""The maximum number of nodes that the diagram labels. With more, names appear only on hover."""
 RADIUS: Final = 100
 
 
 class Series(NamedTuple):
     field: str
-    """The field of `Sample`."""
+    """The name of the `Sample` field that has this series' values."""
     label: str
     unit: str = ""
 
@@ -38,6 +38,8 @@ SERIES: Final = (
 
 
 class Figure(NamedTuple):
+    """The latest, minimum and maximum values of a time series, formatted for display."""
+
     series: Series
     last: str
     least: str
@@ -45,7 +47,7 @@ class Figure(NamedTuple):
 
 
 def figures(samples: list[Record]) -> list[Figure]:
-    """Return a figure for each of `SERIES`. `samples` begin with the newest."""
+    """Return the latest, minimum and maximum of each series. `samples` must be newest first."""
     read = [msgspec.json.decode(record.detail, type=Sample) for record in samples]
     return [
         _figure(series, [getattr(sample, series.field) for sample in read]) for series in SERIES
@@ -65,12 +67,14 @@ def _shown(value: float | None) -> str:
 
 
 class Dot(NamedTuple):
+    """A node in the topology diagram."""
+
     name: str
     status: str
     x: int
     y: int
     anchor: str
-    """The `text-anchor` of its name."""
+    """The SVG `text-anchor` attribute of the node's label."""
 
 
 class TopologyEdge(NamedTuple):
@@ -82,19 +86,22 @@ class TopologyEdge(NamedTuple):
 
 
 class Picture(NamedTuple):
+    """The topology diagram, which shows the nodes and the connections between them."""
+
     dots: list[Dot]
     lines: list[TopologyEdge]
     gaps: list[str]
-    """Pairs of nodes that should be linked, and are not."""
+    """The names of each pair of nodes that should be connected but aren't."""
     labelled: bool
 
 
 def picture(me: PeerRecord, all_members: list[MemberView]) -> Picture | None:
-    """Return the diagram of the links; None if there are no other members, or too many."""
+    """Return the topology diagram, or None if there are no other members or too many to draw."""
     others = [view for view in all_members if view.status != "inactive"]
     if not 0 < len(others) < TOPOLOGY_MAX_LINKS:
         return None
-    # A silent member gets a dot but no lines: its sockets may stay open, and its report is old.
+    # Draw no connections for a suspected or lost member. Its sockets may still be open, and the
+    # list of connections that it last reported is out of date.
     active = {view.record.node_id: view for view in others if view.status == "active"}
     links = {me.node_id: {node_id for node_id, view in active.items() if view.linked}}
     links |= {node_id: set(view.neighbours) for node_id, view in active.items() if view.neighbours}
@@ -109,7 +116,8 @@ def picture(me: PeerRecord, all_members: list[MemberView]) -> Picture | None:
     lines, gaps = list[TopologyEdge](), list[str]()
     for one, other in combinations((each for each in dots if each in responsive), 2):
         linked = other in links.get(one, ()) or one in links.get(other, ())
-        # A link can only be missing if both nodes report their links.
+        # Show a connection as missing only if both nodes have reported their connections, and the
+        # cluster is small enough that every pair of nodes should be connected.
         known = one in links and other in links
         missing = known and not linked and len(others) <= OLDER_MESH_DEGREE
         if linked or missing:

@@ -1,4 +1,4 @@
-"""What the status page says about this node: its state, its settings and its counters."""
+"""Formats this node's data status, quota, settings and counters for the status page."""
 
 from collections import defaultdict
 from typing import Any, NamedTuple
@@ -13,22 +13,25 @@ from gossip.utils.texts import camel_case
 
 
 class Fact(NamedTuple):
+    """A setting and its value, formatted for display."""
+
     label: str
     text: str
     setting: str
-    """The variable that decides it."""
+    """The name of the environment variable that controls this setting."""
 
 
 class CounterRow(NamedTuple):
     name: str
-    """The name in `GET /gossip/stats`."""
+    """The name of this counter in the response of `GET /gossip/stats`."""
     label: str
     value: str
     rate: str = ""
 
 
 def quota(now: Overview) -> dict[str, Any]:
-    # Not the quota minus `state_bytes`: that counts tombstones, which have room of their own.
+    # Compute the free space from `quota_used`. Subtracting `state_bytes` from the quota would be
+    # wrong, because `state_bytes` includes tombstones, which have a separate allowance.
     room = round(now.max_state_bytes * max(0.0, 1 - now.quota_used))
     return {
         "size": size(now.state_bytes),
@@ -39,13 +42,13 @@ def quota(now: Overview) -> dict[str, Any]:
 
 
 def encryption(members: list[MemberView]) -> dict[str, int]:
-    """Count the links to members, and those that keys or TLS encrypt."""
+    """Count the connections to members, and how many of them are encrypted."""
     kinds = [view.encryption for view in members if view.encryption]
     return {"links": len(kinds), "encrypted": len(kinds) - kinds.count("none")}
 
 
 def completeness(now: Overview) -> str:
-    """Say whether this node has the data of its cluster."""
+    """Return a short description of whether this node has all of the cluster's data."""
     for problem in (Problem.REFUSED, Problem.PROVISIONAL, Problem.CATCHING_UP, Problem.BEHIND):
         if problem in now.problems:
             return problem.replace("-", " ")
@@ -90,7 +93,7 @@ def _writing() -> str:
 
 
 def counters(now: Overview, watching: int) -> dict[str, list[CounterRow]]:
-    """Return the rows of each group: first the present values, then the counters."""
+    """Return the rows of the Counters view by group, with gauges before cumulative counters."""
     groups = defaultdict[str, list[CounterRow]](list)
     for group, name, text, value in (
         ("Data", "watchers", "Watchers now", watching),
@@ -108,7 +111,7 @@ def counters(now: Overview, watching: int) -> dict[str, list[CounterRow]]:
 
 
 def refused(now: Overview) -> list[dict[str, Any]]:
-    """Return the refused input by reason, the most frequent first."""
+    """Return how often the node has rejected input for each reason, most frequent first."""
     counted = now.stats.refused
     return [
         {"reason": reason, "words": texts.REFUSED.get(reason, reason), "count": f"{count:,}"}

@@ -1,7 +1,7 @@
-"""One page of keys, as a flat list or as the folders that `/` makes of them.
+"""Lists one page of keys, either flat or grouped into folders by the separator `/`.
 
-The first key of a folder shows that it exists. The listing then continues behind the folder, so a
-page costs the same however many keys its folders hold.
+When the scan finds the first key in a folder, it lists the folder and skips to the folder's end.
+The cost of a page therefore doesn't depend on how many keys its folders contain.
 """
 
 import time
@@ -15,7 +15,10 @@ from gossip.utils.escaping import literal, visible
 
 SEPARATOR: Final = "/"
 MAX_SCANNED: Final = 50_000
-"""Entries that one page reads at most. Only deleted and expired keys take it that far."""
+"""The number of entries after which the scan for one page stops.
+
+A scan reaches this limit only if it has to skip many deleted or expired keys.
+"""
 _LAST: Final = "\U0010ffff"
 
 
@@ -28,15 +31,15 @@ class KeysPage(NamedTuple):
     folders: tuple[Link, ...] = ()
     rows: tuple[EntryTableRow, ...] = ()
     next_after: str = ""
-    """The key after which the next page begins; empty on the last page."""
+    """The key after which the next page begins, or an empty string on the last page."""
     cut_short: bool = False
-    """Whether the page ends early, at `MAX_SCANNED`."""
+    """Whether the page is incomplete because the scan stopped after `MAX_SCANNED` entries."""
     refusal: str = ""
-    """Why the node lists nothing now."""
+    """The reason why the node can't list keys at the moment, or an empty string."""
 
 
 class _Scan:
-    """Collects one page from entries in the order of their keys."""
+    """Reads entries in key order, and collects the folders and keys for one page."""
 
     def __init__(self, query: PageParams, now: int) -> None:
         self.prefix, self.after = literal(query.prefix)[:TEXT], query.after
@@ -51,8 +54,12 @@ class _Scan:
             pass
 
     async def _read_to_a_large_folder(self) -> bool:
-        """Read until a step ends inside a listed folder. Returns whether to skip to its end."""
-        # The page says so if keys may be missing.
+        """Read chunks of entries until the page is complete or a chunk ends inside a listed folder.
+
+        Return True in the second case. The caller then starts a new listing after that folder,
+        which avoids reading the rest of the folder's keys.
+        """
+        # Accept a partial listing, because the page shows a warning if keys may be missing.
         wanted = Listing(self.prefix, self.after, tombstones=True, partial=True)
         async for step in aslices_of(wanted):
             self.scanned += len(step)
@@ -78,13 +85,15 @@ class _Scan:
             self.after = entry.key
         else:
             self.folders.append(entry.key[: end + 1])
-            # The greatest key that the folder can hold.
+            # Skip the rest of the folder by continuing after the greatest key that it could
+            # contain.
             self.after = self.folders[-1].ljust(TEXT, _LAST)
 
 
 async def page(query: PageParams, now: int) -> KeysPage:
-    """Return one page of folders and keys; other tasks run meanwhile. Raises `Unavailable`."""
-    # `now` is old in a process that has lost its worker, and keys go on expiring.
+    """Return one page of folders and keys. Raise `Unavailable` if the node can't list keys."""
+    # `now` is the node's last reported time, which is out of date if this process has lost contact
+    # with the worker. Use the local clock if it is later, so that expired keys are still hidden.
     scan = _Scan(query, max(now, time.time_ns() // 1_000_000))
     await scan.run()
     cut_short = not scan.full and scan.scanned >= MAX_SCANNED
@@ -97,7 +106,7 @@ async def page(query: PageParams, now: int) -> KeysPage:
 
 
 def breadcrumbs(query: PageParams) -> list[Link]:
-    """Return the root, and each folder of the prefix."""
+    """Return a link to the top level, followed by a link to each folder in the current prefix."""
     links, path = [Link("All keys", _link(query, ""))], ""
     for name in literal(query.prefix)[:TEXT].split(SEPARATOR)[:-1]:
         path += name + SEPARATOR
@@ -110,9 +119,11 @@ def _link(query: PageParams, prefix: str) -> str:
 
 
 def _shortened(scan: _Scan) -> str:
-    """Return where the scan ended, short enough for a URL.
+    """Return the key at which the scan ended, shortened so that it fits in a URL.
 
-    At worst the next page repeats the last folder, if a name in it begins with U+10FFFF.
+    After a folder, the scan's position is the folder's name padded with U+10FFFF. Only one padding
+    character is kept. At worst, the next page repeats that folder, if a name in the folder starts
+    with U+10FFFF.
     """
     if scan.folders and scan.after.startswith(scan.folders[-1]):
         return scan.after[: len(scan.folders[-1]) + 1]

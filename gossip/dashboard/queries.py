@@ -1,4 +1,4 @@
-"""The query of the status page, and the members that match it."""
+"""Parses the status page's query parameters, and filters, sorts and paginates the members."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -12,12 +12,11 @@ from gossip.dashboard.rows import MemberTableRow, display_name, member_row, tag_
 from gossip.utils.escaping import literal
 
 ROWS: Final = 25
-"""Rows of a list on one page, so that it stays readable in a cluster of any size."""
+"""The number of rows on one page of a list, which keeps the page readable in a large cluster."""
 TEXT: Final = 512
-"""Characters of a filter that are used: no key and no id is longer."""
+"""The maximum length of a filter, in characters. No key or node ID is longer than this."""
 PREFIX: Final = 6 * TEXT
-"""The most characters of a prefix that are used. It allows for a key in which every character is
-escaped."""
+"""The maximum length of the `prefix` parameter, which allows for a key that is entirely escaped."""
 VIEWS: Final = {
     "overview": "Overview",
     "members": "Members",
@@ -26,14 +25,20 @@ VIEWS: Final = {
     "history": "History",
     "counters": "Counters",
 }
-"""The views of the page, with their titles. A parameter selects one, because a path might belong
-to the site that includes the page."""
+"""The title of each view (tab) of the status page.
+
+The `view` query parameter selects a view. Separate URL paths could clash with those of the site
+that includes the page.
+"""
 _IMPLIED: Final = {
     "prefix": "keys", "after": "keys",
     "member": "members", "status": "members", "sort": "members", "page": "members",
     "tag": "services", "before": "history",
 }  # fmt: skip
-"""The view that a parameter implies if the query names none. Links of version 0.2 name none."""
+"""Maps a query parameter to the view that it selects if the URL has no `view` parameter.
+
+Links from release 0.2 don't have a `view` parameter.
+"""
 STATUSES: Final = ("all", "active", "suspected", "lost", "inactive")
 WORST_FIRST: Final = {"lost": 0, "suspected": 1, "inactive": 2, "active": 3}
 _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
@@ -43,7 +48,7 @@ _ORDERS: Final[dict[str, Callable[[MemberView], object]]] = {
     "software": lambda view: (view.record.software, view.record.version),
     "data": lambda view: view.same_data is not False,
 }
-"""The orders of members; equal ones are in order of names."""
+"""The sort key for each value of the `sort` parameter. Members that tie are sorted by name."""
 SORTS: Final = tuple(_ORDERS)
 
 Item = TypeVar("Item")
@@ -51,23 +56,23 @@ Row = TypeVar("Row")
 
 
 class PageParams(NamedTuple):
-    """The query parameters of the page; invalid ones count as not given."""
+    """The query parameters of the status page. An invalid value is replaced by its default."""
 
     view: str = "overview"
     prefix: str = ""
     after: str = ""
     flat: bool = False
-    """Whether all keys with the prefix are listed, and no folders."""
+    """Whether to list all keys that have the prefix, instead of grouping them into folders."""
     tag: str = ""
     member: str = ""
     status: str = "all"
     sort: str = "trouble"
     page: int = 1
     before: int = 0
-    """The number of a record; the history continues with older ones."""
+    """The History view shows only events with a lower record number than this. 0 means no limit."""
 
     def link(self, **changes: str | int) -> str:
-        """Return the query string of this page with these changes."""
+        """Return the current page's query string, with the given parameters changed."""
         wanted = self._asdict() | changes
         default = PageParams()._asdict()
         given = {name: 1 if v is True else v for name, v in wanted.items() if v != default[name]}
@@ -83,7 +88,7 @@ class Page(Generic[Row]):
     first: int
     last: int
     previous: str
-    """A link; empty on the first page."""
+    """The query string of the previous page, or an empty string on the first page."""
     next: str
 
 
@@ -109,7 +114,7 @@ def parse(given: QueryDict) -> PageParams:
 
 
 def paged(query: PageParams, found: Sequence[Item], row: Callable[[Item], Row]) -> Page[Row]:
-    """Return the page that the query names, or the last one."""
+    """Return the requested page of `found`, or the last page if the page number is too high."""
     pages = max(1, -(-len(found) // ROWS))
     number = min(query.page, pages)
     first = ROWS * (number - 1)
@@ -125,10 +130,13 @@ def paged(query: PageParams, found: Sequence[Item], row: Callable[[Item], Row]) 
 
 
 def members(query: PageParams, all_members: list[MemberView], now: int) -> Page[MemberTableRow]:
-    """Return one page of the members whose name, id, address or one tag contains the text."""
+    """Return one page of the members that match the status filter and the search.
+
+    The search looks in each member's name, ID, URLs and tags.
+    """
     found = [view for view in all_members if _matches(view, query)]
     found.sort(key=lambda view: display_name(view.record).lower())
-    found.sort(key=_ORDERS[query.sort])  # type: ignore[arg-type]  # each order compares with itself
+    found.sort(key=_ORDERS[query.sort])  # type: ignore[arg-type]  # every sort key is comparable
     return paged(query, found, lambda view: member_row(view, now))
 
 
@@ -142,5 +150,5 @@ def _matches(view: MemberView, query: PageParams) -> bool:
 
 
 def _number(text: str, digits: int) -> int:
-    """Return the number; 0 if it is none, or has `digits` digits or more."""
+    """Parse a non-negative integer. Return 0 if it is invalid or has `digits` or more digits."""
     return int(text) if text.isascii() and text.isdigit() and len(text) < digits else 0

@@ -1,4 +1,8 @@
-"""Members and entries as rows of the page: visible texts of limited length, not yet HTML."""
+"""Formats members, entries, times and sizes for display.
+
+The results are plain text, not HTML. Invisible characters are escaped, and long values are
+truncated.
+"""
 
 from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
@@ -14,15 +18,16 @@ from gossip.core.stats import MemberView
 from gossip.utils.escaping import in_text, visible
 
 SHORT_ID = 20
-"""Characters of the longest id that is shown in full; ours have 66."""
+"""The maximum length of a node ID that is shown in full. Generated IDs have 66 characters."""
 PREVIEW = 120
-"""Characters of a value that are shown beside its key."""
+"""The number of characters of a value that are shown next to its key."""
 SHOWN = 16_384
-"""Bytes of a value that are shown when it is opened; a page has 25 values."""
+"""The number of bytes of a value that an expanded row shows. A page contains up to 25 values."""
 STATUS_TEXTS = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
-"""What the pages call each status of a member."""
+"""The label that the pages show for each member status."""
 _LAST = 253_402_300_799_000
-"""The last second of the year 9999, in milliseconds; Python has no later dates."""
+"""The last second of the year 9999, as Unix time in milliseconds. `datetime` ends with that year.
+"""
 _DATA = {None: "", True: "in sync", False: "differs"}
 _LINK = {None: "", "keys": "encrypted", "tls": "TLS", "none": "not encrypted"}
 
@@ -30,22 +35,22 @@ _LINK = {None: "", "keys": "encrypted", "tls": "TLS", "none": "not encrypted"}
 class MemberTableRow(NamedTuple):
     node_id: str
     name: str
-    """See `display_name`."""
+    """The member's display name, from `display_name()`."""
     status: str
     status_text: str
     since: str
-    """ISO 8601: its last sign of life."""
+    """When the member was last seen, in ISO 8601 format."""
     ago: str
     address: str
     href: str
-    """The address, if it may be a link."""
+    """The member's address if it is an HTTP URL that can be linked to, or else an empty string."""
     region: str
     software: str
     tags: list[str]
     data: str
-    """Whether it holds the same data, as of the last comparison."""
+    """Whether the member had the same data as this node at the last comparison, as a label."""
     link: str
-    """How our link to it is encrypted; empty without a link."""
+    """How the connection to the member is encrypted, or an empty string if there is none."""
 
 
 class EntryTableRow(NamedTuple):
@@ -53,21 +58,21 @@ class EntryTableRow(NamedTuple):
     preview: str
     value: str
     rest: str
-    """Says how much of a long value is shown; that value cannot be changed on the page."""
+    """A note that the value is truncated, or an empty string. Truncated values can't be edited."""
     href: str
     tag: str
-    """The tag of this version, for `If-Match` when somebody changes it."""
+    """The entry's ETag, which the page sends as `If-Match` when the user changes the entry."""
     ttl: int
-    """Seconds until it expires; 0 if it does not."""
+    """The number of seconds until the entry expires, or 0 if it never expires."""
 
 
 def with_this_node(me: PeerRecord, others: list[MemberView]) -> list[MemberView]:
-    """Return all members, beginning with this node: the services list only the others."""
+    """Return this node followed by `others`, because `services.members()` omits this node."""
     return [MemberView(record=me, status="active", heartbeat_count=0, linked=False), *others]
 
 
 def member_row(view: MemberView, now: int) -> MemberTableRow:
-    """`now` is the node's wall clock in milliseconds."""
+    """Return the table row for a member. `now` is the node's Unix time in milliseconds."""
     record = view.record
     address = record.api_endpoint or record.gossip_endpoint or ""
     since = last_sign(view)
@@ -89,27 +94,31 @@ def member_row(view: MemberView, now: int) -> MemberTableRow:
 
 
 def tag_texts(record: PeerRecord) -> list[str]:
-    """Return each tag as people search for it: `name=value`."""
+    """Return the member's tags as `name=value` strings, which is the form that searches match."""
     return [f"{name}={value}" for name, value in record.tags.items()]
 
 
 def shown_tags(record: PeerRecord) -> list[str]:
-    """Return each tag as pages show it."""
+    """Return the member's tags as `name=value` strings, with invisible characters escaped."""
     return [visible(text) for text in tag_texts(record)]
 
 
 def last_sign(view: MemberView) -> int:
-    """Return when a member last showed life, in milliseconds: a suspicion begins seconds later."""
+    """Return when a member was last seen, as Unix time in milliseconds.
+
+    This is the earlier of `last_seen` and `silent_since`. `silent_since` alone could be too late,
+    because a member becomes suspected only some seconds after its last message.
+    """
     return min(filter(None, (view.record.last_seen, view.silent_since)), default=0)
 
 
 def entry_row(entry: Entry, now: int) -> EntryTableRow:
-    """`entry` has a value; `now` is the wall clock in milliseconds."""
+    """Return the table row for an entry that has a value. `now` is Unix time in milliseconds."""
     text = entry.value or b""
     whole = len(text) <= SHOWN
     shown = msgspec.json.format(text, indent=2) if whole else text[:SHOWN]
     if whole and len(shown) > 2 * SHOWN:
-        # Deep nesting can make it thirty times as long.
+        # Show the value without indentation, which can make deeply nested JSON 30 times as long.
         shown = text
     return EntryTableRow(
         key=visible(entry.key),
@@ -129,30 +138,34 @@ def preview(value: bytes, length: int) -> str:
 
 
 def path_of(key: str) -> str:
-    """Return the path of a key in the HTTP interface, as a browser can send it."""
-    # Browsers resolve the segments `.` and `..`, even as `%2E`. The node decodes the slash.
+    """Return the relative URL of a key in the HTTP API, encoded so that browsers preserve it."""
+    # Browsers resolve the path segments `.` and `..`, even if the dots are encoded as `%2E`. For
+    # those keys, encode the preceding slash instead. The node decodes it.
     slash = "%2F" if key in {".", ".."} else "/"
     return f"gossip/data{slash}{quote(key, safe='')}"
 
 
 def display_name(record: PeerRecord) -> str:
-    """Return the name of a node, else its host and port, else its shortened id."""
+    """Return a node's name if it has one, or else its host and port, or else its shortened ID."""
     return short_id(record.node_id) if record.called == record.node_id else visible(record.called)
 
 
 def short_id(node_id: str) -> str:
-    """Shorten an id to its two ends, which people compare."""
+    """Shorten a long node ID to its first and last characters, which are what people compare."""
     return visible(node_id if len(node_id) <= SHORT_ID else f"{node_id[:10]}…{node_id[-6:]}")
 
 
 def ago(millis: int) -> str:
-    """Return how long ago, in words. A time ahead, by the clock of another node, is now."""
+    """Format an age in milliseconds, as in `5 s ago`.
+
+    A negative age, which occurs if another node's clock is ahead, is shown as `just now`.
+    """
     seconds = max(0, millis // 1000)
     return "just now" if seconds < 2 else f"{duration(seconds)} ago"
 
 
 def duration(seconds: int) -> str:
-    """Return a time span in its two largest units."""
+    """Format a duration using its two largest units, as in `3 h 20 min`."""
     minutes, hours, days = seconds // 60, seconds // 3_600, seconds // 86_400
     if days:
         return f"{days} d {hours % 24} h"
@@ -162,7 +175,7 @@ def duration(seconds: int) -> str:
 
 
 def size(count: int) -> str:
-    """Return a number of bytes in the largest unit that fits."""
+    """Format a number of bytes using the largest suitable unit, as in `1.5 MiB`."""
     for unit, scale in (("GiB", 2**30), ("MiB", 2**20), ("KiB", 2**10)):
         if count >= scale:
             return f"{count / scale:,.1f} {unit}"
@@ -170,23 +183,23 @@ def size(count: int) -> str:
 
 
 def iso(millis: int) -> str:
-    """Return the time as ISO 8601 in UTC, for scripts."""
+    """Format Unix time in milliseconds as an ISO 8601 string in UTC, for the page's scripts."""
     moment = datetime.fromtimestamp(max(0, millis) / 1000, UTC)
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def clock(millis: int) -> str:
-    """Return the time of day, for people."""
+    """Format Unix time in milliseconds as a time of day, as in `06:03:21 UTC`."""
     return f"{datetime.fromtimestamp(max(0, millis) / 1000, _zone()):%H:%M:%S %Z}"
 
 
 def moment(millis: int) -> str:
-    """Return the day and the time, for people; the number itself if it is no likely time."""
+    """Format Unix time in milliseconds as a date and time, or as a number if it is out of range."""
     if not 0 < millis <= _LAST:
         return f"{millis} ms"
     return f"{datetime.fromtimestamp(millis / 1000, _zone()):%Y-%m-%d %H:%M:%S %Z}"
 
 
 def _zone() -> tzinfo:
-    """Return the `TIME_ZONE` of a standalone node. Within a site, our pages show UTC."""
+    """Return the time zone for display: `TIME_ZONE` on a standalone node, and UTC in a site."""
     return UTC if settings.GOSSIP.embedded else timezone.get_current_timezone()

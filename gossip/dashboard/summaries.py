@@ -23,9 +23,9 @@ PRIORITY_REASONS = (
     Problem.BEHIND,
     Problem.DAMAGED,
 )
-"""Reasons that matter more than a silent member: something is wrong with the node itself."""
+"""Problems with this node itself, which take priority over unresponsive members in the headline."""
 MAX_NAMED = 2
-"""Silent members that the sentence names; if there are more, it only counts them."""
+"""The maximum number of unresponsive members that the headline names. More are shown as a count."""
 
 MEMBER_EVENTS: Final = {
     "peer_joined": "joined",
@@ -39,7 +39,7 @@ MEMBER_EVENTS: Final = {
     "fetch_failed": "did not return its data",
     "id_taken": "has the same ID as this node",
 }
-"""What follows the name or the address of a member in a line."""
+"""The text that follows a member's name or address in the history, for each kind of event."""
 PROBLEM_KINDS: Final = {
     "peer_suspected", "peer_removed", "trouble", "writes_refused", "paused",
     "fetch_failed", "id_taken", "link_faulted", "not_admitted",
@@ -56,19 +56,21 @@ _NODE_EVENTS: Final[dict[str, Callable[[Record], tuple[str, str]]]] = {
 
 
 class Headline(NamedTuple):
+    """The one-sentence summary of the node's health at the top of the status page."""
+
     text: str
     since: int | None
-    """When it began, in milliseconds; completes the sentence."""
+    """When the problem began, as Unix time in milliseconds. It is shown after `text`."""
     word: Explanation
-    """What it means, and what to do."""
+    """The explanation of the status or problem, with advice on what to do."""
     tone: str
-    """`good`, `warn` or `alone`."""
+    """The style of the headline: `good`, `warn`, or `alone` if no other node is connected."""
 
 
 class HistoryLine(NamedTuple):
     number: int
     at: str
-    """ISO 8601."""
+    """The time of the event, in ISO 8601 format."""
     clock: str
     text: str
     detail: str
@@ -76,9 +78,9 @@ class HistoryLine(NamedTuple):
 
 
 def headline(health: Health, members: list[MemberView], began: Mapping[str, int]) -> Headline:
-    """Return the headline for the worst problem, or one that says that all is well.
+    """Return a headline about the most serious problem, or about the peers if there is none.
 
-    `began`: when each kind of problem last began, in milliseconds.
+    `began` maps each kind of problem to its latest start, as Unix time in milliseconds.
     """
     reasons = health.overview.problems.keys()
     for word in PRIORITY_REASONS:
@@ -115,7 +117,7 @@ def _silence_headline(silent: list[MemberView]) -> Headline:
 
 
 def by_status(statuses: Iterable[str] | Mapping[str, int]) -> str:
-    """Count members, as in `2 active, 1 suspected`. Empty without any."""
+    """Return member counts by status, as in `2 active, 1 suspected`, or an empty string."""
     counts = Counter(statuses)
     found = ((counts[status], text) for status, text in STATUS_TEXTS.items())
     return ", ".join(f"{count:,} {text}" for count, text in found if count)
@@ -128,7 +130,7 @@ def line(record: Record) -> HistoryLine:
 
 
 def _describe(record: Record) -> tuple[str, str]:
-    """Return what happened, and its details."""
+    """Return the description of a history event, and its details."""
     if record.kind in _NODE_EVENTS:
         return _NODE_EVENTS[record.kind](record)
     is_url = "://" in record.subject

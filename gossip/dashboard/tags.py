@@ -1,4 +1,4 @@
-"""The view of services: members grouped by the names and the values of their tags."""
+"""The Services view of the status page, which groups members by tag name and tag value."""
 
 from collections import defaultdict
 from typing import Final, NamedTuple
@@ -10,10 +10,15 @@ from gossip.dashboard.summaries import by_status
 from gossip.utils.escaping import literal, visible
 
 SHOWN: Final = 6
-"""Values of a tag, and members with a value, that are shown. The view of members has the rest."""
+"""The maximum number of values shown for each tag, and of members shown for each value.
+
+The Members view lists the rest.
+"""
 
 
 class Holder(NamedTuple):
+    """A member that has a tag."""
+
     name: str
     status: str
 
@@ -25,19 +30,21 @@ class TagValue(NamedTuple):
 
 
 class Service(NamedTuple):
+    """A tag name, with its values and the members that have them."""
+
     name: str
     counts: str
-    """Such as `2 active, 1 suspected`."""
+    """The number of members that have the tag, by status, as in `2 active, 1 suspected`."""
     status: str
-    """The worst of its members."""
+    """The worst status among the members that have the tag."""
     values: list[TagValue]
     left_out: int
     href: str
-    """The members that have the tag."""
+    """The URL of the Members view, filtered to the members that have the tag."""
 
 
 def services(query: PageParams, all_members: list[MemberView]) -> Page[Service]:
-    """Return one page of the tags whose `name=value` contains the text, ordered by name."""
+    """Return one page of the tags whose `name=value` contains the search text, sorted by name."""
     text = literal(query.tag).casefold()
     members = [(view.record, view.status) for view in all_members if view.status != "inactive"]
     found = defaultdict[str, dict[str, list[Holder]]](dict)

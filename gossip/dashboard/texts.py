@@ -1,4 +1,4 @@
-"""The texts of the status page: explanations of health, and labels of refusals."""
+"""The status page's explanations of health problems, and its labels for rejected input."""
 
 import re
 from typing import NamedTuple
@@ -10,15 +10,15 @@ from gossip.core.health import kind_of
 
 
 def with_code(text: str) -> SafeString:
-    """Return the text as HTML, in which whatever stood between backticks is code."""
+    """Escape the text as HTML, and wrap anything between backticks in a `<code>` element."""
     return SafeString(re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(text)))
 
 
 class Explanation(NamedTuple):
-    """The explanation of one state."""
+    """The user-facing explanation of a health status or of a kind of problem."""
 
     name: str
-    """The name in `GET /gossip/health`."""
+    """The name of the status or problem in the response of `GET /gossip/health`."""
     title: str
     meaning: str
     advice: str = ""
@@ -302,7 +302,7 @@ STALE = {
     "minority": "At least half of the cluster is unreachable, or this node has no peers left.",
     "partial": "Listings may omit keys, because some are damaged.",
 }
-"""The values of `Gossip-Stale`."""
+"""The explanation of each value of the `Gossip-Stale` header."""
 
 ADMISSION = {
     "off": "any node",
@@ -356,7 +356,7 @@ REFUSED = {
     "value-size": "Values that are too large",
     "version": "Invalid versions",
 }
-"""The texts for reasons of refusals; any other reason is shown by its name."""
+"""The label of each reason for rejecting input. A reason without a label is shown by its name."""
 
 
 def explain_status(name: str) -> Explanation:
@@ -364,5 +364,5 @@ def explain_status(name: str) -> Explanation:
 
 
 def explain_reason(reason: str) -> Explanation:
-    """Return the explanation of a reason, which begins with the name of its kind."""
+    """Return the explanation of a health reason such as `journal: disk full`, by its first word."""
     return next((word for word in REASONS if word.name == kind_of(reason)), OTHER)

@@ -1,4 +1,4 @@
-"""The URLs of the status page, of its help, and of the icon of all pages."""
+"""The URLs of the status page, its help page and the favicon."""
 
 from django.urls import path
 
@@ -15,6 +15,7 @@ _icon = guarded(views.icon, {"GET": AccessLevel.NOTHING})
 urlpatterns = [
     path("", outside_transactions(_status)),
     path("help", outside_transactions(_help)),
-    # Browsers request it if a page names no icon, such as the admin or a JSON response.
+    # Browsers request this path for any page that doesn't specify an icon, such as the admin or a
+    # JSON response.
     path("favicon.ico", outside_transactions(_icon)),
 ]

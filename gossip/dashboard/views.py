@@ -1,4 +1,4 @@
-"""The status page at `/`, and the help that explains its messages."""
+"""The views for the status page at `/`, and for the help page that explains its messages."""
 
 import asyncio
 from collections import Counter
@@ -26,7 +26,8 @@ from gossip.templatetags.gossip_static import static
 
 _OURS: Final = own_sources()
 HEADERS: Final = {
-    # Files only come from `own_sources`, and scripts cannot turn text into markup.
+    # Allow files only from this server and the static files server. Trusted Types also stop scripts
+    # from inserting strings as HTML.
     "Content-Security-Policy": (
         f"default-src 'none'; script-src {_OURS}; style-src {_OURS}; img-src {_OURS};"
         " connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none';"
@@ -41,13 +42,14 @@ HEADERS: Final = {
 }
 
 WITHIN: Final = 1.0
-"""Seconds for the process that runs the node to return its history."""
+"""The number of seconds that the page waits for the worker to return the node's history."""
 TROUBLES: Final = 100
-"""Latest records of problems that the page searches for the start of the current one."""
+"""The number of recent problem records that are searched to find when a current problem began."""
 PIPS: Final = 120
-"""Members drawn as dots: as many as a phone shows without scrolling."""
+"""The maximum number of members that the overview shows as dots. This many fit on a phone screen.
+"""
 RECENT: Final = 5
-"""Events in the overview."""
+"""The number of recent events that the overview shows."""
 REASONS_IN_VIEW: Final = {
     "members": {
         Problem.ADMISSION,
@@ -66,17 +68,20 @@ REASONS_IN_VIEW: Final = {
         Problem.QUOTA,
     },
 }
-"""The health reasons that a view repeats. The overview has all."""
+"""The health problems that the Members and Entries views show. The overview shows all problems."""
 AT_ONCE: Final = 8
-"""Pages that are built at once. A request that waits holds no data yet."""
+"""The maximum number of pages that are built concurrently.
+
+Other requests wait before they read anything from the node, which limits memory use.
+"""
 
 _semaphores: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore]()
 
 
 async def status(request: HttpRequest) -> HttpResponseBase:
-    """`GET /`."""
+    """Serve the status page at `GET /`."""
     if request.method == "OPTIONS":
-        # The health check of HAProxy, unless another is configured.
+        # HAProxy's default HTTP health check sends `OPTIONS /`.
         return HttpResponse(status=204, headers={"Allow": "GET, HEAD"})
     async with _semaphores.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE)):
         try:
@@ -84,19 +89,19 @@ async def status(request: HttpRequest) -> HttpResponseBase:
         except (services.NoEngine, services.Unavailable) as error:
             cause = {"cause": str(error) if isinstance(error, services.Unavailable) else ""}
             return _page(request, "gossip/no_node.html", cause, 503, {"Retry-After": "1"})
-        # In a thread: rendering takes too long for the event loop.
+        # Render in a thread, because rendering would block the event loop for too long.
         template = f"gossip/status/{snapshot.query.view}.html"
         return await asyncio.to_thread(lambda: _page(request, template, _context(snapshot)))
 
 
 async def help_page(request: HttpRequest) -> HttpResponseBase:
-    """`GET /help`: every kind of problem, with advice."""
+    """Serve `GET /help`, which explains every kind of health problem and what to do about it."""
     context = {"reasons": texts.REASONS}
     return _page(request, "gossip/help.html", context)
 
 
 async def icon(_request: HttpRequest) -> HttpResponseBase:
-    """`GET /favicon.ico`."""
+    """Redirect `GET /favicon.ico` to the static icon."""
     return HttpResponseRedirect(static("gossip/icon.svg"))
 
 
@@ -107,7 +112,7 @@ def _page(
     status: int = 200,
     headers: dict[str, str] | None = None,
 ) -> HttpResponse:
-    # Imported here, so that a node whose pages nobody opens never loads the templates.
+    # Import this late, so that the template engine is loaded only if somebody opens a page.
     from django.template.loader import get_template
 
     shared = {
@@ -130,21 +135,22 @@ class HistoryPage(NamedTuple):
     ends: list[Record]
 
     def began(self) -> dict[str, int]:
-        """When each kind of unresolved problem began."""
+        """Return when each unresolved kind of problem began, as Unix time in milliseconds."""
         over = {end.subject: end.number for end in self.ends[::-1]}
-        # The latest start counts: after a crash, an earlier problem has no recorded end.
+        # Use the latest start of each problem. An earlier occurrence may have no recorded end,
+        # because the node crashed.
         troubles = self.troubles[::-1]
         lasting = (each for each in troubles if each.number > over.get(each.subject, 0))
         return {trouble.subject: trouble.at for trouble in lasting}
 
 
 class Snapshot(NamedTuple):
-    """What one view needs from the node."""
+    """The data that is read from the node to render one view of the status page."""
 
     query: PageParams
     health: Health
     members: list[MemberView]
-    """All of them if the view shows members; otherwise the silent and the linked ones."""
+    """All other members if the view needs them, or else the suspected, lost and connected ones."""
     keys: folders.KeysPage
     history: HistoryPage | None
     stale: str | None
@@ -156,7 +162,7 @@ class Snapshot(NamedTuple):
 
     @property
     def now(self) -> int:
-        """The node's wall clock in milliseconds."""
+        """The node's current Unix time in milliseconds."""
         return self.node.me.last_seen
 
 
@@ -177,12 +183,12 @@ async def _read_members(view: str, now: Overview) -> list[MemberView]:
 
 
 def _is_drawn(now: Overview) -> bool:
-    """Whether the cluster is small enough for the diagram of its links."""
+    """Return True if the cluster is small enough to draw the topology diagram."""
     return now.active + now.suspected + now.lost < TOPOLOGY_MAX_LINKS
 
 
 async def _read_history(query: PageParams) -> HistoryPage | None:
-    # Only the process that runs the node knows the history. The page shows the rest without it.
+    # Only the worker has the history. If it doesn't respond in time, show the page without history.
     with suppress(TimeoutError, services.NoEngine, services.Unavailable):
         async with asyncio.timeout(WITHIN):
             if query.view == "overview":
@@ -198,8 +204,12 @@ async def _read_history(query: PageParams) -> HistoryPage | None:
 
 
 async def _read_keys(query: PageParams, now: Overview) -> folders.KeysPage:
-    """Return one page of keys, or why there is none: the rest of the page matters more."""
-    # The listing would wait for seconds, and then fail for the same reason.
+    """Return one page of keys. If the node can't list keys, return an empty page with the reason.
+
+    The error isn't raised, so that the rest of the status page is still shown.
+    """
+    # Don't try to list keys while the node is catching up or can't join its cluster. The listing
+    # would wait for several seconds and then fail.
     if now.problems.keys() & {Problem.CATCHING_UP, Problem.REFUSED}:
         return folders.KeysPage(refusal="this node is catching up")
     try:

@@ -1,4 +1,4 @@
-"""The template filter of a site: `{% load gossip %}{% if "flags/sale"|gossip_value %}`."""
+"""A template filter that reads keys: `{% load gossip %}{% if "flags/sale"|gossip_value %}`."""
 
 from typing import Any
 
@@ -14,13 +14,14 @@ _warnings = ThrottledWarnings()
 
 @register.filter
 def gossip_value(key: str, default: Any = None) -> Any:
-    """`services.get_value` for templates."""
+    """Return the value of a key, or `default` if it has none. See `services.get_value()`."""
     # Imported here, because the system checks of every command load all template libraries.
     from gossip import services
 
     try:
         return services.get_value(key, default)
     except GossipError as error:
-        # The operators of `{% if %}`, such as `not` and `==`, turn every exception into False.
+        # Log the error before raising it. Operators in `{% if %}`, such as `not` and `==`, turn
+        # every exception into False, so the failure would otherwise go unnoticed.
         _warnings.warn("template_read_failed", key=key, detail=str(error))
         raise

@@ -7,16 +7,17 @@ from django.template import Library
 from django.templatetags import static as django_static
 
 OWN_STATIC_URL: Final = "/static/"
-"""Where the `rungossip` of a site serves our files."""
+"""The URL prefix of our static files when `rungossip` runs in a host project."""
 
 register = Library()
 
 
 @register.simple_tag
 def static(path: str) -> str:
-    """Return the URL of one of our files.
+    """Return the URL of one of the node's static files.
 
-    Under a site's `rungossip` it bypasses the site's static storage, which may name another host,
-    or hashed copies that only the site's web server has.
+    When `rungossip` runs in a host project, it serves these files itself, so bypass the project's
+    static files storage. That storage may return URLs on another host, or hashed file names that
+    only the project's web server can serve.
     """
     return OWN_STATIC_URL + path if settings.GOSSIP.beside_site else django_static.static(path)

@@ -1,4 +1,4 @@
-"""The browser in which the pages are tested."""
+"""Provides the Chromium browser for the browser tests."""
 
 from collections.abc import Iterator
 

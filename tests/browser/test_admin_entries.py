@@ -34,7 +34,7 @@ def page(browser, node):
     visit.close()
 
 
-def test_json_copied_from_error_preserves_indentation(page, node):
+def test_json_suggestion_copied_from_error_message_preserves_indentation(page, node):
     page.get_by_role("link", name="Add entry").first.click()
     page.fill("#id_key", "copied")
     page.fill("#id_value", SCRIPT)
@@ -46,7 +46,7 @@ def test_json_copied_from_error_preserves_indentation(page, node):
     assert node.client.data()["copied"] == SCRIPT
 
 
-def test_plain_text_survives_editing(page, node):
+def test_editing_plain_text_value_preserves_whitespace(page, node):
     node.client.set("edited", SCRIPT)
     page.reload()
     page.locator("#result_list").get_by_role("link", name="edited").click()

@@ -30,7 +30,7 @@ def test_entries_members_and_node_pages_work_with_unfold(browser: Browser, tmp_p
     site = copy(tmp_path / "site")
     with (site / "shop/settings.py").open("a") as settings:
         settings.write(THEME)
-    # Without the reloader, whose child would outlive the test.
+    # Disable the autoreloader, because its child process would outlive the test.
     shop = Instance(free_port(), site, Server.RUNSERVER)
     runserver = shop.command()
     shop.command = lambda: [*runserver, "--noreload"]

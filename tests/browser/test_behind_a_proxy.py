@@ -1,4 +1,4 @@
-"""A node below a path of another site, in a browser: its pages, and events through a restart."""
+"""Browser tests of a node's pages and event stream behind nginx, under a URL prefix."""
 
 import socket
 from collections.abc import Iterator
@@ -30,7 +30,7 @@ def without_tls(text: str) -> str:
 
 @pytest.fixture(scope="module")
 def port() -> int:
-    """The port of the node itself, which the proxy has to know first."""
+    """The node's own port. It is chosen first, because the proxy's configuration needs it."""
     return free_port()
 
 
@@ -61,7 +61,7 @@ def visit(browser: Browser, proxy: Nginx, node: NodeProcess) -> Iterator[Visit]:
     visit.close()
 
 
-def test_the_status_page_updates_itself_behind_a_proxy(visit: Visit, node: NodeProcess) -> None:
+def test_status_page_updates_live_behind_proxy(visit: Visit, node: NodeProcess) -> None:
     page = visit.open("node1/")
     page.get_by_label("Views").get_by_role("link", name="Entries").click()
     node.client.set("by/path", 1)
@@ -72,10 +72,9 @@ def test_the_status_page_updates_itself_behind_a_proxy(visit: Visit, node: NodeP
     expect(link).to_have_attribute("href", "/node1/gossip/data/by%2Fpath")
 
 
-def test_the_logins_and_links_of_the_admin_work_behind_a_proxy(
-    visit: Visit, node: NodeProcess
-) -> None:
-    # The icon at the root is the other site's, which has none here.
+def test_admin_login_and_links_work_behind_proxy(visit: Visit, node: NodeProcess) -> None:
+    # Ignore the console error for `/favicon.ico`. That path is outside the node's prefix, and the
+    # proxy serves nothing there.
     visit.silence_expected = True
     page = visit.open("node1/admin/now/members/", live=False)
     page.get_by_label("Username").fill(NAME)
@@ -86,7 +85,7 @@ def test_the_logins_and_links_of_the_admin_work_behind_a_proxy(
     page.wait_for_selector("#live[data-state=live]")
 
 
-def test_an_event_source_reconnects_after_a_refusal_and_a_restart(
+def test_event_source_reconnects_after_watcher_limit_and_node_restart(
     visit: Visit, node: NodeProcess
 ) -> None:
     page = visit.open("node1/api/docs", live=False)
@@ -106,6 +105,6 @@ def test_an_event_source_reconnects_after_a_refusal_and_a_restart(
 
 
 def hears(page: Page, what: str) -> None:
-    """Wait until the event source has heard this, and clear what it heard."""
+    """Wait until the page's `EventSource` has received this event, and clear the event list."""
     page.wait_for_function("what => heard.includes(what)", arg=what)
     page.evaluate("heard.length = 0")

@@ -1,4 +1,4 @@
-"""The pages of a node where reading needs a token, in a browser."""
+"""Browser tests of a node that requires a token for reading."""
 
 from collections.abc import Iterator
 
@@ -29,7 +29,9 @@ def write(node: NodeProcess, key: str) -> None:
     assert answer.status == 201, answer
 
 
-def test_the_token_as_password_opens_the_live_pages(browser: Browser, node: NodeProcess) -> None:
+def test_token_as_basic_auth_password_opens_status_page_and_api_docs(
+    browser: Browser, node: NodeProcess
+) -> None:
     login = {"username": "anybody", "password": TOKEN}
     visit = Visit(browser, node.port, http_credentials=login)
     page = visit.open("?view=keys")
@@ -40,7 +42,9 @@ def test_the_token_as_password_opens_the_live_pages(browser: Browser, node: Node
     visit.close()
 
 
-def test_a_token_in_the_url_opens_the_live_status_page(browser: Browser, node: NodeProcess) -> None:
+def test_status_page_updates_live_with_token_in_url_credentials(
+    browser: Browser, node: NodeProcess
+) -> None:
     visit = Visit(browser, node.port)
     visit.page.goto(f"http://anybody:{TOKEN}@localhost:{node.port}/")
     visit.page.wait_for_selector("#live[data-state=live]")

@@ -1,6 +1,7 @@
-"""The status page and the admin on a phone, with keys that URLs, forms or databases would change.
+"""The status page and the admin on a phone screen, with keys that contain special characters.
 
-The node uses PostgreSQL, which refuses more texts than SQLite.
+URLs, forms or databases would alter these keys if they weren't escaped. The node uses PostgreSQL,
+which rejects more strings than SQLite does.
 """
 
 from collections.abc import Iterator
@@ -50,13 +51,13 @@ def visit(browser: Browser, node: NodeProcess) -> Iterator[Visit]:
 
 
 def fits(page: Page) -> bool:
-    """Whether nothing has to be scrolled sideways."""
+    """Return True if the page and its tables fit without horizontal scrolling."""
     parts = "[...document.querySelectorAll('html, .results')]"
     return bool(page.evaluate(f"{parts}.every((it) => it.scrollWidth <= it.clientWidth)"))
 
 
 @pytest.mark.parametrize("key", KEYS, ids=range(len(KEYS)))
-def test_the_status_page_finds_changes_and_deletes(
+def test_status_page_can_search_edit_and_delete_key_with_special_characters(
     visit: Visit, node: NodeProcess, key: str
 ) -> None:
     node.client.set(key, 1)
@@ -81,7 +82,9 @@ def test_the_status_page_finds_changes_and_deletes(
 
 
 @pytest.mark.parametrize("key", KEYS, ids=range(len(KEYS)))
-def test_the_admin_finds_changes_and_deletes(visit: Visit, node: NodeProcess, key: str) -> None:
+def test_admin_can_search_edit_and_delete_key_with_special_characters(
+    visit: Visit, node: NodeProcess, key: str
+) -> None:
     node.client.set(key, 1)
     page = visit.open(LIST, live=False)
     page.locator("#searchbar").fill(visible(key.upper() if "\\" not in key else key))
@@ -103,7 +106,9 @@ def test_the_admin_finds_changes_and_deletes(visit: Visit, node: NodeProcess, ke
     assert key not in node.client.data()
 
 
-def test_the_list_is_an_ordinary_table_on_a_laptop(browser: Browser, node: NodeProcess) -> None:
+def test_entry_list_key_and_value_columns_stay_wide_on_laptop_screen(
+    browser: Browser, node: NodeProcess
+) -> None:
     keys = "laptop/sale", "laptop/" + "long" * 40
     for key in keys:
         node.client.set(key, {"text": "Back soon"})
@@ -117,7 +122,7 @@ def test_the_list_is_an_ordinary_table_on_a_laptop(browser: Browser, node: NodeP
         node.client.delete(key)
 
 
-def test_the_admin_deletes_the_selected_key_and_no_similar_one(
+def test_admin_bulk_delete_removes_only_selected_key_among_lookalikes(
     visit: Visit, node: NodeProcess
 ) -> None:
     others = {"ü": 1, "ü\r\n": 1, "ü\\u000a": 1}
@@ -134,7 +139,7 @@ def test_the_admin_deletes_the_selected_key_and_no_similar_one(
     assert {key: it for key, it in node.client.data().items() if key[0] == "ü"} == others
 
 
-def test_the_link_to_an_added_entry_leads_to_it(visit: Visit) -> None:
+def test_success_message_links_to_added_entry_with_special_characters(visit: Visit) -> None:
     page = visit.open(f"{LIST}add/", live=False)
     page.get_by_label("Key").fill("new é %41")
     page.get_by_label("Value:").fill("7")

@@ -1,4 +1,4 @@
-"""What a page of another origin can find out about a node's keys, in a real browser."""
+"""Browser tests that pages of other origins can't discover a node's keys."""
 
 from collections.abc import Iterator
 
@@ -11,7 +11,7 @@ from tests.support.process import NodeProcess
 
 pytestmark = [
     pytest.mark.full,
-    # As on a LAN, the browser sends no `Sec-Fetch-Site` to the second name.
+    # The browser sends no `Sec-Fetch-Site` header to `lan.test`, just as for a real host on a LAN.
     pytest.mark.parametrize("host", ["localhost", "lan.test"]),
 ]
 
@@ -43,12 +43,12 @@ def page(browser: Browser) -> Iterator[Page]:
 
 
 def visit(page: Page, node: NodeProcess, name: str) -> None:
-    """Open a page of this origin. A probe serves as one, since it accepts any name."""
+    """Open a page on this origin. `/healthz` is used because it accepts any host name."""
     page.goto(f"http://{name}:{node.port}/healthz")
 
 
 @pytest.mark.parametrize("tag", ["script", "link", "img", "iframe", "object"])
-def test_a_key_that_exists_loads_like_one_that_does_not(
+def test_cross_origin_load_events_do_not_reveal_whether_key_exists(
     page: Page, node: NodeProcess, host: str, tag: str
 ) -> None:
     visit(page, node, "other.test")
@@ -58,14 +58,18 @@ def test_a_key_that_exists_loads_like_one_that_does_not(
         assert present == absent, path
 
 
-def test_only_a_named_origin_reads(page: Page, node: NodeProcess, host: str) -> None:
+def test_only_configured_cors_origin_can_fetch_keys(
+    page: Page, node: NodeProcess, host: str
+) -> None:
     for name, expected in (("other.test", "refused"), ("app.test", ["secret"])):
         visit(page, node, name)
         assert page.evaluate(READ, f"http://{host}:{node.port}/v1/kv/?keys") == expected
 
 
 @pytest.mark.parametrize("path", ["/?view=keys", "/gossip/data"])
-def test_a_link_leads_to_the_node(page: Page, node: NodeProcess, host: str, path: str) -> None:
+def test_link_from_other_origin_opens_node_page(
+    page: Page, node: NodeProcess, host: str, path: str
+) -> None:
     visit(page, node, "other.test")
     page.set_content(f'<a href="http://{host}:{node.port}{path}">the node</a>')
     page.click("a")

@@ -37,7 +37,9 @@ def visit(browser: Browser, node: NodeProcess) -> Iterator[Visit]:
     visit.close()
 
 
-def test_the_api_page_lists_every_request_and_can_send_one(visit: Visit, node: NodeProcess) -> None:
+def test_api_docs_page_lists_every_operation_and_can_send_request(
+    visit: Visit, node: NodeProcess
+) -> None:
     node.client.set("k", 1)
     page = visit.open("api/docs", live=False)
     operations = sum(
@@ -63,7 +65,7 @@ def logged_in(visit: Visit, path: str = "admin/") -> Page:
     return page
 
 
-def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> None:
+def test_entry_can_be_added_in_admin(visit: Visit, node: NodeProcess) -> None:
     page = logged_in(visit)
     page.get_by_role("link", name="Entries").first.click()
     page.get_by_role("link", name="Add entry").first.click()
@@ -77,20 +79,20 @@ def test_an_entry_can_be_added_in_the_admin(visit: Visit, node: NodeProcess) -> 
     expect(page.get_by_role("cell", name="this node")).to_be_visible()
 
 
-def test_all_columns_of_the_entries_fit_on_a_laptop(visit: Visit, node: NodeProcess) -> None:
+def test_entry_list_columns_fit_laptop_screen(visit: Visit, node: NodeProcess) -> None:
     node.client.request("PUT", "/gossip/data/services/billing/address?ttl=600", b'"10.0.0.7:8080"')
     page = logged_in(visit, "admin/gossip/entryrow/")
     expect(page.locator("td.field-listed_time").first).to_contain_text(POD)
     assert page.locator(".results").evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 
-def test_all_columns_of_the_members_fit_on_a_laptop(visit: Visit) -> None:
+def test_member_list_columns_fit_laptop_screen(visit: Visit) -> None:
     page = logged_in(visit, "admin/now/members/")
     assert page.locator(".results").evaluate("it => it.scrollWidth - it.clientWidth") == 0
 
 
 @pytest.mark.parametrize("path", ["now/members/", "now/history/", "gossip/noderow/"])
-def test_a_page_fits_on_a_phone(visit: Visit, path: str) -> None:
+def test_admin_page_fits_phone_screen(visit: Visit, path: str) -> None:
     visit.page.set_viewport_size({"width": PHONE["width"], "height": PHONE["height"]})
     page = logged_in(visit, f"admin/{path}")
     expect(page.locator("#content-main")).to_be_visible()
@@ -110,7 +112,7 @@ def test_login_page_has_heading(visit: Visit) -> None:
     expect(visit.open("admin/", live=False).get_by_role("heading", level=1)).to_have_text("Log in")
 
 
-def test_fields_of_a_user_have_names_for_screen_readers(visit: Visit) -> None:
+def test_user_form_fields_have_screen_reader_labels(visit: Visit) -> None:
     page = logged_in(visit, "admin/auth/user/1/change/")
     expect(page.get_by_label("Date:")).to_have_count(2)
     expect(page.get_by_label("Time:")).to_have_count(2)

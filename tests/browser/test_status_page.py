@@ -41,7 +41,7 @@ def cluster(shared: Cluster) -> Cluster:
 
 @pytest.fixture
 def visit(browser: Browser, cluster: Cluster) -> Iterator[Open]:
-    """Makes visits of the first node, and closes them."""
+    """A function that starts a browser session on the first node. Sessions close after the test."""
     with ExitStack() as closing:
 
         def make(**options: Any) -> Visit:
@@ -60,9 +60,7 @@ def entry(page: Page, key: str) -> Any:
     return page.locator("#entries > li").filter(has=page.get_by_text(key, exact=True))
 
 
-def test_the_page_shows_without_a_reload_that_a_peer_fails_and_returns(
-    cluster: Cluster, visit: Open
-) -> None:
+def test_peer_failure_and_recovery_appear_without_reload(cluster: Cluster, visit: Open) -> None:
     visited = visit()
     page, overview = visited.open("?view=members"), visit().open()
     other = cluster.nodes[1]
@@ -79,7 +77,7 @@ def test_the_page_shows_without_a_reload_that_a_peer_fails_and_returns(
     expect(overview.locator("#counts")).to_have_text("1 active, 1 suspected")
     expect(page.locator("#verdict")).to_contain_text("is suspected")
     expect(page.locator("#member")).to_be_focused()
-    # It comes first, even if its name is the last.
+    # The suspected member is listed first, regardless of its name.
     expect(page.locator("#members tr").first).to_have_attribute("data-name", other_id)
     expect(happened).to_contain_text("is suspected")
     other.start()
@@ -101,7 +99,7 @@ def node(tmp_path: Path) -> Iterator[NodeProcess]:
     node.kill()
 
 
-def test_a_new_peer_appears_even_with_a_hostile_name(browser: Browser, node: NodeProcess) -> None:
+def test_new_peer_with_html_in_name_appears_escaped(browser: Browser, node: NodeProcess) -> None:
     node.wait_ready()
     visited = Visit(browser, node.port)
     page = visited.open("?view=members")
@@ -133,7 +131,9 @@ def test_members_can_be_sorted_by_name(cluster: Cluster, visit: Open) -> None:
 
 
 @pytest.mark.parametrize("scripted", [True, False])
-def test_folders_can_be_opened_and_left(cluster: Cluster, visit: Open, scripted: bool) -> None:
+def test_key_folders_can_be_navigated_with_and_without_javascript(
+    cluster: Cluster, visit: Open, scripted: bool
+) -> None:
     for key in ("tree/a/1", "tree/a/2", "tree/leaf"):
         cluster.nodes[0].client.set(key, 1)
     page = visit(java_script_enabled=scripted).open("?view=keys&prefix=tr", live=scripted)
@@ -148,7 +148,7 @@ def test_folders_can_be_opened_and_left(cluster: Cluster, visit: Open, scripted:
     expect(keys).to_have_text(["tree/a/1", "tree/a/2", "tree/leaf"])
 
 
-def test_writes_at_other_nodes_appear_without_a_reload(cluster: Cluster, visit: Open) -> None:
+def test_writes_on_other_nodes_appear_without_reload(cluster: Cluster, visit: Open) -> None:
     visited = visit()
     page = visited.open("?prefix=shown/")
     writer = cluster.nodes[2].client
@@ -160,7 +160,7 @@ def test_writes_at_other_nodes_appear_without_a_reload(cluster: Cluster, visit: 
     expect(row.locator("pre")).to_have_text('{\n  "n": [\n    1,\n    2.5,\n    null\n  ]\n}')
     writer.set("shown/k", "anew")
     writer.set("other/k", "elsewhere")
-    # The entry stays open.
+    # The row stays expanded when its value is updated.
     expect(row.locator("pre")).to_have_text('"anew"')
     expect(page.locator("#entries > li")).to_have_count(1)
     writer.delete("shown/k")
@@ -168,7 +168,7 @@ def test_writes_at_other_nodes_appear_without_a_reload(cluster: Cluster, visit: 
     assert visited.stayed()
 
 
-def test_hostile_keys_and_values_are_shown_as_text(cluster: Cluster, visit: Open) -> None:
+def test_html_in_keys_and_values_is_shown_as_text(cluster: Cluster, visit: Open) -> None:
     key = f"hostile/{HOSTILE}"
     cluster.nodes[1].client.set(key, {HOSTILE: HOSTILE, "__proto__": {"toString": 1}})
     cluster.nodes[1].client.set("hostile/__proto__", "x" * 100_000)
@@ -208,7 +208,7 @@ def test_data_can_be_paged_and_searched_by_prefix(cluster: Cluster, visit: Open)
 # Writing
 
 
-def test_a_key_can_be_written_changed_and_deleted(cluster: Cluster, visit: Open) -> None:
+def test_key_can_be_added_edited_and_deleted(cluster: Cluster, visit: Open) -> None:
     visited = visit()
     page, reader = visited.open("?prefix=by/hand"), cluster.nodes[1].client
     page.get_by_text("Add a key").click()
@@ -230,11 +230,11 @@ def test_a_key_can_be_written_changed_and_deleted(cluster: Cluster, visit: Open)
     assert visited.stayed()
 
 
-def test_a_concurrent_change_is_reported_and_typed_input_is_kept(
+def test_concurrent_change_is_reported_and_typed_input_is_kept(
     cluster: Cluster, visit: Open
 ) -> None:
     visited = visit()
-    visited.silence_expected = True  # a refusal is a line in the console
+    visited.silence_expected = True  # The browser logs the rejected write as a console error.
     cluster.nodes[0].client.set("typed/k", "first")
     page = visited.open("?prefix=typed/")
     row = entry(page, "typed/k")
@@ -249,7 +249,7 @@ def test_a_concurrent_change_is_reported_and_typed_input_is_kept(
     expect(row.locator("pre")).to_have_text('"mine"')
 
 
-def test_the_token_is_asked_for_once_in_a_tab(browser: Browser, tmp_path: Path) -> None:
+def test_write_token_is_requested_only_once_per_tab(browser: Browser, tmp_path: Path) -> None:
     with NodeProcess(free_port(), tmp_path / "node", settings={"GOSSIP_API_TOKENS": TOKEN}) as node:
         visited = Visit(browser, node.port)
         visited.silence_expected = True
@@ -266,7 +266,7 @@ def test_the_token_is_asked_for_once_in_a_tab(browser: Browser, tmp_path: Path) 
         visited.close()
 
 
-def test_a_write_beyond_the_quota_shows_the_refusal(browser: Browser, tmp_path: Path) -> None:
+def test_write_over_quota_shows_error_message(browser: Browser, tmp_path: Path) -> None:
     small = {"GOSSIP_MAX_STATE_BYTES": "10000"}
     with NodeProcess(free_port(), tmp_path / "node", settings=small) as node:
         node.client.set("large", "v" * 8_500)
@@ -284,7 +284,7 @@ def test_a_write_beyond_the_quota_shows_the_refusal(browser: Browser, tmp_path: 
         visited.close()
 
 
-def test_the_page_claims_nothing_about_a_frozen_member(cluster: Cluster, visit: Open) -> None:
+def test_frozen_member_is_not_shown_as_in_sync_or_connected(cluster: Cluster, visit: Open) -> None:
     page, overview, other = visit().open("?view=members"), visit().open(), cluster.nodes[1]
     row = member(page, other.client.node_id())
     expect(row).to_contain_text("in sync")
@@ -298,10 +298,10 @@ def test_the_page_claims_nothing_about_a_frozen_member(cluster: Cluster, visit: 
         other.resume()
 
 
-# When the node is silent
+# When nodes don't respond
 
 
-def test_the_page_reports_a_stopped_node_and_reconnects_to_it(
+def test_page_reports_stopped_node_and_reconnects_after_restart(
     cluster: Cluster, visit: Open
 ) -> None:
     visited = visit()
@@ -319,7 +319,7 @@ def test_the_page_reports_a_stopped_node_and_reconnects_to_it(
     assert visited.stayed()
 
 
-def test_health_reasons_come_with_an_explanation(cluster: Cluster, visit: Open) -> None:
+def test_health_reasons_are_shown_with_explanation(cluster: Cluster, visit: Open) -> None:
     page = visit().open()
     for node in cluster.nodes[1:]:
         node.kill()
@@ -330,7 +330,7 @@ def test_health_reasons_come_with_an_explanation(cluster: Cluster, visit: Open) 
     expect(page.locator("#reasons")).to_contain_text("bootstrap: nobody to join at")
 
 
-def test_a_hidden_tab_does_not_poll_the_node(cluster: Cluster, visit: Open) -> None:
+def test_hidden_tab_does_not_poll_node(cluster: Cluster, visit: Open) -> None:
     visited = visit()
     visited.page.clock.install()
     page = visited.open("?prefix=tab/")
@@ -343,17 +343,17 @@ def test_a_hidden_tab_does_not_poll_the_node(cluster: Cluster, visit: Open) -> N
         page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
 
     turn("true")
-    # The page may have asked just before.
+    # Ignore any request that the page made just before it was hidden.
     asked.clear()
     cluster.nodes[1].client.set("tab/k", 1)
-    # Two minutes for the timers of the page, and no time for the test.
+    # Advance the page's fake clock by two minutes, without actually waiting.
     page.clock.run_for(120_000)
     assert asked == []
     turn("false")
     expect(entry(page, "tab/k")).to_be_visible()
 
 
-def test_the_page_waits_until_a_node_runs(visit: Open) -> None:
+def test_no_node_page_retries_until_node_is_running(visit: Open) -> None:
     visited = visit()
     visited.silence_expected = True
     nothing = render_to_string("gossip/no_node.html")
@@ -375,7 +375,7 @@ def test_the_page_waits_until_a_node_runs(visit: Open) -> None:
 @pytest.mark.parametrize(
     "size", [DESKTOP, PHONE, {"width": 320, "height": 600}], ids=["desktop", "phone", "small"]
 )
-def test_the_page_fits_desktops_and_phones(
+def test_every_view_fits_desktop_and_phone_screens(
     cluster: Cluster, visit: Open, size: dict[str, int]
 ) -> None:
     cluster.nodes[1].client.set("long/" + "k" * 500, "v" * 5_000)
@@ -392,7 +392,7 @@ def test_the_page_fits_desktops_and_phones(
     assert page.evaluate("document.documentElement.scrollWidth") == size["width"]
 
 
-def test_the_page_supports_keyboards_and_screen_readers(visit: Open) -> None:
+def test_page_has_skip_link_and_aria_landmarks(visit: Open) -> None:
     page = visit().open()
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()

@@ -1,4 +1,4 @@
-"""A client of the page's real handler, with a dictionary in place of a node."""
+"""Fixtures for an HTTP client that calls the real views, backed by a fake node."""
 
 from tests.api.conftest import client, configure, node, port
 

@@ -17,35 +17,35 @@ def member(node_id: str, *neighbours: str, status: str = "active") -> MemberView
     )
 
 
-def test_a_missing_link_between_two_members_is_drawn() -> None:
+def test_diagram_marks_missing_connection_between_members() -> None:
     drawn = picture(ME, [member("a", "me"), member("b", "me")])
     assert drawn is not None
     assert (len(drawn.dots), drawn.gaps) == (3, ["a and b"])
     assert [line.missing for line in drawn.lines].count(True) == 1
 
 
-def test_no_link_is_missing_for_members_that_report_none() -> None:
-    """Such a member is lost, or a TypeScript node."""
+def test_diagram_marks_nothing_missing_for_members_that_report_no_connections() -> None:
+    """Lost members and legacy (TypeScript) nodes don't report their connections."""
     legacy = msgspec.structs.replace(member("c"), linked=True)
     drawn = picture(ME, [member("a", "me"), member("b", status="lost"), legacy])
     assert drawn is not None
     assert (len(drawn.lines), drawn.gaps) == (2, [])
 
 
-def test_a_silent_member_has_neither_links_nor_missing_ones() -> None:
+def test_diagram_draws_suspected_member_without_connections() -> None:
     silent = member("c", "me", "a", status="suspected")
     drawn = picture(ME, [member("a", "me", "b", "c"), member("b", "me", "a"), silent])
     assert drawn is not None
     assert (len(drawn.dots), len(drawn.lines), drawn.gaps) == (4, 3, [])
 
 
-def test_in_a_large_cluster_no_link_counts_as_missing() -> None:
+def test_diagram_of_large_cluster_marks_no_connection_as_missing() -> None:
     drawn = picture(ME, [member(f"{number}", "me") for number in range(40)])
     assert drawn is not None
     assert (len(drawn.lines), drawn.gaps, drawn.labelled) == (40, [], False)
 
 
-def test_a_node_alone_and_a_very_large_cluster_are_not_drawn() -> None:
+def test_diagram_is_omitted_for_single_node_and_very_large_cluster() -> None:
     assert picture(ME, []) is None
     assert picture(ME, [member("a", status="inactive")]) is None
     assert picture(ME, [member(f"{number}") for number in range(50)]) is None

@@ -1,4 +1,4 @@
-"""Text can be read in both schemes: WCAG 2.2 asks for a contrast of 4.5."""
+"""The status page's light and dark color schemes meet the WCAG 2.2 contrast ratio of 4.5."""
 
 import re
 from itertools import product

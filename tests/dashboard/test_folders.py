@@ -1,4 +1,4 @@
-"""Keys as folders."""
+"""The status page's listing of keys, grouped into folders."""
 
 import random
 from collections.abc import AsyncIterator
@@ -25,7 +25,7 @@ async def all_pages(query: PageParams) -> list[str]:
 
 @pytest.mark.parametrize("flat", [False, True])
 @pytest.mark.parametrize("prefix", ["", "a", "a/", "/", "a//"])
-async def test_the_pages_show_each_folder_and_each_key_once(
+async def test_pagination_lists_each_folder_and_key_exactly_once(
     port: FakePort, prefix: str, flat: bool
 ) -> None:
     rng = random.Random(1)
@@ -42,7 +42,7 @@ async def test_the_pages_show_each_folder_and_each_key_once(
 
 
 class CountingPort:
-    """Counts the entries that a port yields."""
+    """Counts the entries that are read from the fake node."""
 
     def __init__(self, port: FakePort, monkeypatch: pytest.MonkeyPatch) -> None:
         self.count, self._entries = 0, port.entries
@@ -55,7 +55,7 @@ class CountingPort:
 
 
 @pytest.mark.parametrize("name", ["k", "\U0010ffff\U0010ffff"])
-async def test_a_large_folder_is_skipped(
+async def test_listing_skips_contents_of_large_folder(
     port: FakePort, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     port.hold(*(Entry(f"{it}/{name}{n}", 1, b"1") for it in "ab" for n in range(10 * STEP)))
@@ -65,7 +65,9 @@ async def test_a_large_folder_is_skipped(
     assert read.count == 2 * STEP + 1
 
 
-async def test_a_page_ends_among_too_many_deleted_keys_and_the_next_goes_on(port: FakePort) -> None:
+async def test_scan_stops_after_too_many_tombstones_and_resumes_on_next_page(
+    port: FakePort,
+) -> None:
     port.hold(*(Entry(f"a/{n}", 1, None) for n in range(folders.MAX_SCANNED + 1)))
     port.hold(Entry("a/z", 1, b"1"))
     first = await folders.page(PageParams("keys"), NOW)
@@ -73,7 +75,7 @@ async def test_a_page_ends_among_too_many_deleted_keys_and_the_next_goes_on(port
     assert await all_pages(PageParams("keys")) == ["a/"]
 
 
-async def test_links_lead_into_and_out_of_a_folder_with_any_name(port: FakePort) -> None:
+async def test_folder_links_and_breadcrumbs_work_with_special_characters(port: FakePort) -> None:
     port.hold(Entry("\n\\u0041&#/b/k", 1, b"1"))
     query = PageParams("keys")
     for _ in range(2):

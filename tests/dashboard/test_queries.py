@@ -6,7 +6,7 @@ from gossip.dashboard.queries import ROWS, TEXT, PageParams
 from tests.support.fake_port import NOW, FakePort
 
 
-def test_a_parsed_query_gives_the_same_link_again() -> None:
+def test_query_string_round_trips_through_parse_and_link() -> None:
     given = "view=keys&prefix=a%2F&after=a%2F1&flat=1&tag=t&member=B&status=lost&sort=name&page=3"
     query = queries.parse(QueryDict(given))
     assert query == PageParams("keys", "a/", "a/1", True, "t", "B", "lost", "name", 3)
@@ -31,7 +31,7 @@ def test_a_parsed_query_gives_the_same_link_again() -> None:
         "view=../base",
     ],
 )
-def test_an_invalid_parameter_counts_as_not_given(given: str) -> None:
+def test_invalid_parameter_falls_back_to_default(given: str) -> None:
     assert queries.parse(QueryDict(given)) == PageParams()
 
 
@@ -47,18 +47,18 @@ def test_an_invalid_parameter_counts_as_not_given(given: str) -> None:
         ("before=9", "history"),
     ],
 )
-def test_a_query_without_a_view_opens_the_one_that_it_filters(given: str, view: str) -> None:
+def test_view_is_inferred_from_filter_parameters(given: str, view: str) -> None:
     query = queries.parse(QueryDict(given))
     assert (query.view, query.flat) == (view, view == "keys")
 
 
-def test_texts_in_a_query_are_cut_to_their_bound() -> None:
+def test_overlong_parameters_are_truncated() -> None:
     long = "x" * (queries.PREFIX + 1)
     query = queries.parse(QueryDict(f"prefix={long}&after={long}&member={long}"))
     assert (len(query.prefix), len(query.after), len(query.member)) == (queries.PREFIX, TEXT, TEXT)
 
 
-async def test_members_are_selected_by_status_text_and_page(port: FakePort) -> None:
+async def test_members_are_filtered_by_status_and_search_and_paginated(port: FakePort) -> None:
     for number in range(2 * ROWS + 1):
         status = "suspected" if number == 7 else "active"
         port.know(f"0xA{number:03}", status, api_endpoint=f"http://host-{number}.example")
@@ -76,7 +76,7 @@ async def test_members_are_selected_by_status_text_and_page(port: FakePort) -> N
     assert (nobody.first, nobody.last, nobody.found) == (0, 0, 0)
 
 
-async def test_members_in_trouble_come_first_unless_another_order_is_chosen(port: FakePort) -> None:
+async def test_lost_and_suspected_members_sort_first_by_default(port: FakePort) -> None:
     for name, status in {"b": "active", "a": "active", "d": "lost", "c": "suspected"}.items():
         port.know(name, status, last_seen=NOW - ord(name))
     everybody = await port.members()

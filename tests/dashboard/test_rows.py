@@ -26,7 +26,7 @@ def view(**fields: object) -> MemberView:
     return MemberView(record=record, status="active", heartbeat_count=1234, linked=True)
 
 
-def test_the_row_of_a_member_has_its_id_age_address_and_version() -> None:
+def test_member_row_has_short_id_age_address_and_version() -> None:
     row = member_row(view(api_endpoint="http://a.example:1", region="eu", version="1.0.0"), NOW)
     assert row.name == "0xabababab…ababab"
     assert (row.since, row.ago) == ("2026-11-22T06:03:16.824Z", "5 s ago")
@@ -34,36 +34,36 @@ def test_the_row_of_a_member_has_its_id_age_address_and_version() -> None:
     assert (row.region, row.software, row.data) == ("eu", "protocol 1.0.0", "")
 
 
-def test_the_row_of_a_silent_member_has_its_name_and_time_of_silence() -> None:
+def test_unresponsive_member_row_has_name_and_time_since_last_response() -> None:
     said = view(name="node3", software="0.2.0")
     row = member_row(msgspec.structs.replace(said, silent_since=NOW - 60_000, same_data=False), NOW)
     assert (row.name, row.ago, row.software) == ("node3", "1 min 0 s ago", "0.2.0")
     assert row.data == "differs"
 
 
-def test_the_row_of_a_member_says_whether_its_link_is_encrypted() -> None:
+def test_member_row_shows_connection_encryption() -> None:
     views = [msgspec.structs.replace(view(), encryption=kind) for kind in ("keys", "tls", "none")]
     shown = [member_row(each, NOW).link for each in (*views, view())]
     assert shown == ["encrypted", "TLS", "not encrypted", ""]
 
 
-def test_the_beginning_of_a_suspicion_is_no_sign_of_life() -> None:
+def test_suspected_member_row_shows_last_seen_time_instead_of_suspicion_time() -> None:
     suspected = msgspec.structs.replace(view(), status="suspected", silent_since=NOW)
     assert member_row(suspected, NOW).ago == "5 s ago"
 
 
 @pytest.mark.parametrize("address", ["javascript:alert(1)", "ws://a/ws", "//a", "HTTP://a", ""])
-def test_only_web_addresses_are_links(address: str) -> None:
+def test_member_address_is_not_linked_unless_http_url(address: str) -> None:
     row = member_row(view(api_endpoint=address), NOW)
     assert (row.address, row.href) == (address, "")
 
 
-def test_a_member_without_endpoints_has_no_address() -> None:
+def test_member_address_falls_back_to_gossip_url_or_empty_string() -> None:
     assert member_row(view(), NOW).address == ""
     assert member_row(view(gossip_endpoint="ws://a/ws"), NOW).address == "ws://a/ws"
 
 
-def test_the_row_of_an_entry_has_a_preview_its_value_and_a_link() -> None:
+def test_entry_row_has_preview_indented_value_and_link() -> None:
     row = entry_row(Entry("a/b ?#ä", 1, b'{"n":[1,2]}'), NOW)
     assert row.preview == '{"n":[1,2]}'
     assert row.value == '{\n  "n": [\n    1,\n    2\n  ]\n}'
@@ -71,14 +71,14 @@ def test_the_row_of_an_entry_has_a_preview_its_value_and_a_link() -> None:
     assert row.href == "gossip/data/a%2Fb%20%3F%23%C3%A4"
 
 
-def test_a_large_value_is_cut_with_a_note() -> None:
+def test_large_value_is_truncated_with_note() -> None:
     fits = entry_row(Entry("k", 1, b'"%b"' % (b"x" * (SHOWN - 2))), NOW)
     assert (len(fits.value), fits.rest) == (SHOWN, "")
     larger = entry_row(Entry("k", 1, b'"%b"' % (b"x" * (SHOWN - 1))), NOW)
     assert (len(larger.value), larger.rest) == (SHOWN, "Showing the first 16,384 of 16,385 bytes.")
 
 
-def test_a_cut_within_a_character_omits_the_character() -> None:
+def test_truncation_drops_partial_multibyte_character() -> None:
     row = entry_row(Entry("k", 1, b'"%b"' % ("€" * SHOWN).encode()), NOW)
     assert row.preview == '"' + "€" * (PREVIEW - 1) + "…"
     assert row.value == '"' + "€" * ((SHOWN - 1) // 3)
@@ -97,11 +97,11 @@ def test_long_ids_are_shortened_in_the_middle(node_id: str, shown: str) -> None:
     [(0, "0 s"), (59, "59 s"), (60, "1 min 0 s"), (3_599, "59 min 59 s"), (3_600, "1 h 0 min"),
      (86_399, "23 h 59 min"), (86_400, "1 d 0 h"), (100 * 86_400, "100 d 0 h")],
 )  # fmt: skip
-def test_a_duration_has_at_most_two_units(seconds: int, said: str) -> None:
+def test_duration_is_formatted_with_at_most_two_units(seconds: int, said: str) -> None:
     assert duration(seconds) == said
 
 
-def test_times_are_shown_as_an_age_a_clock_time_and_in_iso_format() -> None:
+def test_times_are_formatted_as_age_time_of_day_and_iso_8601() -> None:
     assert ago(-5_000) == ago(1_999) == "just now"
     assert ago(2_000) == "2 s ago"
     assert clock(NOW) == "06:03:21 UTC"
@@ -118,10 +118,12 @@ def test_times_are_shown_as_an_age_a_clock_time_and_in_iso_format() -> None:
         (0, "0 ms"),
     ],
 )
-def test_a_time_is_shown_in_utc_or_if_implausible_in_milliseconds(millis: int, text: str) -> None:
+def test_timestamp_is_formatted_in_utc_or_as_milliseconds_if_out_of_range(
+    millis: int, text: str
+) -> None:
     assert moment(millis) == text
 
 
-def test_a_size_has_the_largest_unit_that_fits() -> None:
+def test_byte_size_is_formatted_with_largest_suitable_unit() -> None:
     sizes = [size(count) for count in (1_023, 1_024, 3 * 2**19, 2**41)]
     assert sizes == ["1,023 bytes", "1.0 KiB", "1.5 MiB", "2,048.0 GiB"]

@@ -1,4 +1,4 @@
-"""The page has words for everything that the code reports."""
+"""The status page has a label for every reason for which the core rejects input."""
 
 import re
 from pathlib import Path
@@ -12,10 +12,10 @@ COUNTED = re.compile(
     re.VERBOSE,
 )
 COMPUTED = {"entry", "data", "floor", "json", "owner", "quota"}
-"""Reasons that are not written where they are counted."""
+"""Reasons that the regular expression can't find, because they aren't literals at the call site."""
 
 
-def test_every_reason_for_refusing_input_has_words() -> None:
+def test_every_input_rejection_reason_has_display_label() -> None:
     sources = "\n".join(path.read_text() for path in sorted(CORE.rglob("*.py")))
     counted = set(COUNTED.findall(sources)) | COMPUTED
     assert counted - REFUSED.keys() == set()

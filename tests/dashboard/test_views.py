@@ -46,7 +46,7 @@ async def headline(client: httpx.AsyncClient) -> str:
     return re.sub(r"<[^>]*>", "", found[1])
 
 
-async def test_the_page_shows_the_nodes_problems_members_and_counters(
+async def test_status_page_shows_problems_members_and_counters(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa", "active", last_seen=NOW - 3_000)
@@ -101,7 +101,7 @@ SILENT = NOW - 60_000  # 06:02 UTC
         ("active", ("future: 'k'",), "Some keys have versions in the future"),
     ],
 )
-async def test_the_headline_names_the_gravest_problem(
+async def test_headline_reports_most_serious_problem(
     client: httpx.AsyncClient, port: FakePort, members: str, reasons: tuple[str, ...], said: str
 ) -> None:
     for number, status in enumerate(members.split()):
@@ -112,7 +112,7 @@ async def test_the_headline_names_the_gravest_problem(
     assert await headline(client) == said
 
 
-async def test_the_overview_reports_a_lost_member_once(
+async def test_overview_mentions_lost_member_only_once(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa", "lost", name="node2")
@@ -120,13 +120,13 @@ async def test_the_overview_reports_a_lost_member_once(
     port.set_overview(reasons=("lost: node2 since 06:02",))
     notices = (await page(client)).partition("<main")[2].partition('id="tiles"')[0]
     assert notices.count("node2") == 1
-    # A graver problem takes the headline.
+    # When a more serious problem becomes the headline, the lost member is still reported.
     port.set_overview(reasons=("lost: node2 since 06:02", "journal: full"))
     assert "lost: node2" in await page(client)
 
 
 @pytest.mark.parametrize("view", ["overview", "keys"])
-async def test_the_problem_in_the_headline_is_named_once_with_its_details(
+async def test_headline_problem_and_details_appear_only_once(
     client: httpx.AsyncClient, port: FakePort, view: str
 ) -> None:
     port.set_overview(reasons=("journal: disk full", "quota: 90%"))
@@ -146,7 +146,7 @@ async def test_commands_in_advice_are_shown_as_code(client: httpx.AsyncClient) -
     assert "`" not in text
 
 
-async def test_the_members_include_this_node(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_members_view_includes_local_node(client: httpx.AsyncClient, port: FakePort) -> None:
     port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
     port.know("0xa", "suspected")
     text = plain(await page(client, "?view=members"))
@@ -157,7 +157,7 @@ async def test_the_members_include_this_node(client: httpx.AsyncClient, port: Fa
     assert ">this node<" not in await page(client, "?status=suspected")
 
 
-async def test_past_events_are_described_in_words(
+async def test_history_view_describes_each_kind_of_event(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for kind, subject, name, detail in (
@@ -185,7 +185,7 @@ async def test_past_events_are_described_in_words(
         assert said in text, said
 
 
-async def test_the_numbers_of_a_chart_stand_beside_it(
+async def test_history_view_shows_last_min_and_max_of_chart_series(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for writes, commit in ((1.5, None), (1_234.5, 2.5)):
@@ -195,7 +195,7 @@ async def test_the_numbers_of_a_chart_stand_beside_it(
     assert re.findall(r"number\">([^<]*)<", row) == ["1,234.5", "1.5", "1,234.5"]
 
 
-async def test_the_help_page_explains_every_health_reason(client: httpx.AsyncClient) -> None:
+async def test_help_page_explains_every_health_reason(client: httpx.AsyncClient) -> None:
     answer = await client.get("/help")
     for word in REASONS:
         assert word is OTHER or f'<section id="{word.name}">' in answer.text
@@ -234,7 +234,7 @@ async def test_text_from_peers_and_clients_is_escaped(
     assert not re.search(r"href=\"javascript", answer.text)
 
 
-async def test_a_project_that_groups_digits_changes_no_expiry(
+async def test_thousand_separator_setting_does_not_affect_ttl_in_edit_url(
     client: httpx.AsyncClient, port: FakePort, settings: Settings
 ) -> None:
     settings.USE_THOUSAND_SEPARATOR = True
@@ -243,7 +243,7 @@ async def test_a_project_that_groups_digits_changes_no_expiry(
 
 
 @pytest.mark.parametrize("view", VIEWS)
-async def test_only_the_nodes_own_scripts_and_styles_may_run(
+async def test_content_security_policy_allows_only_same_origin_scripts_and_styles(
     client: httpx.AsyncClient, view: str
 ) -> None:
     answer = await client.get(f"/?view={view}")
@@ -258,7 +258,8 @@ async def test_only_the_nodes_own_scripts_and_styles_may_run(
     assert answer.headers["X-Content-Type-Options"] == "nosniff"
     assert answer.headers["Referrer-Policy"] == "no-referrer"
     assert answer.headers["Cache-Control"] == "no-store, private"
-    # The policy would block all of these.
+    # The page must have no inline or external scripts or styles, because the policy would block
+    # them.
     ours = r"<script(?! (type=\"module\"|defer) src=)"
     assert not re.search(rf"<style|style=|{ours}| on[a-z]+=", answer.text)
     assert not re.search(
@@ -266,7 +267,7 @@ async def test_only_the_nodes_own_scripts_and_styles_may_run(
     )
 
 
-async def test_links_to_other_pages_keep_the_rest_of_the_query(
+async def test_pagination_links_preserve_other_query_parameters(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for number in range(60):
@@ -282,7 +283,7 @@ async def test_links_to_other_pages_keep_the_rest_of_the_query(
     assert text.count('class="entry"') == 25
 
 
-async def test_a_large_cluster_shows_a_bounded_number_of_dots(
+async def test_overview_limits_number_of_member_dots_in_large_cluster(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for number in range(PIPS + 80):
@@ -292,7 +293,9 @@ async def test_a_large_cluster_shows_a_bounded_number_of_dots(
     assert ">+80<" in text
 
 
-async def test_a_node_without_members_and_data_says_so(client: httpx.AsyncClient) -> None:
+async def test_views_show_empty_state_messages_without_members_or_data(
+    client: httpx.AsyncClient,
+) -> None:
     text = await all_views(client)
     assert "No member has a tag." in text
     assert "No other node has joined yet." in text
@@ -301,7 +304,7 @@ async def test_a_node_without_members_and_data_says_so(client: httpx.AsyncClient
     assert "No key has this prefix." in await page(client, "?prefix=x")
 
 
-async def test_the_page_shows_the_size_of_the_state_and_its_quota(
+async def test_overview_shows_data_size_and_quota(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.set_overview(state_bytes=768 * 2**20, max_state_bytes=2**31, quota_used=0.375)
@@ -309,7 +312,7 @@ async def test_the_page_shows_the_size_of_the_state_and_its_quota(
 
 
 @pytest.mark.parametrize("reasons", [("catching-up: 1 of 9 entries",), ()])
-async def test_the_page_opens_without_its_data_while_the_node_catches_up(
+async def test_page_renders_without_key_listing_while_node_catches_up(
     client: httpx.AsyncClient, port: FakePort, reasons: tuple[str, ...]
 ) -> None:
     port.know("0xa", name="node2")
@@ -322,7 +325,7 @@ async def test_the_page_opens_without_its_data_while_the_node_catches_up(
 
 
 @pytest.mark.parametrize("lack", [{"complete": False}, {"damaged": 1}])
-async def test_a_node_that_lacks_keys_does_not_claim_that_there_are_none(
+async def test_incomplete_or_damaged_node_warns_that_keys_may_be_missing(
     client: httpx.AsyncClient, port: FakePort, lack: dict[str, object]
 ) -> None:
     assert "Keys may be missing" not in await page(client, "?view=keys")
@@ -332,7 +335,7 @@ async def test_a_node_that_lacks_keys_does_not_claim_that_there_are_none(
     assert "There are no keys" not in text
 
 
-async def test_the_page_allows_only_get_and_head(client: httpx.AsyncClient) -> None:
+async def test_status_page_serves_head_and_rejects_post(client: httpx.AsyncClient) -> None:
     head = await client.head("/")
     assert (head.status_code, head.content) == (200, b"")
     assert int(head.headers["Content-Length"]) > 1_000
@@ -340,7 +343,7 @@ async def test_the_page_allows_only_get_and_head(client: httpx.AsyncClient) -> N
     assert (refused.status_code, refused.headers["Allow"]) == (405, "GET, HEAD, OPTIONS")
 
 
-async def test_the_page_gets_503_if_no_node_runs(
+async def test_status_page_returns_503_if_no_node_is_running(
     configure: Callable[..., httpx.AsyncClient],
 ) -> None:
     answer = await configure().get("/")
@@ -350,7 +353,7 @@ async def test_the_page_gets_503_if_no_node_runs(
     assert "default-src 'none'" in answer.headers["Content-Security-Policy"]
 
 
-async def test_the_page_gets_503_while_the_node_is_unavailable(
+async def test_status_page_returns_503_while_node_is_unavailable(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.unavailable = Unavailable("the view does not answer")
@@ -359,16 +362,16 @@ async def test_the_page_gets_503_while_the_node_is_unavailable(
     assert "the view does not answer" in answer.text
 
 
-async def test_the_page_refuses_other_host_names(client: httpx.AsyncClient) -> None:
+async def test_status_page_rejects_unknown_host_header(client: httpx.AsyncClient) -> None:
     assert (await client.get("/", headers={"Host": "evil.example"})).status_code == 400
 
 
-async def test_the_default_icon_path_redirects_to_the_icon(client: httpx.AsyncClient) -> None:
+async def test_favicon_redirects_to_static_icon(client: httpx.AsyncClient) -> None:
     answer = await client.get("/favicon.ico")
     assert (answer.status_code, answer.headers["Location"]) == (302, "/static/gossip/icon.svg")
 
 
-async def test_the_page_shows_tags_as_text_and_finds_members_by_them(
+async def test_tags_are_escaped_and_members_can_be_searched_by_tag(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa", tags={"role": "signer", "note": f"{HOSTILE}\u202e"})
@@ -383,7 +386,7 @@ async def test_the_page_shows_tags_as_text_and_finds_members_by_them(
 
 
 @pytest.mark.parametrize("view", VIEWS)
-async def test_every_view_names_the_node_and_warns_of_problems(
+async def test_every_view_shows_node_name_and_health_warnings(
     client: httpx.AsyncClient, port: FakePort, view: str
 ) -> None:
     port.set_overview(me=msgspec.structs.replace(ME, name="node1"))
@@ -400,7 +403,7 @@ async def test_every_view_names_the_node_and_warns_of_problems(
     assert "This node cannot write to its database" in text
 
 
-async def test_a_view_repeats_the_health_reasons_that_concern_it(
+async def test_members_and_entries_views_show_only_relevant_health_reasons(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.set_overview(reasons=("slow: node2", "damaged: k"), damaged=1)
@@ -412,7 +415,7 @@ async def test_a_view_repeats_the_health_reasons_that_concern_it(
     assert "1 damaged" in await page(client)
 
 
-async def test_the_overview_counts_members_and_encrypted_links(
+async def test_overview_counts_members_and_encrypted_connections(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for status, link in (("active", "keys"), ("active", "none"), ("suspected", None)):
@@ -440,7 +443,7 @@ async def test_the_overview_counts_members_and_encrypted_links(
         ({"api_tokens": frozenset({"a-secret"})}, "Reading open Writing needs a token"),
     ],
 )
-async def test_the_overview_shows_the_settings_and_no_token(
+async def test_overview_shows_settings_without_revealing_tokens(
     configure: Callable[..., httpx.AsyncClient],
     port: FakePort,
     changes: dict[str, object],
@@ -452,7 +455,7 @@ async def test_the_overview_shows_the_settings_and_no_token(
 
 
 @pytest.mark.parametrize("view", VIEWS)
-async def test_every_view_needs_the_token_for_reading(
+async def test_every_view_requires_token_if_reads_are_restricted(
     configure: Callable[..., httpx.AsyncClient], port: FakePort, view: str
 ) -> None:
     client = configure(reads_need_token=True, api_tokens=frozenset({"a-secret"}))
@@ -460,7 +463,7 @@ async def test_every_view_needs_the_token_for_reading(
     assert (await client.get(f"/?view={view}", auth=("", "a-secret"))).status_code == 200
 
 
-async def test_services_are_members_grouped_by_their_tags(
+async def test_services_view_groups_members_by_tag(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"role": "signer"}))
@@ -474,10 +477,10 @@ async def test_services_are_members_grouped_by_their_tags(
     assert "api 1 active h:5 n5 1–1 of 1" in plain(await page(client, "?view=services&tag=H:5"))
 
 
-async def test_no_page_logs_a_traceback_at_the_level_debug(
+async def test_templates_log_no_missing_variable_tracebacks_at_debug_level(
     client: httpx.AsyncClient, port: FakePort, caplog: pytest.LogCaptureFixture
 ) -> None:
-    # Django logs one for each variable that a template misses.
+    # At DEBUG level, Django logs a traceback for each undefined variable that a template uses.
     logger = logging.getLogger("django.template")
     caplog.set_level(logging.DEBUG, logger.name)
     logger.addHandler(caplog.handler)

@@ -1,6 +1,9 @@
-"""A backend of Django's cache whose content is the replicated state: see `docs/reference/cache.md`.
+"""A Django cache backend that stores its values in the cluster's replicated data.
 
-CACHES = {"default": {…}, "gossip": {"BACKEND": "gossip.cache.GossipCache"}}
+    CACHES = {"default": {…}, "gossip": {"BACKEND": "gossip.cache.GossipCache"}}
+
+See `docs/reference/cache.md` for usage. Start reading at `backend`, which implements Django's cache
+API. `encoding` converts keys and values, and `writes` performs the writes.
 """
 
 from gossip.cache.backend import GossipCache

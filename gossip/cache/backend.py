@@ -1,11 +1,11 @@
 """The Django cache backend, built on `gossip.services`.
 
-`BaseCache` builds `get_or_set`, `has_key`, `decr` and `decr_version`, and their coroutines, from
-the methods here. Overriding one of them for threads alone would make Django 6 run its coroutine in
-a thread.
+`BaseCache` implements `get_or_set`, `has_key`, `decr`, `decr_version` and their async versions in
+terms of the methods here. Don't override only the synchronous version of one of those, because
+Django 6 would then run its async version in a thread.
 """
 
-# The name `timeout` is Django's.
+# Django's cache API requires a parameter named `timeout`, which this lint rule objects to.
 # ruff: noqa: ASYNC109
 
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping
@@ -28,20 +28,22 @@ Write: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
 
 
 class GossipCache(BaseCache):
-    """A cache whose content is the replicated state.
+    """A Django cache backend that stores its values in the cluster's replicated data.
 
-    Every method raises the errors of `gossip.services`: an unavailable node is never a miss.
+    Every method can raise the exceptions of `gossip.services`. If the node is unavailable, a read
+    raises an exception instead of reporting a cache miss.
     """
 
     def __init__(self, _location: str, params: dict[str, Any]) -> None:
         super().__init__({"TIMEOUT": None, "KEY_FUNCTION": encoding.state_key, **params})
         if isinstance(timeout := params.get("TIMEOUT"), float):
-            # Django cuts off the fraction, and with 0.5 every `set` would delete.
+            # Keep the fraction. Django truncates `TIMEOUT` to an integer, so 0.5 would become 0 and
+            # every `set()` would delete its key.
             self.default_timeout = timeout
         self._copies = _copies(params.get("OPTIONS", {}))
 
     def validate_key(self, key: Any) -> None:
-        """Raise `InvalidCacheKey` for a key that the state cannot hold."""
+        """Raise `InvalidCacheKey` if the node wouldn't accept this key."""
         try:
             services.checked_key(key)
         except services.EntryFault as fault:
@@ -137,7 +139,7 @@ class GossipCache(BaseCache):
             await _run(batch)
 
     def clear(self) -> None:
-        """Delete all versions of all keys below `KEY_PREFIX`, at every node."""
+        """Delete all versions of all keys under `KEY_PREFIX`, on all nodes."""
         prefix = self._namespace()
         dispatch.refuse_own_loop(dispatch.serving_port(), "aclear")
         services.delete_prefix(prefix, copies=self._copies)
@@ -146,7 +148,7 @@ class GossipCache(BaseCache):
         await services.adelete_prefix(self._namespace(), copies=self._copies)
 
     async def aclose(self, **kwargs: Any) -> None:
-        """Do nothing, like `close`: the process keeps its node."""
+        """Do nothing, like `close()`. The process's node keeps running."""
 
     def _key(self, key: Any, version: int | None) -> str:
         name: str = self.make_key(key, version)
@@ -167,7 +169,7 @@ class GossipCache(BaseCache):
     def _stores(
         self, data: Mapping[Any, Any], timeout: Any, version: int | None
     ) -> Iterator[Write[None]]:
-        """Check all keys and values before the first is written."""
+        """Return the batches for `set_many()`, after validating all keys and values."""
         texts = {self._key(key, version): encode(value) for key, value in data.items()}
         millis = self._millis(timeout)
         if millis == writes.EXPIRED:
@@ -204,7 +206,10 @@ def _values(names: Mapping[Any, str], found: Mapping[str, services.Entry]) -> di
 
 
 def _copies(options: Mapping[str, Any]) -> Copies | None:
-    """Return the option `copies`. Django's own backends write options in either case."""
+    """Return the validated `copies` option.
+
+    `COPIES` is accepted too, because Django's own backends use both upper and lower case options.
+    """
     try:
         return checked_copies(options.get("copies", options.get("COPIES")))
     except services.EntryFault as fault:

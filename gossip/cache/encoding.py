@@ -1,4 +1,4 @@
-"""Maps cache keys to keys of the state, and encodes values that survive a JSON round trip."""
+"""Converts cache keys to the keys of entries, and cache values to JSON."""
 
 import re
 from typing import Final
@@ -14,9 +14,11 @@ _looks_versioned = re.compile(":[^:]+:").match
 
 
 def state_key(key: object, key_prefix: str, version: object) -> str:
-    """The default `KEY_FUNCTION`: `key`, `prefix/key`, and `prefix/:2:key` for version 2.
+    """Return the entry's key for a cache key. This is the default `KEY_FUNCTION`.
 
-    A key that begins like a version gets its own in front, so that no two keys collide.
+    For version 1, the result is `key`, or `prefix/key` if there is a prefix. Other versions are
+    included, as in `prefix/:2:key`. If the key itself starts with something like `:2:`, version 1
+    is included too, so that the key can't collide with another version of a different key.
     """
     name = str(key)
     if str(version) != "1" or _looks_versioned(name):
@@ -25,13 +27,14 @@ def state_key(key: object, key_prefix: str, version: object) -> str:
 
 
 def namespace(key_prefix: str, made_key: str) -> str | None:
-    """Return the prefix and separator with which `made_key` begins; None if it has none.
+    """Return `key_prefix` plus its separator, or None if `made_key` doesn't start with both.
 
-    Without the separator, `shop` would include the keys of `shopping`.
+    `clear()` deletes all keys that start with the result. Without the separator, clearing the
+    prefix `shop` would also delete the keys of the prefix `shopping`.
     """
     if not key_prefix:
         return None
-    # Django's own key function separates by a colon.
+    # Also accept a colon, which is the separator in Django's default key function.
     for separator in (SEPARATOR, ":"):
         if made_key.startswith(found := key_prefix.removesuffix(separator) + separator):
             return found
@@ -39,9 +42,11 @@ def namespace(key_prefix: str, made_key: str) -> str | None:
 
 
 def encode(value: object) -> bytes:
-    """Return the JSON text of a value.
+    """Return a value encoded as JSON.
 
-    Raises `TypeError` if JSON would change it, and `EntryFault` if it is too large or too deep.
+    Raises:
+        TypeError: The value would be different after encoding and decoding.
+        EntryFault: The value is too large or too deeply nested.
     """
     _check_round_trip(value, LIMITS.depth)
     try:
@@ -53,7 +58,8 @@ def encode(value: object) -> bytes:
 
 
 def _check_round_trip(value: object, depth: int) -> None:
-    # Exact types: a subclass, such as an enum or a `SafeString`, would lose its behaviour.
+    # Compare exact types, because a subclass such as an enum or a `SafeString` would be read back
+    # as its base type.
     if type(value) is list or type(value) is dict:
         if depth == 0:
             raise EntryFault("depth", f"the value is nested deeper than {LIMITS.depth}")

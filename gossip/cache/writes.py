@@ -1,11 +1,13 @@
-"""The writes of the cache, on checked keys and values. Await them in the node's event loop.
+"""The cache's write operations. Await them in the node's event loop.
 
-Theory of operation. A write that depends on the present value is a compare-and-swap: it reads the
-entry, writes if that is unchanged, and otherwise retries. Within one process a lock serialises such
-writes of a key, so that only processes compete.
+The caller has already validated the keys and values.
 
-`millis` is a lifetime in milliseconds: None is for ever, and `EXPIRED` is over at once. `copies` is
-that of `gossip.services.aset`.
+A write that depends on the current value uses compare-and-swap: it reads the entry, writes only if
+the entry is unchanged, and otherwise retries. Within a process, a lock serializes these writes for
+each key, so that they conflict only with those of other processes.
+
+The `millis` parameter is a TTL in milliseconds. None means that the key never expires, and
+`EXPIRED` means that it expires immediately. `copies` is the same as in `gossip.services.aset`.
 """
 
 import asyncio
@@ -24,9 +26,13 @@ from gossip.services.data import adelete_existing, aset_checked
 
 EXPIRED: Final = -1
 ATTEMPTS: Final = 150
-"""With their pauses about four seconds, well within the time that services wait for the node."""
+"""The maximum number of compare-and-swap attempts.
+
+With the pauses between them, they take about four seconds. That is well within the time for which
+`gossip.services` waits for the node.
+"""
 _FIRST_PAUSE: Final = 0.002
-"""Seconds: about one commit."""
+"""The maximum pause before the first retry, in seconds. One commit takes about this long."""
 _LONGEST_PAUSE: Final = 0.05
 
 T = TypeVar("T")
@@ -36,7 +42,7 @@ _locks = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, str], asyncio.Lock
 
 
 async def store(key: str, text: bytes, millis: int | None, copies: Copies | None) -> None:
-    """Set a key."""
+    """Set a key, or delete it if `millis` is `EXPIRED`."""
     if millis == EXPIRED:
         await delete(key, copies)
     else:
@@ -58,16 +64,18 @@ async def batch(writes: list[KeyWrite], copies: Copies | None) -> None:
         await abatch_checked(writes, copies)
     except WriteRefused as refusal:
         if refusal.reason == "behind":
-            # As for the delete of one key, which the node may have yet to fetch.
+            # The node hasn't caught up, so it may not have received a key that is to be deleted.
+            # Raise `Unavailable`, as the delete of a single key does.
             raise services.Unavailable(str(refusal)) from None
         raise
 
 
 async def add(key: str, text: bytes, millis: int | None, copies: Copies | None) -> bool:
-    """Set a key unless it has a value. Returns whether it had none."""
+    """Set a key unless it already has a value. Return True if it had no value."""
 
-    # A refusal alone is not enough: the other write may still wait for its commit, and the `get`
-    # that follows in `get_or_set` would miss it.
+    # If the conditional write is rejected, retry until a read returns the other value. The
+    # competing write may not be committed yet, so if we returned False immediately, the `get()`
+    # that follows in `get_or_set()` would miss it.
     async def attempt(entry: Entry | None) -> bool:
         if entry is None and millis != EXPIRED:
             await aset_checked(key, text, Absent(), millis, copies)
@@ -77,7 +85,7 @@ async def add(key: str, text: bytes, millis: int | None, copies: Copies | None) 
 
 
 async def touch(key: str, millis: int | None, copies: Copies | None) -> bool:
-    """Give a key a new lifetime. Returns whether it has a value."""
+    """Set a new TTL for a key. Return False if the key has no value."""
 
     async def attempt(entry: Entry | None) -> bool:
         if entry is None or entry.value is None:
@@ -91,7 +99,7 @@ async def touch(key: str, millis: int | None, copies: Copies | None) -> bool:
 
 
 async def incr(key: str, delta: int, copies: Copies | None) -> int:
-    """Add to a number, which keeps its expiry. Raises `ValueError` if the key has no value."""
+    """Add `delta` to a number and keep its expiry time. Raise `ValueError` for a missing key."""
 
     async def attempt(entry: Entry | None) -> int:
         if entry is None:
@@ -100,7 +108,8 @@ async def incr(key: str, delta: int, copies: Copies | None) -> int:
         if type(number) not in (int, float):
             raise TypeError(f"The value of '{key}' is not a number")
         total: int = number + delta
-        # Not the remaining time: each write would move the end by its own delay.
+        # Keep the exact expiry time. Passing the remaining TTL instead would postpone the expiry on
+        # every increment, by the time that the write takes.
         millis = None if entry.expires_at is None else KEEP_EXPIRY
         await aset_checked(key, encode(total), _unchanged(entry), millis, copies)
         return total
@@ -109,7 +118,7 @@ async def incr(key: str, delta: int, copies: Copies | None) -> int:
 
 
 async def move(key: str, target: str, copies: Copies | None) -> None:
-    """Move a value to another key, with its remaining time. Raises `ValueError` without one."""
+    """Move a value and its remaining TTL to `target`. Raise `ValueError` for a missing key."""
 
     async def attempt(entry: Entry | None) -> None:
         if entry is None or entry.value is None:
@@ -118,7 +127,7 @@ async def move(key: str, target: str, copies: Copies | None) -> None:
             return
         expires_at = entry.expires_at
         millis = None if expires_at is None else max(1, expires_at - time.time_ns() // 1_000_000)
-        # The copy comes first, so that a failure between the two writes loses nothing.
+        # Write the copy before deleting the original, so that a failure in between loses nothing.
         await aset_checked(target, entry.value, None, millis, copies)
         await delete(key, copies, _unchanged(entry))
 
@@ -130,7 +139,10 @@ def _unchanged(entry: Entry) -> OneOf:
 
 
 async def _update(key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> T:
-    """Call `attempt` with the present entry until its condition holds. Raises `WriteRefused`."""
+    """Call `attempt` with the current entry, and retry whenever its conditional write fails.
+
+    Raises `WriteRefused` after `ATTEMPTS` conflicts.
+    """
     async with _locks.setdefault((asyncio.get_running_loop(), key), asyncio.Lock()):
         for number in range(ATTEMPTS):
             try:

@@ -1,4 +1,4 @@
-"""Caches on a node in memory, used through the methods for threads and through the coroutines."""
+"""Fixtures that run each cache test on an in-memory node, with the sync and the async API."""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -14,7 +14,7 @@ from gossip.testing import memory_node
 
 
 class Awaited:
-    """Calls `aget` for `get` and so on, so that one test covers both."""
+    """Wraps a cache so that `get()` runs `aget()`, and so on. One test then covers both APIs."""
 
     def __init__(self, cache: GossipCache, run: Callable[[Any], Any]) -> None:
         self._cache, self._run = cache, run
@@ -32,14 +32,15 @@ def node() -> Iterator[None]:
 
 @pytest.fixture(params=["thread", "loop of the node", "another loop"])
 def make(request: pytest.FixtureRequest, node: None, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Makes a cache from the settings of its alias."""
+    """A function that creates a cache from the given `CACHES` options."""
     monkeypatch.setattr(SyncToAsync, "__call__", lambda *_, **__: pytest.fail("a thread was used"))
     loop = registry.running().port.loop
 
     def run(work: Any) -> Any:
         if request.param == "loop of the node":
             return asyncio.run_coroutine_threadsafe(work, loop).result()
-        # In a thread, because `asyncio.run` would drop the event loop that pytest has set.
+        # Use another thread, because `asyncio.run()` would unset the event loop that pytest has
+        # set.
         with ThreadPoolExecutor(1) as thread:
             return thread.submit(asyncio.run, work).result()
 

@@ -1,4 +1,4 @@
-"""The system checks keep sessions and pages out of the replicated state."""
+"""The system checks that stop a site from storing sessions or pages in `GossipCache`."""
 
 import pytest
 from django.core.checks import run_checks
@@ -39,7 +39,9 @@ def aliases(settings: Settings) -> None:
 
 @pytest.mark.parametrize("alias", ["gossip", "own"])
 @pytest.mark.parametrize("engine", ["cache", "cached_db"])
-def test_sessions_are_refused(settings: Settings, engine: str, alias: str) -> None:
+def test_sessions_in_gossip_cache_fail_system_check(
+    settings: Settings, engine: str, alias: str
+) -> None:
     settings.SESSION_CACHE_ALIAS = alias
     assert found() == []
     settings.SESSION_ENGINE = f"django.contrib.sessions.backends.{engine}"
@@ -56,7 +58,9 @@ def test_sessions_are_refused(settings: Settings, engine: str, alias: str) -> No
         f"{__name__}.OwnMiddleware",
     ],
 )
-def test_cached_pages_are_refused(settings: Settings, middleware: str) -> None:
+def test_cache_middleware_using_gossip_cache_fails_system_check(
+    settings: Settings, middleware: str
+) -> None:
     settings.CACHE_MIDDLEWARE_ALIAS = "gossip"
     settings.MIDDLEWARE = [*settings.MIDDLEWARE, f"{__name__}.function_middleware", "no.such"]
     assert found() == []
@@ -66,12 +70,14 @@ def test_cached_pages_are_refused(settings: Settings, middleware: str) -> None:
     assert found() == []
 
 
-def test_template_fragments_are_refused(settings: Settings) -> None:
+def test_template_fragments_in_gossip_cache_fail_system_check(settings: Settings) -> None:
     settings.CACHES = {"default": LOCAL, "template_fragments": REPLICATED}
     assert found() == ["gossip.E004"]
 
 
-def test_what_no_check_sees_cannot_store_a_page(node: None, rf: RequestFactory) -> None:
+def test_cache_page_decorator_and_cache_tag_raise_type_error(
+    node: None, rf: RequestFactory
+) -> None:
     with pytest.raises(TypeError, match="not HttpResponse"):
         cache_page(60, cache="gossip")(lambda _: HttpResponse())(rf.get("/"))
     engine = Engine(libraries={"cache": "django.templatetags.cache"})
@@ -80,6 +86,6 @@ def test_what_no_check_sees_cannot_store_a_page(node: None, rf: RequestFactory) 
         template.render(Context())
 
 
-def test_the_default_cache_gets_a_warning(settings: Settings) -> None:
+def test_gossip_cache_as_default_cache_causes_warning(settings: Settings) -> None:
     settings.CACHES = {"default": REPLICATED}
     assert found() == ["gossip.W006"]

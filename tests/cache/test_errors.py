@@ -1,4 +1,4 @@
-"""The cache on a node that cannot answer, or where other writers come between."""
+"""The cache's behavior when the node is unavailable, or when other writes happen concurrently."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -44,7 +44,7 @@ async def port() -> AsyncIterator[FakePort]:
 
 @pytest.fixture
 async def journal() -> AsyncIterator[MemoryJournal]:
-    """The store of a real core, whose commits the test can hold up."""
+    """The journal of an in-memory node. Set `held` to delay its commits."""
     journal = MemoryJournal()
     engine = MemoryEngine(journal)
     registry.register(engine)
@@ -56,14 +56,16 @@ async def journal() -> AsyncIterator[MemoryJournal]:
 
 
 @pytest.mark.parametrize("name", ALL)
-async def test_without_a_node_every_method_raises(name: str) -> None:
+async def test_every_method_raises_no_engine_without_node(name: str) -> None:
     for call in both(name):
         with pytest.raises(services.NoEngine):
             await call()
 
 
 @pytest.mark.parametrize("name", READING)
-async def test_a_node_that_catches_up_is_no_miss(port: FakePort, name: str) -> None:
+async def test_missing_key_raises_unavailable_while_node_is_catching_up(
+    port: FakePort, name: str
+) -> None:
     port.fall_behind()
     for call in both(name):
         with pytest.raises(services.Unavailable):
@@ -73,7 +75,7 @@ async def test_a_node_that_catches_up_is_no_miss(port: FakePort, name: str) -> N
 
 
 @pytest.mark.parametrize("name", ["set", "set_many", "add", "get_or_set"])
-async def test_a_refused_write_raises(port: FakePort, name: str) -> None:
+async def test_rejected_write_raises_write_refused(port: FakePort, name: str) -> None:
     port.refusal = services.WriteRefused("quota")
     for call in both(name):
         with pytest.raises(services.WriteRefused, match="quota"):
@@ -84,21 +86,23 @@ PLAIN_READS = {"get": 1, "has_key": True, "get_many": {"k": 1}, "get_or_set": 1}
 
 
 @pytest.mark.parametrize("name", PLAIN_READS)
-async def test_reads_need_no_await_in_the_loop_of_the_node(
-    journal: MemoryJournal, name: str
-) -> None:
+async def test_sync_reads_work_in_node_event_loop(journal: MemoryJournal, name: str) -> None:
     await cache.aset("k", 1)
     assert getattr(cache, name)(*ALL[name]) == PLAIN_READS[name]
 
 
 @pytest.mark.parametrize("name", [name for name in ALL if name not in PLAIN_READS])
-async def test_blocking_the_loop_of_the_node_is_refused(journal: MemoryJournal, name: str) -> None:
+async def test_sync_writes_in_node_event_loop_raise_runtime_error(
+    journal: MemoryJournal, name: str
+) -> None:
     await cache.aset("k", 1)
     with pytest.raises(RuntimeError, match=r"await a\w+\(\) instead"):
         getattr(cache, name)(*ALL[name])
 
 
-async def test_retries_end(port: FakePort, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_incr_gives_up_after_max_conflicting_attempts(
+    port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(writes, "ATTEMPTS", 3)
     await cache.aset("k", 1)
     port.refusal = services.WriteRefused("condition")
@@ -107,7 +111,7 @@ async def test_retries_end(port: FakePort, monkeypatch: pytest.MonkeyPatch) -> N
 
 
 async def overtaken(journal: MemoryJournal, call: Awaitable[Any]) -> Any:
-    """Await a call that reads while another's write of 10 waits for its commit."""
+    """Run `call` while a competing write of the value 10 is waiting to be committed."""
     journal.held = True
     other = asyncio.create_task(services.aset("p/k", 10))
     await until(lambda: journal.waiting)
@@ -121,7 +125,7 @@ async def overtaken(journal: MemoryJournal, call: Awaitable[Any]) -> Any:
     return await ours
 
 
-async def test_get_or_set_returns_the_value_that_came_first(journal: MemoryJournal) -> None:
+async def test_get_or_set_returns_value_of_earlier_concurrent_write(journal: MemoryJournal) -> None:
     assert await overtaken(journal, cache.aget_or_set("k", 1)) == 10
 
 
@@ -129,7 +133,7 @@ async def test_get_or_set_returns_the_value_that_came_first(journal: MemoryJourn
     ("name", "expected"),
     [("aincr", {"p/k": 11}), ("atouch", {"p/k": 10}), ("aincr_version", {"p/:2:k": 10})],
 )
-async def test_a_write_that_came_between_is_not_lost(
+async def test_read_modify_write_methods_do_not_lose_concurrent_write(
     journal: MemoryJournal, name: str, expected: dict[str, int]
 ) -> None:
     await cache.aset("k", 1)
@@ -138,14 +142,12 @@ async def test_a_write_that_came_between_is_not_lost(
 
 
 @pytest.mark.parametrize("name", sorted(ALL.keys() - {"get", "has_key", "get_many"}))
-async def test_every_write_asks_for_the_copies_of_the_options(
-    journal: MemoryJournal, name: str
-) -> None:
+async def test_every_write_method_applies_copies_option(journal: MemoryJournal, name: str) -> None:
     careful = GossipCache("", {"KEY_PREFIX": "p", "OPTIONS": {"copies": 2}})
     if name not in {"add", "get_or_set"}:
         await cache.aset("k", 1)
     before = await services.aget("p/k")
-    # A node in memory has no peer that could confirm.
+    # The write fails because an in-memory node has no peer to store the second copy.
     with pytest.raises(services.WriteRefused, match="2 copies"):
         await getattr(careful, f"a{name}")(*ALL[name])
     with pytest.raises(services.WriteRefused, match="2 copies"):
@@ -153,7 +155,7 @@ async def test_every_write_asks_for_the_copies_of_the_options(
     assert await services.aget("p/k") == before
 
 
-async def test_an_unconfirmed_increment_is_not_repeated(port: FakePort) -> None:
+async def test_incr_is_not_retried_after_write_unconfirmed(port: FakePort) -> None:
     await cache.aset("k", 1)
     port.refusal = services.WriteUnconfirmed(1)
     with pytest.raises(services.WriteUnconfirmed):
@@ -161,6 +163,6 @@ async def test_an_unconfirmed_increment_is_not_repeated(port: FakePort) -> None:
 
 
 @pytest.mark.parametrize("options", [{"copies": 0}, {"COPIES": "most"}])
-def test_invalid_copies_are_a_mistake_in_the_settings(options: dict[str, object]) -> None:
+def test_invalid_copies_option_raises_improperly_configured(options: dict[str, object]) -> None:
     with pytest.raises(ImproperlyConfigured, match="copies"):
         GossipCache("", {"OPTIONS": options})

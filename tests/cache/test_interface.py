@@ -1,4 +1,4 @@
-"""Django's cache interface, method by method, and the differences in docs/reference/cache.md."""
+"""Each method of Django's cache API, including the differences in docs/reference/cache.md."""
 
 import math
 from collections import OrderedDict
@@ -37,7 +37,7 @@ def nested(depth: int) -> Any:
     return 0 if depth == 0 else [nested(depth - 1)]
 
 
-def test_a_key_is_the_key_of_the_state_and_does_not_expire(cache: Any) -> None:
+def test_cache_key_maps_to_same_entry_key_and_never_expires_by_default(cache: Any) -> None:
     assert cache.set("flags/dark mode", True) is None
     services.set("other", {"a": 1})
     assert state() == {"flags/dark mode": True, "other": {"a": 1}}
@@ -45,13 +45,13 @@ def test_a_key_is_the_key_of_the_state_and_does_not_expire(cache: Any) -> None:
     assert ttl("flags/dark mode") is None
 
 
-def test_a_miss_returns_the_default(cache: Any) -> None:
+def test_get_returns_default_for_missing_key(cache: Any) -> None:
     assert cache.get("k") is None
     assert cache.get("k", "default") == "default"
     assert cache.has_key("k") is False
 
 
-def test_a_stored_none_is_no_miss(cache: Any) -> None:
+def test_stored_none_is_not_treated_as_cache_miss(cache: Any) -> None:
     cache.set("k", None)
     assert cache.get("k", MISSING) is None
     assert cache.has_key("k") is True
@@ -63,13 +63,13 @@ def test_a_stored_none_is_no_miss(cache: Any) -> None:
     assert cache.delete("k", version=2) is True
 
 
-def test_the_in_operator(node: None) -> None:
+def test_in_operator_reports_whether_key_exists(node: None) -> None:
     cache = GossipCache("", {})
     cache.set("k", None)
     assert ("k" in cache, "other" in cache) == (True, False)
 
 
-def test_values_come_back_equal_and_as_copies(cache: Any) -> None:
+def test_get_returns_equal_but_independent_copy_of_value(cache: Any) -> None:
     value = {"": [None, True, -(2**53 - 1), 0.1, 1e300, "ü\0"], "deep": nested(31)}
     cache.set("k", value)
     cache.get("k").clear()
@@ -87,7 +87,9 @@ def test_values_come_back_equal_and_as_copies(cache: Any) -> None:
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_a_value_that_json_would_change_is_a_type_error(cache: Any, value: Any) -> None:
+def test_value_that_does_not_survive_json_round_trip_raises_type_error(
+    cache: Any, value: Any
+) -> None:
     for write in cache.set, cache.add, cache.get_or_set:
         with pytest.raises(TypeError, match="GossipCache stores JSON"):
             write("k", value)
@@ -96,7 +98,7 @@ def test_a_value_that_json_would_change_is_a_type_error(cache: Any, value: Any) 
     assert state() == {}
 
 
-def test_a_value_beyond_the_limits_is_refused(cache: Any) -> None:
+def test_too_large_or_too_deeply_nested_value_raises_entry_fault(cache: Any) -> None:
     endless: list[Any] = []
     endless.append(endless)
     for value in "x" * (services.LIMITS.value - 1), nested(33), endless:
@@ -104,7 +106,7 @@ def test_a_value_beyond_the_limits_is_refused(cache: Any) -> None:
             cache.set("k", value)
 
 
-def test_keys_have_the_limits_of_the_state_not_those_of_memcached(cache: Any) -> None:
+def test_keys_are_validated_by_node_limits_instead_of_memcached_limits(cache: Any) -> None:
     cache.set(" " * 512, 1)
     cache.set(7, 2)
     assert state() == {" " * 512: 1, "7": 2}
@@ -118,7 +120,9 @@ def test_keys_have_the_limits_of_the_state_not_those_of_memcached(cache: Any) ->
     ("timeout", "expected"),
     [(None, None), (30, 30), (100.25, 100.25), (math.inf, services.LONGEST_TTL)],
 )
-def test_a_timeout_is_the_ttl(make: Any, timeout: float | None, expected: float | None) -> None:
+def test_timeout_argument_sets_entry_ttl(
+    make: Any, timeout: float | None, expected: float | None
+) -> None:
     cache = make(TIMEOUT=7)
     cache.set("set", 1, timeout)
     cache.add("add", 1, timeout)
@@ -130,7 +134,9 @@ def test_a_timeout_is_the_ttl(make: Any, timeout: float | None, expected: float 
 
 
 @pytest.mark.parametrize(("setting", "expected"), [(60, 60), ("60", 60), (60.5, 60.5)])
-def test_the_default_timeout_is_that_of_the_alias(make: Any, setting: Any, expected: float) -> None:
+def test_default_timeout_comes_from_timeout_setting(
+    make: Any, setting: Any, expected: float
+) -> None:
     cache = make(TIMEOUT=setting)
     cache.set("set", 1)
     cache.set("touch", 1, None)
@@ -139,7 +145,7 @@ def test_the_default_timeout_is_that_of_the_alias(make: Any, setting: Any, expec
 
 
 @pytest.mark.parametrize("timeout", [0, -1, -0.5])
-def test_a_timeout_of_zero_or_less_expires_at_once(cache: Any, timeout: float) -> None:
+def test_zero_or_negative_timeout_expires_key_immediately(cache: Any, timeout: float) -> None:
     cache.set_many({"set": 1, "many": 1, "touch": 1, "kept": 1})
     cache.set("set", 2, timeout)
     assert cache.set_many({"many": 2, "new": 2}, timeout) == []
@@ -150,7 +156,7 @@ def test_a_timeout_of_zero_or_less_expires_at_once(cache: Any, timeout: float) -
     assert state() == {"kept": 1}
 
 
-def test_an_expired_key_is_absent_for_every_method(cache: Any) -> None:
+def test_every_method_treats_expired_key_as_missing(cache: Any) -> None:
     cache.set("k", 1, 0.01)
     eventually(lambda: not cache.has_key("k"))
     assert cache.get_many(["k"]) == {}
@@ -162,17 +168,17 @@ def test_an_expired_key_is_absent_for_every_method(cache: Any) -> None:
     assert state() == {"k": 2}
 
 
-def test_add_writes_only_a_new_key(cache: Any) -> None:
+def test_add_does_not_overwrite_existing_key(cache: Any) -> None:
     assert (cache.add("k", 1), cache.add("k", 2)) == (True, False)
     assert cache.get("k") == 1
 
 
-def test_get_or_set_calls_the_default_only_at_a_miss(cache: Any) -> None:
+def test_get_or_set_calls_default_only_on_cache_miss(cache: Any) -> None:
     assert cache.get_or_set("k", lambda: 1) == 1
     assert cache.get_or_set("k", lambda: pytest.fail("called")) == 1
 
 
-def test_delete_says_whether_there_was_a_value(cache: Any) -> None:
+def test_delete_returns_whether_key_existed(cache: Any) -> None:
     cache.set("k", 1)
     assert (cache.delete("k"), cache.delete("k")) == (True, False)
 
@@ -185,13 +191,13 @@ def test_deleting_missing_keys_writes_no_tombstones(cache: Any) -> None:
     assert list(services.slices(tombstones=True)) == []
 
 
-def test_set_many_takes_more_than_a_megabyte(cache: Any) -> None:
+def test_set_many_accepts_more_than_one_megabyte(cache: Any) -> None:
     data = dict.fromkeys("abcdefghi", "x" * 131_000)
     cache.set_many(data)
     assert state() == data
 
 
-def test_many_keys_at_once(cache: Any) -> None:
+def test_bulk_methods_handle_more_keys_than_batch_limit(cache: Any) -> None:
     data = {number: [number] for number in range(BATCH + 1)}
     assert cache.set_many(data) == cache.set_many({}) == []
     assert cache.get_many(iter([*data, "absent"])) == data
@@ -199,7 +205,7 @@ def test_many_keys_at_once(cache: Any) -> None:
     assert state() == {"0": [0]}
 
 
-def test_incr_and_decr_return_the_new_number(cache: Any) -> None:
+def test_incr_and_decr_return_new_value(cache: Any) -> None:
     cache.set("k", 1)
     assert [cache.incr("k"), cache.incr("k", 10), cache.decr("k"), cache.decr("k", 20)] == [
         *(2, 12, 11, -9)
@@ -208,7 +214,7 @@ def test_incr_and_decr_return_the_new_number(cache: Any) -> None:
 
 
 @pytest.mark.parametrize("timeout", [None, 60])
-def test_incr_keeps_the_expiry_to_the_millisecond(make: Any, timeout: int | None) -> None:
+def test_incr_preserves_exact_expiry_time(make: Any, timeout: int | None) -> None:
     cache = make(TIMEOUT=5)
     cache.set("k", 0, timeout)
     expires_at = services.get("k").expires_at
@@ -218,14 +224,14 @@ def test_incr_keeps_the_expiry_to_the_millisecond(make: Any, timeout: int | None
 
 
 @pytest.mark.parametrize("value", [None, "1", True, [1], 2**53 - 1])
-def test_incr_refuses_what_it_cannot_count(cache: Any, value: Any) -> None:
+def test_incr_raises_type_error_for_non_number_or_overflow(cache: Any, value: Any) -> None:
     cache.set("k", value)
     with pytest.raises(TypeError):
         cache.incr("k")
     assert state() == {"k": value}
 
 
-def test_concurrent_callers_count_each_once_and_agree_on_one_value(cache: Any) -> None:
+def test_incr_add_and_get_or_set_are_atomic_across_threads(cache: Any) -> None:
     cache.set("count", 0)
     with ThreadPoolExecutor(8) as threads:
         counts = list(threads.map(lambda _: cache.incr("count"), range(100)))
@@ -236,7 +242,7 @@ def test_concurrent_callers_count_each_once_and_agree_on_one_value(cache: Any) -
     assert got == {cache.get("got")}
 
 
-def test_every_method_takes_a_version(make: Any) -> None:
+def test_methods_accept_version_argument(make: Any) -> None:
     cache = make()
     cache.set("k", "first")
     assert cache.add("k", 1, version=2) is True
@@ -253,13 +259,13 @@ def test_every_method_takes_a_version(make: Any) -> None:
     assert ttl("k") is None
 
 
-def test_no_key_collides_with_the_version_of_another(cache: Any) -> None:
+def test_key_with_version_like_prefix_does_not_collide_with_versioned_key(cache: Any) -> None:
     cache.set("k", "versioned", version=2)
     cache.set(":2:k", "plain")
     assert (cache.get("k", version=2), cache.get(":2:k")) == ("versioned", "plain")
 
 
-def test_incr_version_moves_the_value_with_its_remaining_time(cache: Any) -> None:
+def test_incr_version_moves_value_and_keeps_remaining_ttl(cache: Any) -> None:
     cache.set("k", [1], 3600)
     assert cache.incr_version("k", 2) == 3
     assert state() == {":3:k": [1]}
@@ -279,13 +285,17 @@ def test_incr_version_moves_the_value_with_its_remaining_time(cache: Any) -> Non
         ({"KEY_FUNCTION": "django.core.cache.backends.base.default_key_func"}, ":1:k"),
     ],
 )
-def test_the_settings_of_the_alias_make_the_key(make: Any, params: Any, key: str) -> None:
+def test_key_prefix_version_and_key_function_determine_entry_key(
+    make: Any, params: Any, key: str
+) -> None:
     make(**params).set("k", 1)
     assert state() == {key: 1}
 
 
 @pytest.mark.parametrize("params", [{}, {"KEY_FUNCTION": default_key_func}])
-def test_clear_deletes_all_versions_below_the_prefix_and_no_more(make: Any, params: Any) -> None:
+def test_clear_deletes_all_versions_under_key_prefix_and_nothing_else(
+    make: Any, params: Any
+) -> None:
     others = {"shop": 1, "shopping/k": 1, "shop.k": 1, "k": 1}
     make().set_many(others)
     cache = make(KEY_PREFIX="shop", **params)
@@ -304,7 +314,7 @@ def test_clear_deletes_all_versions_below_the_prefix_and_no_more(make: Any, para
         {"KEY_PREFIX": "shop", "KEY_FUNCTION": lambda key, *_: key},
     ],
 )
-def test_clear_refuses_without_a_prefix_and_its_separator(make: Any, params: Any) -> None:
+def test_clear_raises_unless_keys_start_with_prefix_and_separator(make: Any, params: Any) -> None:
     cache = make(**params)
     cache.set("k", 1)
     with pytest.raises(ImproperlyConfigured, match="KEY_PREFIX"):
@@ -312,7 +322,7 @@ def test_clear_refuses_without_a_prefix_and_its_separator(make: Any, params: Any
     assert cache.get("k") == 1
 
 
-def test_the_cache_works_after_close(cache: Any) -> None:
+def test_cache_still_works_after_close(cache: Any) -> None:
     cache.set("k", 1)
     cache.close(signal=None)
     assert cache.get("k") == 1

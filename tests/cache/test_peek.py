@@ -1,4 +1,4 @@
-"""A thread reads the node's memory itself, unless the answer may be wrong."""
+"""Other threads read the node's memory directly (`peek`), unless the result could be wrong."""
 
 import threading
 from collections.abc import Iterator
@@ -32,7 +32,7 @@ def busy_loop() -> Iterator[None]:
         done.set()
 
 
-def test_hits_and_misses_do_not_wait_for_the_event_loop(node: None) -> None:
+def test_cache_hits_and_misses_do_not_wait_for_busy_event_loop(node: None) -> None:
     cache = GossipCache("", {})
     cache.set_many({"k": 1, "deleted": 1})
     cache.delete("deleted")
@@ -40,7 +40,9 @@ def test_hits_and_misses_do_not_wait_for_the_event_loop(node: None) -> None:
         assert cache.get_many(["k", "deleted", "absent"]) == {"k": 1}
 
 
-def test_an_unsure_node_has_hits_but_no_misses(node: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_damaged_node_returns_hits_but_raises_unavailable_for_misses(
+    node: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
     cache = GossipCache("", {})
     cache.set("k", 1)
     monkeypatch.setattr(ResettableNode, "unsure", lambda *_: "damaged")
@@ -60,7 +62,7 @@ class Empty(ScriptedNode):
         pass
 
 
-async def test_a_miss_that_overlaps_an_event_is_not_certain() -> None:
+async def test_peek_miss_is_uncertain_while_node_handles_event() -> None:
     node = Empty()
     nobody: Any = None
     driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
@@ -75,8 +77,8 @@ async def test_a_miss_that_overlaps_an_event_is_not_certain() -> None:
     assert port.peek("k") == (False, None)
 
 
-async def test_a_miss_before_the_start_is_not_certain() -> None:
-    """Threads find an engine just before it starts, when its node cannot know what it lacks."""
+async def test_peek_miss_is_uncertain_before_node_starts() -> None:
+    """Threads can reach an engine just before it starts, while its damaged keys are unknown."""
     config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
     node = Node(config, Random(1))
     nobody: Any = None
@@ -89,7 +91,7 @@ async def test_a_miss_before_the_start_is_not_certain() -> None:
     assert (before, after) == ((False, None), (False, None))
 
 
-async def test_a_hit_in_the_middle_of_a_commit_is_not_certain() -> None:
+async def test_peek_hit_is_uncertain_while_commit_is_applied() -> None:
     """Otherwise a thread could see one key of a batch, and miss the next."""
     node = Empty()
     node.get = lambda key: Entry(key, 1, b"1")

@@ -1,4 +1,4 @@
-"""The cache in a site and in client processes, with another node that is asked over HTTP."""
+"""The cache on real nodes, used from a site and from scripts, and verified over HTTP."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -36,7 +36,7 @@ def data(node: NodeProcess, prefix: str) -> dict[str, object]:
     return {key: node.client.read(key).json["data"] for key in everything if key.startswith(prefix)}
 
 
-def test_a_set_at_one_node_is_read_over_http_at_another(nodes: tuple[NodeProcess, Site]) -> None:
+def test_cache_set_and_clear_replicate_to_other_node(nodes: tuple[NodeProcess, Site]) -> None:
     node, site = nodes
     node.client.set("shop/from-http", [1])
     uses = """
@@ -51,7 +51,9 @@ print(cache.get("from-http"), asyncio.run(cache.aget_or_set("absent", None)))
     assert data(node, "shop/") == {}
 
 
-def test_views_of_both_kinds_count_each_request_once(nodes: tuple[NodeProcess, Site]) -> None:
+def test_concurrent_incr_from_sync_and_async_views_loses_no_updates(
+    nodes: tuple[NodeProcess, Site],
+) -> None:
     node, site = nodes
     with ThreadPoolExecutor(8) as threads:
         paths = ["/count/visits", "/acount/visits"] * 20
@@ -61,7 +63,9 @@ def test_views_of_both_kinds_count_each_request_once(nodes: tuple[NodeProcess, S
 
 
 @pytest.mark.full
-def test_processes_of_one_node_lose_no_count(nodes: tuple[NodeProcess, Site]) -> None:
+def test_concurrent_incr_from_several_processes_loses_no_updates(
+    nodes: tuple[NodeProcess, Site],
+) -> None:
     node, _ = nodes
     counting = """
 from gossip import services

@@ -1,4 +1,4 @@
-"""An argument that the services cannot use is an error that names it, and changes nothing."""
+"""`gossip.services` rejects invalid arguments with a descriptive error, and writes nothing."""
 
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -17,7 +17,7 @@ CONDITIONS: list[Any] = [
 
 
 @pytest.mark.parametrize("only_if", CONDITIONS)
-def test_what_is_no_condition_is_refused(node: None, only_if: Any) -> None:
+def test_invalid_only_if_argument_raises_entry_fault(node: None, only_if: Any) -> None:
     written = services.set("k", 1)
     with pytest.raises(EntryFault, match="only_if"):
         services.set("k", 2, only_if=only_if)
@@ -29,7 +29,7 @@ def test_what_is_no_condition_is_refused(node: None, only_if: Any) -> None:
     assert services.get("k") == written
 
 
-def test_two_conditions_both_count(node: None) -> None:
+def test_all_condition_requires_every_part_to_match(node: None) -> None:
     version = services.set("k", 1).version
     with pytest.raises(services.WriteRefused):
         services.set("k", 2, only_if=All((AtVersion(version), Absent())))
@@ -37,7 +37,9 @@ def test_two_conditions_both_count(node: None) -> None:
 
 
 @pytest.mark.parametrize("key", [7, b"7", None])
-def test_a_key_that_is_no_text_is_not_reported_as_absent(node: None, key: Any) -> None:
+def test_non_string_key_raises_entry_fault_instead_of_reporting_missing_key(
+    node: None, key: Any
+) -> None:
     for call in services.get, services.delete, lambda it: services.get_many([it]):
         with pytest.raises(EntryFault, match="a key is text"):
             call(key)
@@ -84,11 +86,11 @@ async def test_non_string_key_or_prefix_raises_entry_fault_in_async_call(
     assert await services.aget("7") == written
 
 
-def test_one_key_is_not_taken_for_its_letters(node: None) -> None:
+def test_get_many_rejects_single_string_argument(node: None) -> None:
     with pytest.raises(EntryFault, match="several keys"):
         services.get_many("flag")
 
 
-def test_a_negative_limit_does_not_drop_entries(node: None) -> None:
+def test_entries_rejects_negative_limit(node: None) -> None:
     with pytest.raises(EntryFault, match="limit"):
         services.entries(limit=-1)

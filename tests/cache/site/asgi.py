@@ -1,4 +1,4 @@
-"""The site's application."""
+"""The ASGI application of the test site."""
 
 from django.core.asgi import get_asgi_application
 

@@ -1,4 +1,4 @@
-"""The site as a real process."""
+"""Runs the test site in a subprocess."""
 
 import sys
 

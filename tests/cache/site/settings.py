@@ -1,4 +1,7 @@
-"""A site with a node, its cache, and Django's Redis cache if `SITE_REDIS` names a server."""
+"""Settings for a site with a node and a `GossipCache`.
+
+If `SITE_REDIS` is set to a server's URL, the site also has Django's Redis cache.
+"""
 
 import os
 

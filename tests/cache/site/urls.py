@@ -20,7 +20,7 @@ async def acount(request, key):
 
 
 def timed(request, alias, times):
-    """The mean seconds of each call, in the thread of a view."""
+    """Return the mean duration of each cache operation in a synchronous view, in seconds."""
     cache = caches[alias]
 
     def mean(call, expected, times):

@@ -1,4 +1,6 @@
-"""Publishes changes of entries and members, and messages, to groups of the channel layer.
+"""Publishes entry changes, member changes and messages to groups on the channel layer.
+
+A Channels consumer receives them by joining a group:
 
     class Flags(AsyncWebsocketConsumer):
         async def connect(self):
@@ -12,7 +14,7 @@
             else:
                 await self.send(message["changes"])
 
-`groups` defines the groups and their messages, and `publisher` sends them.
+Start reading at `groups`, which defines the groups and their messages. `publisher` sends them.
 """
 
 from gossip.layer.groups import Position, entries_group, members_group, messages_group

@@ -1,14 +1,17 @@
-"""A node's groups on the channel layer: their names, their messages, and gap detection.
+"""The names of a node's channel layer groups, their message format, and gap detection.
 
-The names depend on the node's id. The instances of a site often share their settings and their
-layer, and each has a node that publishes the same change. A message looks like this:
+Group names depend on the node's ID. Several instances of a site often share their settings and
+their channel layer, and each instance has a node that publishes the same change. With a shared
+name, consumers would receive each change several times. A message looks like this:
 
     {"type": "gossip.entries", "stream": "5f0c…", "number": 7, "changes": '[{"kind": …}, …]'}
 
-`number` counts the messages of one group within a stream. A new stream begins whenever the
-publisher may have missed changes itself. `changes` is JSON text, for two reasons: MessagePack has
-no integers beyond 64 bits, and the layer in memory copies every list and dict for each consumer.
-In the group for the messages of members, that field is called `messages`.
+A *stream* is an uninterrupted sequence of messages to one group, and `number` is the sequence
+number within the stream. The publisher starts a new stream whenever it may have missed changes.
+
+`changes` is a JSON string, for two reasons: MessagePack can't encode integers beyond 64 bits, and
+the in-memory channel layer copies every list and dict for each consumer. In the group for
+application messages, this field is called `messages`.
 """
 
 import asyncio
@@ -26,7 +29,7 @@ from gossip.services import Change, Gap, Message
 ENTRIES: Final = "gossip.entries"
 MEMBERS: Final = "gossip.members"
 MESSAGES: Final = "gossip.messages"
-"""The types of the messages, with which the names of their groups begin."""
+"""The `type` of each group's messages, which is also the prefix of the group's name."""
 
 Item: TypeAlias = Change | Message | Gap
 
@@ -35,32 +38,47 @@ _encode = msgspec.json.Encoder().encode
 _used: Final[Future[None]] = Future()
 """A future that completes when this process first asks for a group. An `asyncio.Event` would be
 bound to one event loop."""
-# A running future stays as it is when a task that waits for it is cancelled.
+# Mark the future as running, so that cancelling a task that awaits it doesn't cancel the future.
 _used.set_running_or_notify_cancel()
 
 
 async def entries_group() -> str:
-    """Return the group whose consumers get `gossip_entries`. Raises `NoEngine`, `Unavailable`."""
+    """Return the name of the group whose consumers receive entry changes in `gossip_entries()`.
+
+    Raises `NoEngine` if no node is running, and `Unavailable` if the node doesn't respond.
+    """
     return await _group(ENTRIES)
 
 
 async def members_group() -> str:
-    """Return the group whose consumers get `gossip_members`. Raises `NoEngine`, `Unavailable`."""
+    """Return the name of the group whose consumers receive member changes in `gossip_members()`.
+
+    Raises `NoEngine` if no node is running, and `Unavailable` if the node doesn't respond.
+    """
     return await _group(MEMBERS)
 
 
 async def messages_group() -> str:
-    """Return the group whose consumers get `gossip_messages`. Raises `NoEngine`, `Unavailable`."""
+    """Return the name of the group whose consumers receive messages in `gossip_messages()`.
+
+    Raises `NoEngine` if no node is running, and `Unavailable` if the node doesn't respond.
+    """
     return await _group(MESSAGES)
 
 
 def group_name(message_type: str, node_id: str) -> str:
-    """Return the name of a group. An id may be too long for it, and have any character."""
+    """Return the name of a node's group for this message type.
+
+    The node ID is hashed, because it may be too long for a group name or have invalid characters.
+    """
     return f"{message_type}.{sha256(node_id.encode()).hexdigest()[:32]}"
 
 
 async def wait_until_used() -> None:
-    """Return once this process has asked for a group. Until then no consumer here is in one."""
+    """Wait until this process first asks for a group name.
+
+    Until then, no consumer in this process can have joined a group.
+    """
     await asyncio.wrap_future(_used)
 
 
@@ -71,13 +89,13 @@ async def _group(message_type: str) -> str:
 
 
 class Position:
-    """The last message that one consumer got from one group."""
+    """Tracks the last message that a consumer received from a group, to detect missed messages."""
 
     def __init__(self) -> None:
         self._next: tuple[str, int] | None = None
 
     def missed(self, message: Mapping[str, Any]) -> bool:
-        """Note this message, and return whether changes before it may be missing.
+        """Record this message, and return True if the consumer may have missed earlier changes.
 
         The result is true for the first message, because another may have been lost since
         `group_add`. After that, it is true in two cases.
@@ -96,7 +114,7 @@ class Position:
 def message_of(
     message_type: str, stream: str, number: int, changes: Iterable[Item]
 ) -> dict[str, Any]:
-    """Return the message that carries these changes."""
+    """Return the channel layer message for these changes."""
     text = _encode([_as_json(change) for change in changes]).decode()
     field = "messages" if message_type == MESSAGES else "changes"
     return {"type": message_type, "stream": stream, "number": number, field: text}
@@ -120,7 +138,8 @@ def _as_json(item: Item) -> dict[str, object]:
 def _change_as_json(change: Change) -> dict[str, object]:
     entry = change.entry
     if entry is None:
-        # The text of an error may have lone surrogates. Keys, values and ids never do.
+        # `detail` may be an error message that contains lone surrogates, which UTF-8 can't encode,
+        # so escape them. Keys, values and node IDs never contain any.
         detail = change.detail.encode(errors="backslashreplace").decode()
         return {
             "kind": change.kind,

@@ -1,11 +1,14 @@
-"""Sends the changes and the messages of the node to its groups on the channel layer.
+"""Sends the node's changes and application messages to its groups on the channel layer.
 
-Theory of operation. The publisher is a watcher, so the node never waits for it. If it lags too far
-behind, or the engine moves to another process, its watch ends, and it begins another with a new
-stream. Nothing is sent twice: a message that fails keeps its number, which consumers then miss.
+The publisher reads changes through an ordinary watch, so it never delays the node. The watch ends
+if the publisher falls too far behind, or if the engine moves to another process. The publisher then
+opens a new watch and starts a new stream.
 
-A consumer sees a gap only in a later message. So a group also gets empty messages: when a stream
-begins, soon after a change or a failure, and now and then at rest.
+A failed message is never retried. Its sequence number stays used, so consumers see a gap.
+
+A consumer can detect a gap only when a later message arrives. The publisher therefore also sends
+empty messages as heartbeats: when a stream starts, soon after a change or a failure, and
+periodically while idle.
 """
 
 import asyncio
@@ -34,23 +37,29 @@ from gossip.services import Subscription, WatchEnded
 from gossip.utils.log import Outage, get_logger
 
 PAUSE: Final = 0.025
-"""Seconds for which changes are collected after a message. A message costs as much as a write."""
+"""The minimum pause after a message that isn't full, in seconds. Changes accumulate meanwhile.
+
+Changes are batched because sending a message costs about as much as a write.
+"""
 FULL: Final = 262_144
-"""Bytes of changes after which a message takes no more, and the next follows without a pause."""
+"""The size of changes, in bytes, at which a message is full. The next follows immediately."""
 SEND_WITHIN: Final = 2.0
-"""Seconds after which a message counts as lost."""
+"""The number of seconds after which a send to the channel layer is abandoned."""
 HEARTBEAT_SOON: Final = 2.0
-"""Seconds from a change or a failure to an empty message."""
+"""The number of seconds after a change or a failed send at which an empty message is sent."""
 HEARTBEAT: Final = 30.0
-"""Seconds between empty messages at rest."""
+"""The number of seconds between empty messages while nothing changes."""
 RETRY: Final = 1.0
-"""Seconds before a watch that ended begins again."""
+"""The number of seconds to wait before reopening a watch that has ended."""
 
 _log = get_logger()
 
 
 async def publish_shared(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
-    """Publish until cancelled, if processes share the layer. For the process of the engine."""
+    """Publish until cancelled, if the channel layer is shared between processes, as with Redis.
+
+    Run this only in the process that runs the engine.
+    """
     try:
         layer = get_channel_layer()
     except InvalidChannelLayerError as error:
@@ -63,9 +72,10 @@ async def publish_shared(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()
 
 
 async def publish_in_memory(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
-    """Publish until cancelled, if the layer is in memory. For every process that serves.
+    """Publish until cancelled, if the channel layer is an `InMemoryChannelLayer`.
 
-    Run it in the event loop of the server: the queues of that layer wake nobody in another.
+    Each web process has its own layer, so run this in every web process. It must run in the
+    server's event loop, because the layer's queues can't wake consumers in another loop.
     """
     await wait_until_used()
     layer = get_channel_layer()
@@ -74,10 +84,11 @@ async def publish_in_memory(prefixes: tuple[str, ...], topics: tuple[str, ...] =
 
 
 async def publish(layer: Any, prefixes: tuple[str, ...], topics: tuple[str, ...] = ()) -> None:
-    """Publish until cancelled.
+    """Publish to the node's groups on `layer` until cancelled.
 
-    With `prefixes`, that is the changes of such keys and of members; with `topics`, the messages
-    whose topics begin so, and gaps.
+    If `prefixes` isn't empty, this publishes member changes, and changes to keys that start with
+    one of the prefixes. If `topics` isn't empty, it publishes the messages whose topic starts with
+    one of those strings, and notices of missed messages.
     """
 
     def wanted_entry(item: Item) -> bool:
@@ -101,7 +112,10 @@ async def _publish(
     subscribe: Callable[[], AbstractAsyncContextManager[Subscription[Any]]],
     wanted: Mapping[str, Callable[[Item], bool]],
 ) -> None:
-    """Send each group, named by the type of its messages, the items that it wants."""
+    """Forward a subscription's items to groups, and subscribe again whenever it ends.
+
+    `wanted` maps each group's message type to a predicate that selects the items for that group.
+    """
     outage = Outage("publishing")
     while True:
         try:
@@ -119,12 +133,16 @@ async def _publish(
 
 
 def _single_prefix(prefixes: tuple[str, ...]) -> str:
-    """Return the prefix for a subscription, which filters by one only."""
+    """Return the prefix to subscribe to.
+
+    A subscription supports only one prefix. If there are several, subscribe to everything and leave
+    the filtering to the caller.
+    """
     return prefixes[0] if len(prefixes) == 1 else ""
 
 
 class _Group:
-    """One stream of messages to one group."""
+    """Sends one stream of consecutively numbered messages to one group."""
 
     def __init__(self, layer: Any, message_type: str, node_id: str, outage: Outage) -> None:
         self._layer = layer
@@ -134,10 +152,10 @@ class _Group:
         self._stream = secrets.token_hex(8)
         self._number = 0
         self.due = monotonic()
-        """When the group gets a message even without changes."""
+        """The monotonic time at which the next message must be sent, even if it is empty."""
 
     async def send(self, changes: list[Item]) -> None:
-        """Send these changes; if there are none, an empty message when that is due."""
+        """Send these changes. If there are none, send an empty message only if one is due."""
         if not changes and monotonic() < self.due:
             return
         self._number += 1
@@ -149,7 +167,7 @@ class _Group:
         try:
             async with asyncio.timeout(SEND_WITHIN):
                 await self._layer.group_send(self._name, message)
-        except Exception as error:  # noqa: BLE001  # each layer has errors of its own
+        except Exception as error:  # noqa: BLE001  # exception types vary by layer
             self._outage.begin(str(error) or type(error).__name__)
             return False
         finally:
@@ -164,19 +182,22 @@ async def _forward(
     paused_until = 0.0
     while True:
         changes = await _batch(watch, min(group.due for group in groups) - monotonic())
-        # Not right after a message: a single change would wake the process twice.
+        # Wait out the pause only after the next change has arrived. Sleeping right after each send
+        # would wake the process twice for a single change.
         await asyncio.sleep(paused_until - monotonic())
         full = await _fill(changes, watch)
         began = monotonic()
         for group, wants in groups.items():
             await group.send([change for change in changes if wants(change)])
-        # A layer in memory works in the node's event loop, for long if it has many consumers.
+        # Pause for at least as long as the send took, up to `SEND_WITHIN`. An in-memory layer runs
+        # in the node's event loop, and with many consumers it would otherwise use most of the
+        # loop's time.
         pause = max(PAUSE, min(monotonic() - began, SEND_WITHIN))
         paused_until = 0.0 if full else monotonic() + pause
 
 
 async def _batch(watch: Subscription[Any], within: float) -> list[Item]:
-    """Return the next changes; none if there are none within these seconds."""
+    """Return the next batch of changes, or an empty list if none arrives in `within` seconds."""
     with suppress(TimeoutError):
         async with asyncio.timeout(within):
             return await watch.batch()
@@ -184,7 +205,7 @@ async def _batch(watch: Subscription[Any], within: float) -> list[Item]:
 
 
 async def _fill(changes: list[Item], watch: Subscription[Any]) -> bool:
-    """Add the changes that wait already. Return whether they fill a message."""
+    """Extend `changes` with already queued changes, and return True if the message is now full."""
     size = sum(change.size for change in changes)
     while size < FULL and watch.has_changes:
         batch = await watch.batch()

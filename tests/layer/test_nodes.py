@@ -1,4 +1,4 @@
-"""What consumers get from real nodes, with the layer in memory and on a real Redis."""
+"""The messages that consumers receive from real nodes, with in-memory and Redis channel layers."""
 
 import json
 import sys
@@ -23,7 +23,7 @@ MEMORY = "channels.layers.InMemoryChannelLayer"
 PUBSUB = "channels_redis.pubsub.RedisPubSubChannelLayer"
 LISTS = "channels_redis.core.RedisChannelLayer"
 PROBE = "flags/probe"
-"""A key and a topic with which a test finds out whether the node publishes yet."""
+"""The key or topic that tests write to in order to find out whether publishing has started."""
 TOKEN = "a-token-that-is-long-enough-for-a-node"
 
 
@@ -39,7 +39,7 @@ class Web(NodeProcess):
 
 
 class Consumer:
-    """The messages that a consumer in this process passes on."""
+    """A WebSocket client that records the messages forwarded by a process's `Changes` consumer."""
 
     def __init__(self, process: Web, stack: ExitStack) -> None:
         url = f"ws://localhost:{process.port}/changes"
@@ -49,7 +49,7 @@ class Consumer:
     def until(
         self, wanted: Callable[[dict[str, Any]], object], within: float = 40
     ) -> dict[str, Any]:
-        """Read on, and return the first message that is wanted."""
+        """Receive messages until one satisfies `wanted`, and return that message."""
         for _ in range(1000):
             message = json.loads(self._socket.recv(timeout=within))
             message["changes"] = json.loads(message.get("changes") or message["messages"])
@@ -59,7 +59,7 @@ class Consumer:
         raise AssertionError("the message did not come")
 
     def change(self, **fields: object) -> dict[str, Any]:
-        """Read on, and return the first change that has these fields."""
+        """Receive messages until a change has these field values, and return that change."""
 
         def found(message: dict[str, Any]) -> list[dict[str, Any]]:
             return [each for each in message["changes"] if fields.items() <= each.items()]
@@ -67,18 +67,18 @@ class Consumer:
         return found(self.until(found))[0]
 
     def has_probe(self, field: str) -> bool:
-        """Read on for a moment. Return whether a change has had `PROBE` in this field."""
+        """Receive messages briefly. Return True if any change so far has `PROBE` in `field`."""
         if PROBE not in self.values(field):
             with suppress(TimeoutError):
                 self.until(lambda _: PROBE in self.values(field), within=0.5)
         return PROBE in self.values(field)
 
     def gap(self) -> dict[str, Any]:
-        """Read on until the consumer is told to read the entries again."""
+        """Receive messages until the consumer reports that it missed entry changes."""
         return self.until(lambda each: each["type"] == "gossip.entries" and each["missed"])
 
     def new_stream(self) -> dict[str, Any]:
-        """Read on until another publisher sends entries, and return its message."""
+        """Receive messages until the entries group starts a new stream, and return that message."""
         known = {each["stream"] for each in self.messages}
         return self.until(lambda m: m["type"] == "gossip.entries" and m["stream"] not in known)
 
@@ -114,7 +114,7 @@ class Stage:
         return self.start(DJANGO_SETTINGS_MODULE=module, SITE_LAYERS=json.dumps(layers), **settings)
 
     def scaled(self, name: str, **settings: str) -> dict[str, str]:
-        """The settings for all processes of a node on the Redis."""
+        """Return the settings that all processes of a Redis-backed node share."""
         return {
             "GOSSIP_REDIS_URL": self.redis.url,
             "GOSSIP_REDIS_PREFIX": name,
@@ -135,17 +135,20 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
 
 
 def cache_set(process: NodeProcess, key: str, value: object) -> None:
-    """Set a key through the cache, in a shell beside this process."""
+    """Set a key through the cache, from a Django shell that has this process's environment."""
     shell(
         process, f"from django.core.cache import caches; caches['gossip'].set({key!r}, {value!r})"
     )
 
 
 def wait_publishing(writer: NodeProcess, *consumers: Consumer, field: str = "key") -> None:
-    """Write a key, or send to a "topic", again and again until these consumers get it.
+    """Keep writing a probe key until all these consumers have received it.
 
-    A publisher begins up to a second after its node is ready, and publishes nothing earlier. Its
-    first, empty messages are no sign to wait for: they may precede the consumer.
+    With `field="topic"`, send a probe message instead.
+
+    A publisher starts up to a second after its node is ready, and doesn't publish earlier changes.
+    Waiting for its first empty messages wouldn't work, because they may be sent before the consumer
+    has connected.
     """
     call = {"key": "set", "topic": "send"}[field]
 
@@ -156,7 +159,8 @@ def wait_publishing(writer: NodeProcess, *consumers: Consumer, field: str = "key
     eventually(arrives, within=60)
 
 
-# Without `attached`, a shell gives the node a second to accept its connection.
+# Use `attached()` for a longer timeout. By default, a shell waits only a second to connect to the
+# node.
 ATTACHED = """
 from django.conf import settings
 from gossip.host.connect import attached
@@ -175,7 +179,7 @@ def shell(process: NodeProcess, line: str) -> None:
 
 
 @pytest.mark.parametrize("layer", mostly_full(["memory", "redis"]))
-def test_what_one_node_caches_a_second_serves_and_a_third_tells_its_consumer(
+def test_cache_write_replicates_and_reaches_consumer_on_another_node(
     stage: Stage, layer: str
 ) -> None:
     second = stage.start(NodeProcess)
@@ -208,7 +212,7 @@ def test_what_one_node_caches_a_second_serves_and_a_third_tells_its_consumer(
 
 
 @pytest.mark.parametrize("backend", [PUBSUB, LISTS])
-def test_instances_of_a_site_on_one_layer_hear_their_own_node_once(
+def test_sites_sharing_channel_layer_receive_each_change_once_from_own_node(
     stage: Stage, backend: str
 ) -> None:
     one = stage.site(backend, GOSSIP_LAYER_PREFIXES="flags/,limits/")
@@ -225,7 +229,7 @@ def test_instances_of_a_site_on_one_layer_hear_their_own_node_once(
 
 
 @pytest.mark.parametrize("backend", mostly_full([MEMORY, PUBSUB]))
-def test_each_process_hears_a_change_once_and_notices_a_takeover(
+def test_consumers_in_each_process_receive_changes_once_and_detect_worker_takeover(
     stage: Stage, backend: str, tmp_path: Path
 ) -> None:
     shared = {
@@ -257,7 +261,7 @@ def test_each_process_hears_a_change_once_and_notices_a_takeover(
     assert consumers[1].keys == ["a", "b", "c"]
 
 
-def test_a_consumer_notices_that_the_standby_took_over(stage: Stage) -> None:
+def test_consumer_detects_gap_when_standby_worker_takes_over(stage: Stage) -> None:
     settings = stage.scaled("node")
     active, web = stage.start(Worker, **settings), stage.start(**settings)
     consumer = stage.consumer(web)
@@ -267,14 +271,15 @@ def test_a_consumer_notices_that_the_standby_took_over(stage: Stage) -> None:
     consumer.change(key="before")
     assert active.stop() == 0
     assert consumer.new_stream()["missed"]
-    # The layer may bring the news before the web process has found the new worker.
+    # The new stream can reach the consumer before the web process has connected to the new worker,
+    # so wait for the web process.
     web.wait_ready()
     web.client.set("after", 1)
     consumer.change(key="after")
     assert consumer.keys == ["before", "after"]
 
 
-def test_a_redis_that_hangs_stops_neither_writes_nor_the_end_of_the_node(stage: Stage) -> None:
+def test_frozen_redis_layer_blocks_neither_writes_nor_shutdown(stage: Stage) -> None:
     site = stage.site(PUBSUB, GOSSIP_LAYER_PREFIXES="*", GOSSIP_API_TOKENS=TOKEN)
     site.wait_ready()
 
@@ -291,7 +296,7 @@ def test_a_redis_that_hangs_stops_neither_writes_nor_the_end_of_the_node(stage: 
     assert "Traceback" not in site.output.read_text()
 
 
-def test_a_consumer_notices_what_it_missed_while_redis_was_away(stage: Stage) -> None:
+def test_consumer_detects_gap_after_redis_outage(stage: Stage) -> None:
     site = stage.site(PUBSUB, GOSSIP_LAYER_PREFIXES="*")
     consumer = stage.consumer(site)
     wait_publishing(site, consumer)
@@ -307,7 +312,7 @@ def test_a_consumer_notices_what_it_missed_while_redis_was_away(stage: Stage) ->
     assert consumer.keys == ["before", "after"]
 
 
-def test_a_site_publishes_nothing_unless_it_asks(stage: Stage) -> None:
+def test_site_publishes_nothing_without_layer_prefixes_setting(stage: Stage) -> None:
     site = stage.site(PUBSUB)
     site.wait_ready()
     cache_set(site, "key", 1)
@@ -316,7 +321,7 @@ def test_a_site_publishes_nothing_unless_it_asks(stage: Stage) -> None:
 
 
 @pytest.mark.parametrize("backend", [None, "no.such.Layer"])
-def test_a_site_without_a_usable_layer_is_told_so_and_serves(
+def test_missing_or_invalid_channel_layer_logs_warning_and_site_still_works(
     stage: Stage, backend: str | None
 ) -> None:
     site = stage.site(backend, GOSSIP_LAYER_PREFIXES="*")

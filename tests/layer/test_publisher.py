@@ -1,4 +1,4 @@
-"""The publisher, between a node in memory and Channels' layer in memory."""
+"""The publisher, tested with an in-memory node and an in-memory channel layer."""
 
 import asyncio
 import json
@@ -22,7 +22,7 @@ from tests.stores.databases import until
 
 
 class Layer(InMemoryChannelLayer):
-    """A layer with one consumer of entries. It hangs while `open` is not set."""
+    """A channel layer with one consumer of entries. `group_send()` blocks until `open` is set."""
 
     def __init__(self) -> None:
         super().__init__(capacity=3)
@@ -47,13 +47,13 @@ class Layer(InMemoryChannelLayer):
         self.sent.append(message)
 
     async def heard(self) -> tuple[bool, list[str]]:
-        """Whether the consumer missed something before the next message, and the keys in it."""
+        """Receive the next message. Return whether there was a gap before it, and its keys."""
         message = await asyncio.wait_for(self.receive("consumer"), 20)
         keys = [change["key"] for change in json.loads(message["changes"])]
         return self._position.missed(message), keys
 
     async def hang(self) -> None:
-        """Hang in the message for the key `first`."""
+        """Block the layer, write the key `first`, and wait until the publisher is stuck sending."""
         self.open.clear()
         await services.aset("first", 1)
         await until(lambda: self.waiting == 1)
@@ -75,7 +75,7 @@ async def layer(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Layer]:
         await asyncio.wait((layer.publishing,))
 
 
-async def test_changes_that_wait_share_messages_of_bounded_size(layer: Layer) -> None:
+async def test_queued_changes_are_batched_into_size_limited_messages(layer: Layer) -> None:
     await layer.hang()
     for key in "abcde":
         await services.aset(key, "x" * 100_000)
@@ -87,7 +87,7 @@ async def test_changes_that_wait_share_messages_of_bounded_size(layer: Layer) ->
     ]
 
 
-async def test_a_consumer_notices_that_the_publisher_fell_behind(layer: Layer) -> None:
+async def test_consumer_detects_gap_when_publisher_falls_behind(layer: Layer) -> None:
     await layer.hang()
     for number in range(watch.QUEUED // 100_000 + 1):
         await services.aset(f"k{number}", "x" * 100_000)
@@ -96,7 +96,7 @@ async def test_a_consumer_notices_that_the_publisher_fell_behind(layer: Layer) -
     assert services.watch_counts() == services.WatchCounts(0, 0, 0)
 
 
-async def test_a_message_that_takes_too_long_is_missed_and_not_repeated(
+async def test_timed_out_message_is_not_retried_and_consumer_detects_gap(
     layer: Layer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name in ("SEND_WITHIN", "HEARTBEAT_SOON"):
@@ -109,7 +109,7 @@ async def test_a_message_that_takes_too_long_is_missed_and_not_repeated(
     assert await layer.heard() == (True, [])
 
 
-async def test_a_consumer_whose_channel_was_full_notices_it_without_a_further_change(
+async def test_heartbeat_reveals_gap_after_consumer_channel_overflows(
     layer: Layer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for key in "abcd":
@@ -122,20 +122,20 @@ async def test_a_consumer_whose_channel_was_full_notices_it_without_a_further_ch
     assert heard == [(False, ["a"]), (False, ["b"]), (False, ["c"]), (True, [])]
 
 
-async def test_the_publisher_ends_even_if_the_layer_swallows_its_cancellation(layer: Layer) -> None:
+async def test_publisher_stops_even_if_layer_swallows_cancellation(layer: Layer) -> None:
     layer.swallows = True
     await layer.hang()
     layer.publishing.cancel()
     await until(layer.publishing.cancelled)
 
 
-def test_a_lone_surrogate_survives_messagepack() -> None:
+def test_lone_surrogate_in_change_detail_is_escaped_for_messagepack() -> None:
     change = Change("1", ChangeKind.PEER_LEFT, "b", detail="host \udcff")
     message = msgpack.unpackb(msgpack.packb(message_of(MEMBERS, "stream", 1, [change])))
     assert json.loads(message["changes"])[0]["detail"] == "host \\udcff"
 
 
-def test_every_node_id_gives_a_valid_name() -> None:
+def test_group_name_is_valid_for_long_non_ascii_node_id() -> None:
     assert InMemoryChannelLayer().require_valid_group_name(group_name(ENTRIES, "ü /" * 64))
 
 
@@ -143,11 +143,13 @@ def test_every_node_id_gives_a_valid_name() -> None:
     ("text", "prefixes"),
     [("", ("",)), ("*", ("",)), ("none", ()), ("flags/*, a", ("flags/", "a"))],
 )
-def test_the_setting_lists_prefixes(text: str, prefixes: tuple[str, ...]) -> None:
+def test_layer_prefixes_setting_is_parsed_into_key_prefixes(
+    text: str, prefixes: tuple[str, ...]
+) -> None:
     assert load({"GOSSIP_LAYER_PREFIXES": text}, Path("/")).published_prefixes == prefixes
 
 
-async def test_only_messages_with_listed_topics_are_published_and_no_replies() -> None:
+async def test_only_configured_topics_are_published_and_replies_are_excluded() -> None:
     async def heard() -> list[dict[str, Any]]:
         message = await asyncio.wait_for(layer.receive("consumer"), 20)
         assert message["type"] == "gossip.messages"
@@ -172,5 +174,5 @@ async def test_only_messages_with_listed_topics_are_published_and_no_replies() -
 
 
 @pytest.mark.parametrize("prefixes", ["", "*"])
-def test_no_message_is_published_unless_topics_are_listed(prefixes: str, tmp_path: Path) -> None:
+def test_no_topics_are_published_by_default(prefixes: str, tmp_path: Path) -> None:
     assert load({"GOSSIP_LAYER_PREFIXES": prefixes}, tmp_path).published_topics == ()

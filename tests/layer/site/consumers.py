@@ -1,4 +1,4 @@
-"""A consumer that passes on all that arrives in the node's groups."""
+"""A consumer that forwards every message from the node's groups to its WebSocket client."""
 
 from collections import defaultdict
 from typing import Any

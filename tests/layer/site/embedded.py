@@ -1,4 +1,4 @@
-"""A site with a node, whose WebSockets all lead to the consumer."""
+"""A site with an embedded node, which routes the site's WebSockets to the `Changes` consumer."""
 
 from channels.routing import ProtocolTypeRouter
 from django.core.asgi import get_asgi_application

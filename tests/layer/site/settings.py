@@ -1,4 +1,4 @@
-"""The settings of that site. `SITE_LAYERS` has its `CHANNEL_LAYERS` as JSON."""
+"""Settings for the site in `embedded.py`. `SITE_LAYERS` contains `CHANNEL_LAYERS` as JSON."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The rules for imports, checked in the sources: a layer imports only from layers below it."""
+"""Checks the import rules in the source code: a layer may import only from layers below it."""
 
 import ast
 import sys
@@ -23,7 +23,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "sim": {"core"},
     "formats": {"core"},
     "runtime": {"core", "utils"},
-    # The settings name the files of the data directory, and the class of SQLite's connections.
+    # `conf` imports `stores` for the data directory's file names and the SQLite connection class.
     "conf": {"core", "stores", "utils"},
     "stores": {"columns", "core", "formats", "models", "runtime", "utils"},
     "transport": {"conf", "core", "runtime", "utils"},
@@ -44,7 +44,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "admin": {"api", "columns", "core", "dashboard", "models", "services", "stores", "utils"},
     "consul": {"api", "conf", "services"},
     "urls": {"api", "consul", "dashboard"},
-    # The composition root, and what starts it.
+    # The composition root (`host`), which assembles a node, and the layers that start it.
     "host": {
         *("admin", "background", "conf", "core", "routing", "rpc", "runtime", "stores"),
         *("layer", "signals", "templatetags", "transport", "utils"),
@@ -57,12 +57,12 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("api", "conf", "core", "formats", "host", "runtime", "services", "sim", "stores"),
         "utils",
     },
-    # Former places of names that programs import.
+    # Modules that keep old import paths working.
     "deprecated": {"core", "runtime"},
     "scaled": {"host"},
     "variables": {"conf", "core"},
 }
-"""For each layer, module or package of `gossip`: the other layers that it may import."""
+"""Maps each layer (a top-level module or package of `gossip`) to the layers that it may import."""
 
 OF_THE_NODE: dict[str, set[str]] = {
     "client": {"gossip.__version__", "gossip.utils.loopback", "gossip.utils.secrecy", "httpx"},
@@ -77,7 +77,7 @@ OF_THE_NODE: dict[str, set[str]] = {
         *("django.core.management", "rich", "typer"),
     },
 }
-"""For packages of `gossipnode`: all that they import beside themselves and the standard library."""
+"""What each package of `gossipnode` may import, in addition to itself and the standard library."""
 
 THIRD_PARTY_OF_CORE = {"cryptography", "msgspec", "rfc8785", "sortedcontainers"}
 IMPURE = {
@@ -85,13 +85,13 @@ IMPURE = {
     *("secrets", "selectors", "shutil", "signal", "socket", "ssl", "subprocess", "tempfile"),
     *("threading", "time"),
 }
-"""Modules of the standard library that read a clock, do I/O or make randomness of their own."""
+"""Standard library modules that the core must not use: they involve clocks, I/O or randomness."""
 PURE_PART = {
     "datetime": {"UTC", "datetime", "fromtimestamp"},
     "random": {"Random"},
     "uuid": {"UUID"},
 }
-"""Modules of which the core may use these names only: the others ask a clock or a global source."""
+"""The only names that the core may use from these modules. Others use a clock or global state."""
 
 
 def layer(path: Path) -> str:
@@ -101,7 +101,7 @@ def layer(path: Path) -> str:
 
 
 def imports(tree: ast.AST) -> Iterator[str]:
-    """Every imported name in full: `gossip.core.config.Config` for a `from` import."""
+    """Yield the full dotted name of each import, such as `gossip.core.config.Config`."""
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
@@ -111,7 +111,7 @@ def imports(tree: ast.AST) -> Iterator[str]:
 
 
 def upward(tree: ast.AST, importer: str) -> list[str]:
-    """Imports that this layer may not have."""
+    """Return the imports that `MAY_IMPORT` doesn't allow for the layer `importer`."""
     allowed = MAY_IMPORT[importer] | {importer, "version", "__version__"}
     own = (name for name in imports(tree) if name.startswith(("gossip.", "gossipnode")))
     return [
@@ -120,7 +120,7 @@ def upward(tree: ast.AST, importer: str) -> list[str]:
 
 
 def foreign(tree: ast.AST, package: str) -> list[str]:
-    """Imports that this package of `gossipnode` may not have."""
+    """Return the imports that `OF_THE_NODE` doesn't allow for this package of `gossipnode`."""
     allowed = tuple(OF_THE_NODE[package] | {f"gossipnode.{package}"})
     return [
         name
@@ -131,7 +131,7 @@ def foreign(tree: ast.AST, package: str) -> list[str]:
 
 
 def import_graph() -> dict[str, set[str]]:
-    """For each module of both packages: those that it imports, also within functions."""
+    """Map each of our modules to those of our modules that it imports, even inside functions."""
     paths = {
         ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
         for path in (*MODULES, *(ROOT / "gossipnode").rglob("*.py"))
@@ -145,7 +145,7 @@ def import_graph() -> dict[str, set[str]]:
 
 
 def cycle(graph: Mapping[str, set[str]]) -> list[str]:
-    """One cycle of this graph; empty if it has none."""
+    """Return one cycle in the graph, or an empty list if there is none."""
     try:
         TopologicalSorter(graph).prepare()
     except CycleError as error:
@@ -154,7 +154,7 @@ def cycle(graph: Mapping[str, set[str]]) -> list[str]:
 
 
 def impure(tree: ast.AST) -> list[str]:
-    """Find what the core must not use: I/O, clocks, global randomness, packages but its three."""
+    """Return all uses of I/O, clocks, global randomness and unapproved third-party packages."""
     found = []
     for name in imports(tree):
         top, _, rest = name.partition(".")
@@ -172,9 +172,10 @@ def impure(tree: ast.AST) -> list[str]:
 
 
 @pytest.mark.parametrize("path", MODULES, ids=lambda path: str(path.relative_to(ROOT)))
-def test_each_layer_imports_only_from_layers_below_it(path: Path) -> None:
+def test_each_layer_imports_only_from_lower_layers(path: Path) -> None:
     if path.parent == ROOT / "gossip" and path.name == "__init__.py":
-        # The version can be read without Django.
+        # `gossip/__init__.py` must import almost nothing, so that reading the version doesn't need
+        # Django.
         at_once = [
             node
             for node in ast.parse(path.read_text()).body
@@ -188,18 +189,18 @@ def test_each_layer_imports_only_from_layers_below_it(path: Path) -> None:
         assert upward(ast.parse(path.read_text()), layer(path)) == []
 
 
-def test_no_modules_import_each_other_in_a_cycle() -> None:
+def test_modules_have_no_import_cycles() -> None:
     graph = import_graph()
     assert "gossip.host.wsgi" in graph["gossip"], "imports within functions count"
     assert cycle(graph) == []
 
 
-def test_no_layers_may_import_each_other_in_a_cycle() -> None:
+def test_allowed_layer_dependencies_have_no_cycles() -> None:
     assert cycle(MAY_IMPORT) == []
 
 
 @pytest.mark.parametrize("package", OF_THE_NODE)
-def test_the_client_and_the_commands_import_little_of_a_node(package: str) -> None:
+def test_client_and_cli_import_only_allowed_modules(package: str) -> None:
     modules = sorted((ROOT / "gossipnode" / package).glob("*.py"))
     assert modules
     assert [
@@ -212,11 +213,11 @@ def test_the_client_and_the_commands_import_little_of_a_node(package: str) -> No
     [path for path in MODULES if layer(path) == "core"],
     ids=lambda path: str(path.relative_to(ROOT)),
 )
-def test_the_core_has_no_clock_no_randomness_and_no_io(path: Path) -> None:
+def test_core_uses_no_clock_global_randomness_or_io(path: Path) -> None:
     assert impure(ast.parse(path.read_text())) == []
 
 
-def test_the_checks_find_what_they_forbid_and_nothing_else() -> None:
+def test_import_checkers_detect_violations_without_false_positives() -> None:
     late = ast.parse("import gossip.core\ndef late():\n    from gossip.stores import journal")
     assert upward(late, "api") == ["gossip.stores.journal"]
     assert foreign(ast.parse("import django, httpx, json"), "client") == ["django"]

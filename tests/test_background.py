@@ -1,4 +1,4 @@
-"""Jobs of a project beside its node."""
+"""`run_in_background`, which runs a project's jobs for as long as its node is running."""
 
 import asyncio
 
@@ -12,7 +12,7 @@ from tests.stores.databases import until
 
 
 class Lifecycle:
-    """Notes its calls, and which jobs ran then."""
+    """A fake node lifecycle that records its calls in a list, to which the jobs also append."""
 
     def __init__(self, ran: list[str]) -> None:
         self.ran = ran
@@ -32,12 +32,12 @@ class Lifecycle:
 
 @pytest.fixture(autouse=True)
 def jobs(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Only the jobs of the test, which restart without a pause."""
+    """Start each test with no registered jobs, and restart failed jobs almost immediately."""
     monkeypatch.setattr(background, "_jobs", [])
     monkeypatch.setattr(background, "FIRST_PAUSE", 0.001)
 
 
-async def test_a_job_runs_while_the_node_serves() -> None:
+async def test_job_starts_after_node_and_is_cancelled_before_shutdown() -> None:
     ran: list[str] = []
 
     @run_in_background
@@ -56,7 +56,7 @@ async def test_a_job_runs_while_the_node_serves() -> None:
     assert ran == ["prepare", "begin", "job", "job cancelled", "finish"]
 
 
-async def test_a_job_that_fails_is_logged_and_restarted() -> None:
+async def test_failed_job_is_logged_and_restarted() -> None:
     failures = [Unavailable("no node yet"), ValueError("a defect")]
     done = asyncio.Event()
 
@@ -77,7 +77,7 @@ async def test_a_job_that_fails_is_logged_and_restarted() -> None:
     ]
 
 
-async def test_a_job_that_waited_for_a_cancelled_task_is_restarted() -> None:
+async def test_job_is_restarted_after_awaiting_cancelled_task() -> None:
     done = asyncio.Event()
     other = asyncio.create_task(asyncio.sleep(60))
 
@@ -95,7 +95,7 @@ async def test_a_job_that_waited_for_a_cancelled_task_is_restarted() -> None:
     await living.finish()
 
 
-async def test_a_job_that_returns_is_not_restarted() -> None:
+async def test_job_that_returns_is_not_restarted() -> None:
     ran: list[str] = []
 
     @run_in_background
@@ -109,6 +109,6 @@ async def test_a_job_that_returns_is_not_restarted() -> None:
     assert ran == ["begin", "job", "finish"]
 
 
-def test_a_job_that_is_no_coroutine_function_is_refused() -> None:
+def test_non_async_job_raises_type_error() -> None:
     with pytest.raises(TypeError, match="must be a coroutine function"):
         run_in_background(lambda: None)

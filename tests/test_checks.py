@@ -1,4 +1,4 @@
-"""`gossip.checks`: one message for each misconfiguration, none for the project's own settings."""
+"""`gossip.checks` reports each misconfiguration, and accepts the default project's settings."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -18,21 +18,24 @@ def ids(messages: list[CheckMessage]) -> list[str | None]:
     return [message.id for message in messages]
 
 
-def test_the_project_passes_all_system_checks(settings: Settings) -> None:
-    # As behind a proxy with TLS, where `PUBLIC_URL` says so.
+def test_default_project_passes_all_system_checks(settings: Settings) -> None:
+    # Use the cookie settings that an `https://` `PUBLIC_URL` would turn on.
     settings.SESSION_COOKIE_SECURE = settings.CSRF_COOKIE_SECURE = True
     messages = run_checks(include_deployment_checks=True)
     assert [message for message in messages if not message.is_silenced()] == []
 
 
-def test_the_checks_of_the_tables_do_not_open_the_database() -> None:
-    """Django 6.1 names all databases to them; pytest-django refuses a connection in this test."""
+def test_model_checks_do_not_connect_to_database() -> None:
+    """Django 6.1 passes every database to the model checks.
+
+    If a check opened a connection, pytest-django would fail this test.
+    """
     features = connections["default"].features
     vars(features).pop("supports_json_field", None)
     assert run_checks(tags=["models"], databases=["default"]) == []
 
 
-def test_the_checks_repeat_the_warnings_of_the_settings(settings: Settings) -> None:
+def test_settings_warnings_are_reported_as_system_check_warnings(settings: Settings) -> None:
     settings.GOSSIP = load({"P2P_PORT": "1", "GOSSIP_TYPO": "1"}, Path("/"))
     messages = checks.node_settings()
     assert ids(messages) == ["gossip.W001", "gossip.W001"]
@@ -47,7 +50,7 @@ def test_the_checks_repeat_the_warnings_of_the_settings(settings: Settings) -> N
         ({"HOST": "0.0.0.0", "GOSSIP_MEMBERS_FILE": "members"}, []),
     ],
 )
-def test_an_open_node_that_admits_strangers_gives_a_deployment_warning(
+def test_deploy_check_warns_if_unauthenticated_remote_nodes_can_join(
     settings: Settings, variables: dict[str, str], expected: list[str]
 ) -> None:
     settings.GOSSIP = load(variables, Path("/"))
@@ -56,7 +59,7 @@ def test_an_open_node_that_admits_strangers_gives_a_deployment_warning(
     assert "gossip.W004" not in ids(run_checks(tags=["gossip"]))
 
 
-def test_only_the_checks_for_deployment_name_an_ignored_variable(settings: Settings) -> None:
+def test_ignored_variable_is_reported_only_by_deploy_check(settings: Settings) -> None:
     settings.GOSSIP = replace(settings.GOSSIP, ignored=("PUBLIC_URL",))
     assert run_checks(tags=["gossip"]) == []
     [message] = run_checks(tags=["gossip"], include_deployment_checks=True)
@@ -66,7 +69,7 @@ def test_only_the_checks_for_deployment_name_an_ignored_variable(settings: Setti
     )
 
 
-def test_a_runserver_without_daphne_gives_a_warning(settings: Settings) -> None:
+def test_runserver_without_daphne_causes_warning_in_asgi_site(settings: Settings) -> None:
     command = ["manage.py", "runserver"]
     assert checks.runserver(arguments=command) == []
     settings.GOSSIP = replace(settings.GOSSIP, embedded=True)
@@ -76,13 +79,15 @@ def test_a_runserver_without_daphne_gives_a_warning(settings: Settings) -> None:
     assert checks.runserver(arguments=command) == [], "a WSGI site needs no Daphne"
 
 
-def test_a_project_that_does_not_check_the_host_header_gives_an_error(settings: Settings) -> None:
+def test_missing_host_header_middleware_causes_error(settings: Settings) -> None:
     settings.MIDDLEWARE = ["gossip.api.middleware.Cors"]
     assert ids(checks.host_header()) == ["gossip.E002"]
 
 
 @pytest.mark.parametrize("embedded", [False, True])
-def test_a_site_gets_no_warning_of_its_own_sessions_and_hosts(settings, monkeypatch, embedded):
+def test_cookie_session_and_wildcard_host_warnings_apply_only_to_standalone_node(
+    settings, monkeypatch, embedded
+):
     monkeypatch.setattr(checks, "is_tested", lambda: False)
     monkeypatch.setattr(checks, "has_added_app", lambda: True)
     settings.GOSSIP = replace(settings.GOSSIP, embedded=embedded)
@@ -106,7 +111,7 @@ DURABLE = {
         DURABLE | {"init_command": "PRAGMA synchronous=FULL"},
     ],
 )
-def test_sqlite_options_that_may_lose_writes_give_a_warning(
+def test_non_durable_sqlite_options_cause_warning(
     monkeypatch: pytest.MonkeyPatch, options: dict[str, Any]
 ) -> None:
     database = {"ENGINE": "django.db.backends.sqlite3", "OPTIONS": options}
@@ -121,7 +126,7 @@ def test_sqlite_options_that_may_lose_writes_give_a_warning(
         {"ENGINE": "django.db.backends.postgresql"},
     ],
 )
-def test_a_durable_database_gives_no_warning(
+def test_durable_database_causes_no_warning(
     monkeypatch: pytest.MonkeyPatch, database: dict[str, Any]
 ) -> None:
     monkeypatch.setitem(connections.settings, "default", database)
@@ -138,7 +143,7 @@ def test_a_durable_database_gives_no_warning(
         ((3, 40, 1), DURABLE | {"factory": Connection}, []),
     ],
 )
-def test_sqlite_versions_that_may_damage_the_database_give_a_warning(
+def test_sqlite_version_with_corruption_bug_causes_warning(
     monkeypatch: pytest.MonkeyPatch,
     version: tuple[int, ...],
     options: dict[str, Any],

@@ -1,4 +1,4 @@
-"""Texts for databases that refuse U+0000. `tests/stores` tests the databases themselves."""
+"""Escaping of strings for databases that reject U+0000. `tests/stores` tests real databases."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -9,13 +9,13 @@ texts = st.text(st.sampled_from("\x00\x01\x02\x03aä😀"), max_size=12) | st.te
 
 
 @given(texts)
-def test_an_escaped_text_has_no_nul_and_can_be_unescaped(text: str) -> None:
+def test_escaped_string_has_no_nul_and_round_trips(text: str) -> None:
     assert "\x00" not in escaped(text)
     assert unescaped(escaped(text)) == text
 
 
 @given(texts, texts)
-def test_escaping_keeps_the_order_of_texts(one: str, other: str) -> None:
+def test_escaping_preserves_sort_order(one: str, other: str) -> None:
     assert (escaped(one) < escaped(other)) == (one < other)
 
 

@@ -1,4 +1,4 @@
-"""The backend for django-constance, as the manual configures it."""
+"""The django-constance backend, with the settings that the manual shows."""
 
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, time, timedelta
@@ -38,17 +38,17 @@ VALUES = {
     "NOTE": (None, "Grüße"),
     "TITLE": ("Shop", '{"__type__": "looks encoded"}'),
 }
-"""A default and another value for each key."""
+"""For each constance setting, its default and a different value."""
 
 
 @pytest.fixture
 def config(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
-    """The values of constance, in a site without a cache of the state."""
+    """The constance `config` object, in a site that has no `GossipCache` configured."""
     manual: dict[str, Any] = {}
     exec(MANUAL, manual)
     settings.CACHES = {"default": LOCAL}
     settings.CONSTANCE_CONFIG = {key: (default, "") for key, (default, _) in VALUES.items()}
-    # constance has read the settings at its import.
+    # Patch constance's copy of the settings too, because it reads them at import time.
     monkeypatch.setattr(constance_settings, "CONFIG", settings.CONSTANCE_CONFIG)
     monkeypatch.setattr(constance_settings, "BACKEND", manual["CONSTANCE_BACKEND"])
     monkeypatch.setattr(utils, "config", Config())
@@ -56,11 +56,11 @@ def config(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]
         yield utils.config
 
 
-def test_constance_gets_its_values_back_with_their_types(config: Any) -> None:
+def test_values_round_trip_with_original_types(config: Any) -> None:
     for key, (_, value) in VALUES.items():
         setattr(config, key, value)
         assert repr(getattr(Config(), key)) == repr(value)
-    # What its admin shows.
+    # The constance admin displays the result of `get_values()`.
     assert utils.get_values() == {key: value for key, (_, value) in VALUES.items()}
     assert {it.key for it in services.entries()} == {f"constance/{key}" for key in VALUES}
     config.NOTE = 1, 2
@@ -69,13 +69,13 @@ def test_constance_gets_its_values_back_with_their_types(config: Any) -> None:
     assert config.NOTE is None
 
 
-def test_constance_writes_no_default_that_could_replace_the_value_of_a_peer(config: Any) -> None:
+def test_reading_unset_setting_does_not_store_default(config: Any) -> None:
     for key, (default, _) in VALUES.items():
         assert getattr(config, key) == default
     assert list(services.entries()) == []
 
 
-async def test_constance_works_in_coroutines_and_sends_its_signal(config: Any) -> None:
+async def test_async_api_reads_writes_and_sends_config_updated_signal(config: Any) -> None:
     updates = []
 
     def note(key: str, old_value: object, new_value: object, **_: object) -> None:
@@ -88,7 +88,7 @@ async def test_constance_works_in_coroutines_and_sends_its_signal(config: Any) -
     assert updates == [("PRICE", Decimal("1.00"), Decimal("2.50"))]
 
 
-def test_a_site_with_a_backend_of_its_own_shares_keys_and_encoding(
+def test_backend_uses_key_prefix_of_gossip_cache_alias_but_not_its_timeout(
     config: Any, settings: Settings
 ) -> None:
     ours = {"BACKEND": "gossip.cache.GossipCache", "KEY_PREFIX": "shop", "TIMEOUT": 1}
@@ -114,7 +114,7 @@ def test_a_site_with_a_backend_of_its_own_shares_keys_and_encoding(
         ("NOTE", "Closed today", "Closed today"),
     ],
 )
-def test_plain_json_is_read_and_left_alone(
+def test_plain_json_value_is_readable_and_not_rewritten(
     config: Any, key: str, stored: object, read: object
 ) -> None:
     entry = services.set(f"constance/{key}", stored)
@@ -133,7 +133,7 @@ def test_plain_json_is_read_and_left_alone(
         pytest.param("STEPS", "[" * 50_000, id="deep"),
     ],
 )
-def test_an_undecodable_value_gives_the_default_and_one_error(
+def test_undecodable_value_returns_default_and_logs_one_error(
     config: Any, key: str, stored: str
 ) -> None:
     entry = services.set(f"constance/{key}", stored)
@@ -167,7 +167,7 @@ FILES = {
     "migrations/__init__.py": "",
     "migrations/0001_initial.py": AT_IMPORT + MIGRATION,
 }
-"""A site whose modules read a value at import."""
+"""The files of a site whose modules read a constance setting at import time."""
 
 
 @pytest.fixture
@@ -184,7 +184,7 @@ def assert_only_loading_commands_get_the_default(machine: Project, error: str) -
     assert "commands.work has 20" in output
     assert "shop.task has" not in output
     assert f"{error}: " in output
-    # As a WSGI server or a task queue loads the site.
+    # Load the site as a WSGI server or a task queue would, outside a management command.
     code, output = machine.python("-c", "import django; django.setup()")
     assert f"{error}: " in output
     assert "WhilePreparing: " in output.splitlines()[-1]
@@ -225,7 +225,7 @@ exec("shop.guarded()", {"shop": shop})
 """
 
 
-def test_a_guard_against_missing_tables_works_at_import_and_in_migrations_only(
+def test_no_node_error_is_operational_error_only_at_import_and_in_migrations(
     tmp_path: Path,
 ) -> None:
     project = Project(tmp_path, GUARDED | {"settings.py": FILES["settings.py"]})
@@ -237,7 +237,7 @@ def test_a_guard_against_missing_tables_works_at_import_and_in_migrations_only(
 @pytest.mark.parametrize(
     ("version", "found"), [("3.1.0", 1), ("4.0.2", 1), ("4.1.3", 0), ("4.10.0.dev1", 0)]
 )
-def test_a_check_names_a_version_that_is_too_old(
+def test_system_check_reports_outdated_constance_version(
     settings: Settings, monkeypatch: pytest.MonkeyPatch, version: str, found: int
 ) -> None:
     monkeypatch.setattr(checks.metadata, "version", lambda _: version)
@@ -247,11 +247,14 @@ def test_a_check_names_a_version_that_is_too_old(
     assert len(errors) == found
 
 
-def test_a_read_at_import_stops_no_command_on_a_new_machine(machine: Project) -> None:
+def test_import_time_read_does_not_break_commands_before_node_has_ever_run(
+    machine: Project,
+) -> None:
     assert_only_loading_commands_get_the_default(machine, "NoEngine")
     machine.bring_up()
     assert machine.stop() == 0
-    # The database now vouches for the default, even while the models load.
+    # The node's database now exists and shows that the setting is unset, so the read returns the
+    # default without a warning, even while the models load.
     code, output = machine.python("-c", "import django; django.setup()")
     assert (code, output.count("has 20"), output.count("constance_default")) == (0, 1, 0), output
     machine.bring_up()
@@ -261,7 +264,9 @@ def test_a_read_at_import_stops_no_command_on_a_new_machine(machine: Project) ->
 
 
 @pytest.mark.full
-def test_a_read_at_import_stops_no_command_beside_a_provisional_node(machine: Project) -> None:
+def test_import_time_read_does_not_break_commands_while_node_waits_for_cluster(
+    machine: Project,
+) -> None:
     silent = f"ws://127.0.0.1:{free_port()}/ws"
     machine.settings |= {"GOSSIP_BOOTSTRAP_PEERS": silent, "GOSSIP_FOUND_AFTER": "never"}
     machine.start()

@@ -1,4 +1,4 @@
-"""The consumer and its routes, through Channels' own communicator."""
+"""`GossipConsumer` and its routes, tested with Channels' `WebsocketCommunicator`."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -34,7 +34,7 @@ def configure(settings: Any) -> Configure:
 
 @pytest.fixture
 async def hub() -> AsyncIterator[Listening]:
-    """The hub of the node of this process."""
+    """A fake hub, registered as this process's node, which records the connections it accepts."""
     port = SimpleNamespace(loop=asyncio.get_running_loop())
     node: Any = SimpleNamespace(hub=Listening(), port=port)
     registry.register(node)
@@ -58,7 +58,7 @@ async def accepts(application: Application, path: str = "/ws", **scope: Any) -> 
 
 
 def served_by(server_send: Callable[[Message], None]) -> Application:
-    """The consumer under a server that checks each message with `server_send`, which may raise."""
+    """Wrap the consumer so that each send first calls `server_send`, which may raise."""
 
     async def application(scope: Scope, receive: Receive, send: Send) -> None:
         async def checked(message: Message) -> None:
@@ -70,7 +70,7 @@ def served_by(server_send: Callable[[Message], None]) -> Application:
     return application
 
 
-async def test_frames_reach_the_link_in_order_and_unchanged(hub: Listening) -> None:
+async def test_received_frames_reach_hub_in_order_and_unchanged(hub: Listening) -> None:
     peer = await connected()
     await peer.send_to("a")
     await peer.send_input({"type": "websocket.receive", "text": ""})
@@ -83,14 +83,14 @@ async def test_frames_reach_the_link_in_order_and_unchanged(hub: Listening) -> N
 
 
 @pytest.mark.parametrize(("said", "code"), [(4413, 4413), (1006, None), (1005, None), (None, None)])
-async def test_the_link_gets_the_close_code_of_the_peer(
+async def test_peer_close_code_is_passed_to_hub(
     hub: Listening, said: int | None, code: int | None
 ) -> None:
     await (await connected()).disconnect(said)
     assert hub.links[0].codes == [code]
 
 
-async def test_a_close_that_the_peer_does_not_answer_keeps_our_code(hub: Listening) -> None:
+async def test_local_close_code_is_kept_if_peer_does_not_acknowledge_close(hub: Listening) -> None:
     peer = await connected()
     wire = hub.links[0].wire
     await wire.send("one")
@@ -108,7 +108,7 @@ async def test_a_close_that_the_peer_does_not_answer_keeps_our_code(hub: Listeni
     assert hub.links[0].codes == [4400]
 
 
-async def test_a_cancelled_consumer_closes_its_link_once(hub: Listening) -> None:
+async def test_cancelled_consumer_reports_connection_closed_once(hub: Listening) -> None:
     peer = await connected()
     peer.future.cancel()
     await asyncio.wait([peer.future])
@@ -116,9 +116,7 @@ async def test_a_cancelled_consumer_closes_its_link_once(hub: Listening) -> None
 
 
 @pytest.mark.parametrize("error", [BrokenPipeError, RuntimeError, Exception])
-async def test_a_link_sends_nothing_after_a_failed_send(
-    hub: Listening, error: type[Exception]
-) -> None:
+async def test_nothing_is_sent_after_failed_send(hub: Listening, error: type[Exception]) -> None:
     def broken(message: Message) -> None:
         if message.get("text") == "lost":
             raise error
@@ -130,12 +128,12 @@ async def test_a_link_sends_nothing_after_a_failed_send(
     assert peer.output_queue.empty()
 
 
-async def test_without_a_node_a_peer_is_asked_to_try_again_later() -> None:
+async def test_connection_is_closed_with_try_again_later_if_no_node_is_running() -> None:
     peer = await connected()
     assert await peer.receive_output() == {"type": "websocket.close", "code": 1013}
 
 
-async def test_a_server_that_refuses_standard_codes_gets_a_private_one() -> None:
+async def test_close_falls_back_to_private_code_if_server_rejects_standard_code() -> None:
     def like_daphne(message: Message) -> None:
         if 1000 < message.get("code", 1000) < 3000:
             raise Exception("invalid close code")  # noqa: TRY002
@@ -145,28 +143,28 @@ async def test_a_server_that_refuses_standard_codes_gets_a_private_one() -> None
 
 
 @pytest.mark.parametrize("path", ["/", "/ws/", "//ws", "/ws/x", "/WS", "/gossip/ws"])
-async def test_peers_can_connect_to_one_path_only(hub: Listening, path: str) -> None:
+async def test_connections_to_paths_other_than_ws_are_rejected(hub: Listening, path: str) -> None:
     assert not await accepts(websocket_application(), f"ws://node.example{path}")
     assert hub.links == []
 
 
 @pytest.mark.parametrize("path", ["/a%20b+/ws", "/ws"])
 @pytest.mark.parametrize("root_path", ["", "/a b+", "/other"])
-async def test_a_node_below_a_prefix_takes_links_with_and_without_it(
+async def test_node_with_url_prefix_accepts_connections_with_and_without_prefix(
     configure: Configure, path: str, root_path: str
 ) -> None:
     configure(gossip_public_url="wss://node.example/a%20b+/ws")
     assert await accepts(websocket_application(), path, root_path=root_path)
 
 
-async def test_a_project_can_route_the_patterns_itself(hub: Listening) -> None:
+async def test_websocket_urlpatterns_work_in_custom_router(hub: Listening) -> None:
     router = URLRouter([path("cluster/", URLRouter(websocket_urlpatterns))])
     assert await accepts(router, "/cluster/ws")
     assert len(hub.links) == 1
 
 
 @pytest.mark.parametrize("path", ["/chat", "/ws", "/gossip/ws/"])
-async def test_a_site_gets_every_other_websocket_with_its_own_scope(
+async def test_other_websocket_paths_are_passed_to_site_with_unchanged_scope(
     configure: Configure, path: str
 ) -> None:
     configure(gossip_public_url="wss://shop.example/gossip/ws")
@@ -196,9 +194,7 @@ CHAT = GossipConsumer.as_asgi()
         ([path("", BaseMiddleware(URLRouter([path("chat", CHAT)])))], False),
     ],
 )
-def test_a_route_of_the_site_at_the_path_of_the_node_is_reported(
-    routes: list[Any], clash: bool
-) -> None:
+def test_site_route_clashing_with_node_path_logs_warning(routes: list[Any], clash: bool) -> None:
     websocket = OriginValidator(BaseMiddleware(URLRouter(routes)), ["*"])
     with capture_logs() as logged:
         websocket_application(ProtocolTypeRouter({"websocket": websocket}))
@@ -216,7 +212,8 @@ def test_a_route_of_the_site_at_the_path_of_the_node_is_reported(
         (b"http://localhost:3002", False),
         (b"http://allowed.example", False),
         (b"https://allowed.example:8443", False),
-        # Another site can make its own name lead to this node, so its host name proves nothing.
+        # An origin that matches the Host header isn't trusted, because another site can point its
+        # own host name at this node (DNS rebinding).
         (b"http://node.example:3001", False),
         (b"null", False),
         (b"", False),
@@ -246,13 +243,13 @@ async def test_browsers_can_connect_from_allowed_origins_only(
         (["127.0.0.1", 1], b"forwarded", False),
     ],
 )
-def test_a_loopback_client_behind_a_proxy_does_not_count_as_loopback(
+def test_client_counts_as_loopback_only_with_loopback_address_and_no_proxy_headers(
     client: list[Any] | None, header: bytes, expected: bool
 ) -> None:
     assert remote_is_loopback({"client": client, "headers": [(header, b"x")]}) is expected
 
 
-async def test_the_hub_learns_whether_a_peer_is_on_this_machine(hub: Listening) -> None:
+async def test_consumer_tells_hub_whether_peer_is_on_loopback(hub: Listening) -> None:
     for address in ("127.0.0.1", "192.0.2.1"):
         await accepts(websocket_application(), client=[address, 5000])
     assert [link.remote_is_loopback for link in hub.links] == [True, False]
@@ -262,7 +259,7 @@ async def test_the_hub_learns_whether_a_peer_is_on_this_machine(hub: Listening) 
     ("scheme", "forwarded", "expected"),
     [("wss", b"", True), ("ws", b"https", True), ("ws", b"http", False), (None, b"", False)],
 )
-def test_the_server_or_its_proxy_tells_of_tls(scheme, forwarded, expected) -> None:
+def test_tls_is_detected_from_scheme_or_x_forwarded_proto(scheme, forwarded, expected) -> None:
     scope = {"scheme": scheme, "headers": [(b"x-forwarded-proto", forwarded)]}
     assert came_by_tls(scope) is expected
 

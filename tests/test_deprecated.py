@@ -1,4 +1,4 @@
-"""Programs that were written for version 0.1 still run, and are told what to change."""
+"""Names from release 0.1 still work, and their deprecation warnings say what to use instead."""
 
 import subprocess
 import sys
@@ -16,7 +16,7 @@ from tests.support.process import ROOT, clean_environment
 RECORD = PeerRecord(node_id="a", gossip_endpoint="ws://a/ws", incarnation=7, started=5)
 
 
-def test_a_distribution_has_its_total() -> None:
+def test_distribution_total_still_works_and_warns_at_caller() -> None:
     histogram = Histogram()
     for seconds in (0.0, 0.3, 60.0):
         histogram.observe(seconds)
@@ -25,28 +25,30 @@ def test_a_distribution_has_its_total() -> None:
     assert [warning.filename for warning in got] == [__file__]
 
 
-def test_an_entry_moves_with_its_lifetime() -> None:
+def test_entry_moved_to_shifts_version_timestamp_and_expiry() -> None:
     moved = services.Entry("key", 1_000, b"1", expires_at=1_500).moved_to(3_000)
     assert (moved.version, moved.timestamp, moved.expires_at) == (3_000, 3_000, 3_500)
 
 
-def test_the_variables_are_at_their_former_place() -> None:
+def test_variables_are_importable_from_old_module_path() -> None:
     former, present = map(import_module, ("gossip.variables", "gossip.conf.variables"))
     assert former.VARIABLES is present.VARIABLES
 
 
-def test_a_former_limit_has_its_last_value() -> None:
+def test_removed_limits_return_last_value_with_warning() -> None:
     with pytest.deprecated_call(match="limits nothing"):
         assert (services.LIMITS.frames_per_second, services.LIMITS.news) == (50_000, 8)
 
 
 @pytest.mark.parametrize(("capability", "extended"), [(NATIVE, True), ("gx1", True), ("b", False)])
-def test_a_member_of_any_release_is_extended(capability: str, extended: bool) -> None:
+def test_peer_record_extended_is_true_for_current_and_old_native_capability(
+    capability: str, extended: bool
+) -> None:
     with pytest.deprecated_call():
         assert PeerRecord(node_id="a", capabilities=(capability,)).extended is extended
 
 
-def test_a_record_has_its_life_and_the_hash_of_that_version() -> None:
+def test_peer_record_life_and_hash_return_old_values_with_warning() -> None:
     with pytest.deprecated_call():
         assert (RECORD.life, RECORD.hash) == (5, 0xC1FAC87BF1865FB5)
 
@@ -55,7 +57,7 @@ def test_a_record_has_its_life_and_the_hash_of_that_version() -> None:
     ("endpoint", "started", "another"),
     [("ws://b/ws", 5, True), ("ws://b/ws", 6, False), ("ws://a/ws", 5, False), (None, 5, False)],
 )
-def test_another_address_in_the_same_life_is_another_node(
+def test_is_another_is_true_for_different_address_with_same_start_time(
     endpoint: str | None, started: int, another: bool
 ) -> None:
     other = PeerRecord(node_id="a", gossip_endpoint=endpoint, started=started)
@@ -63,24 +65,24 @@ def test_another_address_in_the_same_life_is_another_node(
         assert RECORD.is_another(other) is another
 
 
-def test_the_urlconf_of_the_project_keeps_the_routes_and_the_handlers() -> None:
+def test_old_project_urlconf_has_same_routes_and_error_handlers() -> None:
     former, present = get_resolver("gossipnode.urls"), get_resolver("gossip.urls")
     assert former.resolve("/gossip/data").func is present.resolve("/gossip/data").func
     for status in (400, 403, 404, 500):
         assert former.resolve_error_handler(status) is present.resolve_error_handler(status)
 
 
-def test_the_feed_still_has_the_limit_of_watchers() -> None:
+def test_watchers_limit_is_importable_from_feed_module() -> None:
     assert import_module("gossip.runtime.feed").WATCHERS == 1_024
 
 
-def test_a_former_module_refuses_other_names() -> None:
+def test_deprecated_module_raises_attribute_error_for_unknown_name() -> None:
     with pytest.raises(AttributeError, match=r"'gossipnode\.static_files' has no attribute 'path'"):
         _ = import_module("gossipnode.static_files").path
 
 
-def test_a_new_program_imports_all_names_of_the_former_modules() -> None:
-    """In a process of its own, because Daphne installs a reactor when it is imported."""
+def test_star_import_from_deprecated_modules_works_and_warns_for_each_name() -> None:
+    """This runs in a subprocess, because importing Daphne installs a Twisted reactor."""
     lines = ["import django", "django.setup()", *(f"from {former} import *" for former in MOVED)]
     done = subprocess.run(
         [sys.executable, "-c", "\n".join([*lines, "print(STALLED, MAX_AGE)"])],

@@ -1,4 +1,4 @@
-"""Host names as people write them, in each setting that may contain one."""
+"""Validation and normalization of host names, in each setting that can contain one."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ def settings(**environ: str) -> NodeSettings:
     [
         ("app_node_1", "app_node_1"),
         ("Node1.Example", "Node1.Example"),
-        # The final dot keeps name servers from trying other domains first.
+        # The trailing dot is kept, because it stops resolvers from trying search domains first.
         ("node1.example.", "node1.example."),
         ("bücher.example", "xn--bcher-kva.example"),
         ("faß.example", "xn--fa-hia.example"),
@@ -26,7 +26,7 @@ def settings(**environ: str) -> NodeSettings:
     ],
 )
 @pytest.mark.parametrize("name", ["GOSSIP_BOOTSTRAP_PEERS", "GOSSIP_PUBLIC_URL"])
-def test_the_url_of_a_peer_may_have_any_usual_host_name(
+def test_peer_urls_accept_underscore_international_and_ipv6_hosts(
     name: str, written: str, dialed: str
 ) -> None:
     node = settings(**{name: f"ws://{written}:3001/ws"})
@@ -34,7 +34,7 @@ def test_the_url_of_a_peer_may_have_any_usual_host_name(
 
 
 @pytest.mark.parametrize("host", ["a..example", ".", "a" * 64 + ".example", "a\u2488b.example"])
-def test_a_host_name_that_cannot_exist_is_refused_at_start(host: str) -> None:
+def test_invalid_host_name_raises_configuration_error(host: str) -> None:
     with pytest.raises(ConfigurationError, match=r"^GOSSIP_BOOTSTRAP_PEERS='.*' must be "):
         settings(GOSSIP_BOOTSTRAP_PEERS=f"ws://{host}/ws")
 
@@ -55,6 +55,6 @@ def test_dial_rules_and_allowed_hosts_normalize_host_names(written: str, read: s
     assert (node.dial_allow, node.dial_deny, node.extra_hosts) == ((read,),) * 3
 
 
-def test_a_mistyped_address_does_not_count_as_a_host_name() -> None:
+def test_ip_address_with_trailing_dot_is_rejected() -> None:
     with pytest.raises(ConfigurationError):
         settings(GOSSIP_DIAL_DENY="10.0.0.1.")

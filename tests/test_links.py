@@ -1,4 +1,4 @@
-"""Every link of the manual, and every path into `docs/` that the project names, leads somewhere."""
+"""Checks that the manual's links, and all references to files in `docs/`, have valid targets."""
 
 import re
 from pathlib import Path
@@ -9,24 +9,27 @@ from tests.support.manual import PAGES, ROOT, name_of
 
 INDEX = ROOT / "docs" / "README.md"
 FORMER = {ROOT / "docs" / f"{name}.md" for name in ("admission", "configuration", "deployment")}
-"""Pages that earlier releases name in logs, errors, help and alerts. They only point onwards."""
+"""Old pages that only link to their replacements.
+
+They are kept because earlier releases refer to them in logs, errors, help texts and alerts.
+"""
 SOURCES = ("gossip", "gossipnode", "devtools", "docs", "tests")
 SUFFIXES = {".py", ".html", ".js", ".json", ".yml", ".yaml", ".conf", ".env", ".service", ".sh", ""}
 
 
 def prose(page: Path) -> str:
-    """The text of a page without its code blocks, whose comments look like headings."""
+    """Return a page's text without code blocks, whose `#` comments would look like headings."""
     return re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
 
 
 def anchors(page: Path) -> set[str]:
-    """The anchors that GitHub gives to the headings of a page."""
+    """Return the anchors that GitHub generates for a page's headings."""
     lines = re.findall(r"^#+ (.*)$", prose(page), re.MULTILINE)
     return {re.sub(r"[^\w -]", "", line.lower()).replace(" ", "-") for line in lines}
 
 
 def links(page: Path) -> list[tuple[Path, str]]:
-    """The file and the anchor of each relative link."""
+    """Return the target file and the anchor of each relative link in a page."""
     found = re.findall(r"\]\(([^)#:]*)(?:#([^)]*))?\)", prose(page))
     return [((page.parent / path).resolve() if path else page, anchor) for path, anchor in found]
 
@@ -36,17 +39,17 @@ def is_current(target: Path, anchor: str) -> bool:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=name_of)
-def test_every_link_of_a_page_leads_to_an_existing_heading(page: Path) -> None:
+def test_manual_links_point_to_existing_pages_and_headings(page: Path) -> None:
     assert [link for link in links(page) if not is_current(*link)] == []
 
 
-def test_every_path_into_the_manual_exists() -> None:
+def test_docs_paths_mentioned_in_project_files_exist() -> None:
     files = [
         *PAGES,
         *(ROOT / name for name in ("Makefile", ".env.example", "pyproject.toml")),
         *(path for name in SOURCES for path in (ROOT / name).rglob("*") if path.suffix in SUFFIXES),
     ]
-    # The reader creates the file of keys.
+    # Ignore `.keys` files, which aren't in the repository because the reader creates them.
     pattern = re.compile(r"(?<![\w/])(docs/[\w/@-]+\.(?!keys)\w+)(?:#([\w-]+))?")
     broken = [
         (name_of(file), path, anchor)
@@ -58,6 +61,6 @@ def test_every_path_into_the_manual_exists() -> None:
     assert broken == []
 
 
-def test_the_index_lists_every_page() -> None:
+def test_manual_index_links_to_every_page() -> None:
     pages = {page for page in PAGES if page.is_relative_to(INDEX.parent)}
     assert pages - {target for target, _ in links(INDEX)} == FORMER | {INDEX}

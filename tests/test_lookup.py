@@ -1,6 +1,6 @@
-"""What answers a read and a write, in each row of the table of `gossip.lookup`.
+"""Tests what serves reads and writes in each situation that the docstring of `gossip.lookup` lists.
 
-The row of tests is in tests/testing/test_runners.py, those of gevent and uWSGI are in
+Test runs are covered by tests/testing/test_runners.py. gevent and uWSGI are covered by
 tests/integration/test_green.py and test_uwsgi.py.
 """
 
@@ -51,7 +51,7 @@ def refuses(shell: Shell, code: str) -> bool:
     return str(shell(code)).startswith("NoEngine: ")
 
 
-def test_in_production_reads_need_a_node_that_has_run_and_writes_one_that_runs(
+def test_production_reads_need_existing_database_and_writes_need_running_node(
     project: Project,
 ) -> None:
     with project.shell() as shell:
@@ -68,7 +68,7 @@ def test_in_production_reads_need_a_node_that_has_run_and_writes_one_that_runs(
 # Development
 
 
-def test_a_laptop_reads_an_empty_state_and_leaves_no_files(laptop: Project) -> None:
+def test_development_reads_return_empty_data_and_create_no_files(laptop: Project) -> None:
     with laptop.shell() as shell:
         assert shell("value('k'), list(services.entries())") == [None, []]
         assert shell("import asyncio\nasyncio.run(services.aget('k'))") is None
@@ -76,7 +76,9 @@ def test_a_laptop_reads_an_empty_state_and_leaves_no_files(laptop: Project) -> N
     assert not laptop.data_dir.exists()
 
 
-def test_a_write_starts_a_node_without_sockets_that_says_one_line(laptop: Project) -> None:
+def test_development_write_starts_node_without_network_sockets_and_logs_one_line(
+    laptop: Project,
+) -> None:
     write = "services.set('k', 1); print('internet' * any(map(is_internet, range(3, 99))), end='')"
     program = f"""
 import django, socket
@@ -95,11 +97,13 @@ def is_internet(descriptor):
         *earlier, line = output.splitlines()
         assert (code, earlier) == (0, before), output
         assert line.startswith(f"event=development_node data_dir={laptop.data_dir} ")
-        # It has stopped in order.
+        # The node shut down cleanly, so its socket file is gone.
         assert not (laptop.data_dir / "node.sock").exists()
 
 
-def test_two_shells_share_the_node_and_either_goes_on_without_the_other(laptop: Project) -> None:
+def test_two_shells_share_development_node_and_second_takes_over_when_first_exits(
+    laptop: Project,
+) -> None:
     with laptop.shell() as second:
         with laptop.shell() as first:
             assert first(WRITE.format(1)) == 1
@@ -108,12 +112,12 @@ def test_two_shells_share_the_node_and_either_goes_on_without_the_other(laptop: 
             first.process.communicate()
         eventually(lambda: not second("services.ready().ready"))
         assert (second("value('k')"), second(WRITE.format(3))) == (2, 3)
-        # The thread of the node logs this line, and may do so after the write has returned.
+        # The node's thread logs this line, and may do so after the write has returned.
         eventually(lambda: second("logged"))
         assert [line.split()[0] for line in second("logged")] == ["event=development_node"]
 
 
-def test_first_writes_of_many_threads_and_coroutines_start_one_node(laptop: Project) -> None:
+def test_concurrent_first_writes_start_only_one_development_node(laptop: Project) -> None:
     with laptop.shell() as shell:
         written = shell("""
 import asyncio
@@ -127,7 +131,7 @@ list(ThreadPoolExecutor(8).map(write, range(8)))
         assert (written, len(shell("logged"))) == (list(range(8)), 1)
 
 
-def test_a_later_rungossip_takes_the_node_over_with_its_own_settings(
+def test_rungossip_takes_over_development_node_and_applies_own_settings(
     laptop: Project, tmp_path: Path
 ) -> None:
     with laptop.shell() as shell, NodeProcess(free_port(), tmp_path / "peer") as peer:
@@ -138,13 +142,14 @@ def test_a_later_rungossip_takes_the_node_over_with_its_own_settings(
             assert shell(WRITE.format(2)) == 2
             eventually(lambda: peer.client.data() == {"k": 2})
             assert laptop.stop() == 0
-        # The shell has no bootstrap peers, but the disk has a member now.
+        # The shell has no bootstrap peers, but the node's database now lists another member, so
+        # development mode no longer applies and writes fail.
         assert shell("value('k')") == 2
         assert refuses(shell, WRITE.format(3))
 
 
 @pytest.mark.full
-def test_a_suspended_shell_is_named_to_those_who_need_its_node(laptop: Project) -> None:
+def test_errors_include_pid_of_suspended_shell_that_runs_node(laptop: Project) -> None:
     with laptop.shell() as first, laptop.shell() as second:
         first(WRITE.format(1))
         suspend(first.process.pid)
@@ -155,7 +160,7 @@ def test_a_suspended_shell_is_named_to_those_who_need_its_node(laptop: Project) 
         first.process.send_signal(signal.SIGCONT)
 
 
-def test_a_node_that_cannot_start_says_why_at_the_write(laptop: Project) -> None:
+def test_write_reports_why_development_node_cannot_start(laptop: Project) -> None:
     laptop.settings["GOSSIP_CLUSTER_KEYS_FILE"] = "missing.keys"
     with laptop.shell() as shell:
         error = shell(WRITE.format(1))
@@ -168,16 +173,14 @@ def test_a_node_that_cannot_start_says_why_at_the_write(laptop: Project) -> None
         ["GOSSIP_BOOTSTRAP_PEERS=ws://127.0.0.1:{}/ws", "GOSSIP_REDIS_URL=redis://127.0.0.1:{}"]
     ),
 )
-def test_debug_is_no_development_if_the_settings_name_others(
-    laptop: Project, variable: str
-) -> None:
+def test_bootstrap_peers_or_redis_disable_development_mode(laptop: Project, variable: str) -> None:
     laptop.settings |= dict([variable.format(free_port()).split("=")])
     with laptop.shell() as shell:
         assert refuses(shell, "value('k')")
         assert refuses(shell, WRITE.format(1))
 
 
-def test_a_database_that_cannot_be_read_is_no_empty_state(laptop: Project) -> None:
+def test_corrupt_database_raises_instead_of_reading_as_empty(laptop: Project) -> None:
     laptop.data_dir.mkdir()
     (laptop.data_dir / "gossip.sqlite3").write_text("not a database" * 100)
     with laptop.shell() as shell:
@@ -185,25 +188,26 @@ def test_a_database_that_cannot_be_read_is_no_empty_state(laptop: Project) -> No
         assert refuses(shell, WRITE.format(1))
 
 
-def test_a_laptop_under_gevent_reads_but_starts_no_node(laptop: Project) -> None:
+def test_development_mode_under_gevent_allows_reads_but_rejects_writes(laptop: Project) -> None:
     with laptop.shell(green=True) as shell:
         assert shell("value('k')") is None
         assert shell(WRITE.format(1)).startswith("NoEngine: under gevent")
 
 
-def test_a_site_may_write_once_its_apps_are_ready(laptop: Project) -> None:
+def test_write_in_app_config_ready_works_in_development_mode(laptop: Project) -> None:
     ready = (
         "    def ready(self):\n        from gossip import services\n        services.set('k', 7)"
     )
     laptop.add({"apps.py": "from django.apps import AppConfig\nclass Shop(AppConfig):"})
     laptop.add({"apps.py": f"    name = 'shop'\n{ready}"})
-    # This process then has two nodes, one after the other.
+    # The `rungossip` process first starts a development node for the write in `ready()`, and then
+    # replaces it with the real node.
     with laptop:
         assert laptop.client.data() == {"k": 7}
         assert laptop.stop() == 0
 
 
-def test_tests_that_begin_later_do_not_reach_the_node_of_their_own_process(laptop: Project) -> None:
+def test_setup_test_environment_hides_development_node_in_same_process(laptop: Project) -> None:
     with laptop.shell() as shell:
         shell(WRITE.format(1))
         shell("from django.test import utils\nutils.setup_test_environment()")
@@ -211,7 +215,7 @@ def test_tests_that_begin_later_do_not_reach_the_node_of_their_own_process(lapto
         assert shell("utils.teardown_test_environment()\nvalue('k')") == 1
 
 
-def test_the_lists_of_the_admin_work_before_the_first_write(laptop: Project) -> None:
+def test_admin_pages_work_in_development_mode_before_first_write(laptop: Project) -> None:
     urls = "from django.contrib import admin\nfrom django.urls import path\n"
     laptop.add(
         {"settings.py": ADMIN, "urls.py": f"{urls}urlpatterns = [path('', admin.site.urls)]"}
@@ -262,8 +266,8 @@ urlpatterns = [path("", read), path("<int:rows>", write)]
 }
 
 
-def test_async_views_read_plainly_in_both_servers_of_a_deployment(project: Project) -> None:
-    """The second server has another port, and shares the node of the first until that stops."""
+def test_sync_reads_work_in_async_views_during_blue_green_deployment(project: Project) -> None:
+    """The second server uses another port, and shares the first one's node until that stops."""
     project.add(ASYNC_VIEWS)
     blue, green = (Project(project.directory / name) for name in ("blue", "green"))
 

@@ -1,4 +1,4 @@
-"""The checks of other apps, and of `RedisChannelLayer`, beside a node."""
+"""System checks for third-party apps and `RedisChannelLayer` in a site that has a node."""
 
 import asyncio
 import sys
@@ -46,7 +46,7 @@ DATABASE = {"CONSTANCE_BACKEND": "constance.backends.database.DatabaseBackend"}
         (None, OURS, DATABASE | {"CONSTANCE_DATABASE_CACHE_BACKEND": "gossip"}, None),
     ],
 )
-def test_an_app_that_would_cache_objects_in_the_state_gives_a_warning(
+def test_waffle_or_constance_using_gossip_cache_causes_warning(
     tmp_path: Path, app: str | None, default: object, given: dict[str, Any], named: str | None
 ) -> None:
     caches = {"default": default, "gossip": OURS, "local": LOCAL}
@@ -60,7 +60,7 @@ def test_an_app_that_would_cache_objects_in_the_state_gives_a_warning(
     ("chosen", "warns"),
     [(None, True), ("supported_only", True), (["default", "gossip"], True), (["default"], False)],
 )
-def test_an_app_that_would_take_the_database_of_the_node_gives_a_warning(
+def test_cachalot_or_dbbackup_using_node_database_causes_warning(
     tmp_path: Path, app: str, chosen: object, warns: bool
 ) -> None:
     name = f"{app.upper()}_DATABASES"
@@ -70,7 +70,7 @@ def test_an_app_that_would_take_the_database_of_the_node_gives_a_warning(
 
 
 def checked(tmp_path: Path, app: str | None, given: dict[str, Any]) -> str:
-    """Run `check` in a process of its own, because models of an app stay registered for ever."""
+    """Return the output of `check`, run in a subprocess because models can't be unregistered."""
     given = given | {
         "INSTALLED_APPS": ["django.contrib.auth", "django.contrib.contenttypes", "gossip"]
         + ([app] if app else []),
@@ -111,12 +111,12 @@ BY_DEFAULT = [0] if redis.VERSION >= (8,) else []
         ([{"address": URL, "socket_timeout": 5}], [0]),
         ([{"address": f"{URL}?socket_timeout=2", "socket_timeout": 10}], [0]),
         ([f"{URL}?socket_timeout=10", f"{URL}?socket_timeout=1"], [1]),
-        # The layer reports these itself.
+        # These hosts are invalid, but the channel layer reports that itself.
         (URL, []),
         (["http://localhost"], []),
     ],
 )
-def test_a_host_whose_socket_times_out_while_the_layer_waits_gives_a_warning(
+def test_redis_layer_host_with_short_socket_timeout_causes_warning(
     settings: Settings, hosts: object, faulty: list[int]
 ) -> None:
     settings.CHANNEL_LAYERS = {"chat": {"BACKEND": LISTS, "CONFIG": {"hosts": hosts}}}
@@ -129,15 +129,19 @@ def test_a_host_whose_socket_times_out_while_the_layer_waits_gives_a_warning(
 @pytest.mark.parametrize(
     "backend", ["channels_redis.pubsub.RedisPubSubChannelLayer", "missing.Layer"]
 )
-def test_other_layers_give_no_warning(settings: Settings, backend: str) -> None:
+def test_other_channel_layers_cause_no_socket_timeout_warning(
+    settings: Settings, backend: str
+) -> None:
     settings.CHANNEL_LAYERS = {"default": {"BACKEND": backend, "CONFIG": {"hosts": [URL]}}}
     assert warnings("gossip.W008") == []
 
 
 @pytest.mark.full
-# channels-redis 4.2.1 calls this method of Channels.
+# channels-redis 4.2.1 calls this deprecated method of Channels.
 @pytest.mark.filterwarnings("ignore:valid_channel_name is deprecated:DeprecationWarning")
-async def test_just_the_layers_with_a_warning_fail_in_silence(settings: Settings) -> None:
+async def test_socket_timeout_warning_matches_layers_that_time_out_when_idle(
+    settings: Settings,
+) -> None:
     async def fails(host: object) -> bool:
         layer = RedisChannelLayer([host])
         receiving = asyncio.create_task(layer.receive(await layer.new_channel()))

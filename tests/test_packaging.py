@@ -1,4 +1,4 @@
-"""What `pip install` and the make targets install, on every Python that we support."""
+"""Checks the pinned dependencies for each supported Python version, and the package's files."""
 
 import tomllib
 from pathlib import Path
@@ -15,7 +15,7 @@ CLASSIFIERS = PYPROJECT["project"]["classifiers"]
 
 
 def supported(kind: str) -> list[str]:
-    """Return the versions that the classifiers of this kind name."""
+    """Return the version numbers in the classifiers that start with `kind`."""
     endings = [line.removeprefix(f"{kind} :: ") for line in CLASSIFIERS if line.startswith(kind)]
     return [ending for ending in endings if "." in ending]
 
@@ -24,7 +24,7 @@ PYTHONS = supported("Programming Language :: Python")
 
 
 def read(pattern: str, python: str) -> list[Requirement]:
-    """Return the lines of these files that apply to this Python."""
+    """Return the requirements in the matching files that apply to this Python version."""
     lines = [line for file in ROOT.glob(pattern) for line in file.read_text().splitlines()]
     found = [Requirement(line) for line in lines if line[:1].isalnum()]
     environment = {"python_version": python, "python_full_version": f"{python}.0"}
@@ -32,14 +32,14 @@ def read(pattern: str, python: str) -> list[Requirement]:
 
 
 def pinned(python: str) -> dict[str, str]:
-    """Return the version of each package for this Python."""
+    """Return the pinned version of each package for this Python version."""
     return {
         pin.name: str(pin.specifier).removeprefix("==") for pin in read("constraints.txt", python)
     }
 
 
 @pytest.mark.parametrize("python", PYTHONS)
-def test_the_constraints_satisfy_the_requirements(python: str) -> None:
+def test_pinned_constraints_satisfy_requirements(python: str) -> None:
     versions = pinned(python)
     unmet = [
         str(wanted)
@@ -51,14 +51,14 @@ def test_the_constraints_satisfy_the_requirements(python: str) -> None:
 
 
 @pytest.mark.parametrize("end", [0, -1], ids=["oldest", "newest"])
-def test_the_oldest_and_the_newest_python_get_the_django_of_their_pair(end: int) -> None:
+def test_oldest_and_newest_python_pin_oldest_and_newest_django(end: int) -> None:
     django = supported("Framework :: Django")[end]
     assert pinned(PYTHONS[end])["django"].startswith(f"{django}.")
 
 
 @pytest.mark.parametrize("package", ["gossip", "gossipnode"])
-def test_the_package_contains_every_file_that_is_no_module(package: str) -> None:
-    """All other tests run in the checkout, where a file that pip leaves out is still found."""
+def test_package_data_includes_every_non_python_file(package: str) -> None:
+    """Other tests run in the checkout, so they wouldn't notice a file missing from the wheel."""
     top = ROOT / package
     patterns = PYPROJECT["tool"]["setuptools"]["package-data"][package]
     contained = {file for pattern in patterns for file in top.glob(pattern)}
@@ -66,6 +66,6 @@ def test_the_package_contains_every_file_that_is_no_module(package: str) -> None
     assert {file for file in files - contained if file.suffix not in {".py", ".pyc"}} == set()
 
 
-def test_all_subjects_of_the_quick_tests_exist() -> None:
-    """A missing one would be left out in silence."""
+def test_all_pytest_testpaths_exist() -> None:
+    """A missing path in `testpaths` is silently ignored, so `make test` would skip its tests."""
     assert [subject for subject in quick_subjects() if not subject.exists()] == []

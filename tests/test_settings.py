@@ -1,4 +1,4 @@
-"""The project's settings module, in processes of its own: what an operator sees."""
+"""The output that an operator sees when `manage.py check` runs with incorrect settings."""
 
 import subprocess
 import sys
@@ -19,14 +19,14 @@ def check(cwd: Path, **environ: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_a_wrong_value_ends_the_process_with_one_line(tmp_path: Path) -> None:
+def test_invalid_setting_exits_with_one_line_error(tmp_path: Path) -> None:
     ended = check(tmp_path, GOSSIP_FANOUT="many")
     assert ended.returncode == 1
     assert ended.stdout == ""
     assert ended.stderr == "gossipnode: GOSSIP_FANOUT='many' must be an integer from 1 to 64\n"
 
 
-def test_a_warning_of_the_settings_reaches_the_operator(tmp_path: Path) -> None:
+def test_misspelled_variable_prints_warning(tmp_path: Path) -> None:
     ended = check(tmp_path, GOSSIP_FANUOT="4")
     assert ended.returncode == 0
     assert "(gossip.W001) GOSSIP_FANUOT is not a variable of this node" in ended.stderr

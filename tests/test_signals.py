@@ -1,4 +1,4 @@
-"""Django's signals for what happens in the cluster."""
+"""The Django signals for entry changes, member changes and messages."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
@@ -31,7 +31,7 @@ def node() -> Iterator[MemoryNode]:
 
 @pytest.fixture
 def received(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[tuple[Any, ...]]]:
-    """The signals that the receivers got."""
+    """A list that records each `entry_changed` and `member_changed` signal."""
     monkeypatch.setattr(signals, "RETRY", 0.001)
     heard: list[tuple[Any, ...]] = []
 
@@ -62,7 +62,7 @@ async def test_receivers_get_changes_of_data_and_members(
 
 
 @pytest.mark.usefixtures("node")
-async def test_receivers_that_fell_behind_get_all_entries_again(
+async def test_all_entries_are_resent_after_receivers_fall_behind(
     received: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watch, "QUEUED", 5_000)
@@ -79,7 +79,7 @@ async def test_receivers_that_fell_behind_get_all_entries_again(
 async def test_expired_key_without_tombstone_is_resent_as_deleted(
     received: list[tuple[Any, ...]],
 ) -> None:
-    """The node waits a minute for the tombstone of a key that another node wrote.
+    """When a key that another node wrote expires, this node waits a minute for its tombstone.
 
     Watchers aren't notified when that tombstone is stored, so no later signal corrects the value.
     """
@@ -100,7 +100,7 @@ async def test_expired_key_without_tombstone_is_resent_as_deleted(
 
 @pytest.fixture
 async def newcomer() -> AsyncIterator[FakePort]:
-    """The port of a node that is catching up."""
+    """A fake node that is still catching up."""
     node = FakeNode(FakePort())
     node.port.fall_behind()
     registry.register(node)
@@ -108,7 +108,7 @@ async def newcomer() -> AsyncIterator[FakePort]:
     registry.unregister(node)
 
 
-async def test_receivers_hear_once_of_what_a_new_node_fetched_and_whom_it_met(
+async def test_new_node_signals_fetched_entries_and_members_once_after_catching_up(
     newcomer: FakePort, received: list[tuple[Any, ...]]
 ) -> None:
     sending = asyncio.create_task(send_changes())
@@ -123,7 +123,7 @@ async def test_receivers_hear_once_of_what_a_new_node_fetched_and_whom_it_met(
     assert received == [("b", "peer_joined"), ("fetched", 1), ("later", 2)]
 
 
-async def test_receivers_hear_of_all_that_is_there_if_the_first_watch_failed(
+async def test_existing_entries_and_members_are_signalled_if_first_watch_failed(
     received: list[tuple[Any, ...]],
 ) -> None:
     failed = asyncio.Event()
@@ -146,7 +146,7 @@ async def test_without_receivers_no_watch_is_opened() -> None:
     await asyncio.wait_for(send_messages(), 5)
 
 
-async def test_receivers_get_messages_and_learn_that_they_missed_some(
+async def test_receivers_get_messages_and_messages_missed_signal(
     node: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(signals, "RETRY", 0.001)

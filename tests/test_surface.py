@@ -1,4 +1,4 @@
-"""Whatever the last release offered is still there. Additions are fine."""
+"""Checks that the public API (the "surface") of the last release still exists. It may grow."""
 
 import pytest
 
@@ -6,13 +6,13 @@ import gossip
 from tests import surface
 
 
-def test_the_source_keeps_the_surface_of_the_last_release() -> None:
+def test_public_api_is_backward_compatible_with_last_release() -> None:
     _, released = surface.released()
     found = list(surface.breaks(released, surface.present()))
     assert found == [], "keep it working: `gossip/deprecated.py` is for former names"
 
 
-def test_each_version_has_its_surface_and_its_notes() -> None:
+def test_current_version_has_api_snapshot_and_changelog_entry() -> None:
     version, _ = surface.released()
     assert version == gossip.__version__, "run `python -m tests.surface`"
     assert f"\n## {version} " in (surface.ROOT / "CHANGELOG.md").read_text()
@@ -30,6 +30,8 @@ def test_each_version_has_its_surface_and_its_notes() -> None:
         (lambda key, ttl=1, *, more: 0, ["set: more is new and required"]),
     ],
 )
-def test_a_change_is_a_break_if_an_old_call_notices_it(function: object, found: list[str]) -> None:
+def test_signature_change_is_reported_only_if_existing_calls_break(
+    function: object, found: list[str]
+) -> None:
     old = {"set": surface.parameters(lambda key, ttl=1: 0)}
     assert list(surface.breaks(old, {"set": surface.parameters(function)})) == found

@@ -1,4 +1,4 @@
-"""What every pytest run loads where the package is installed."""
+"""The pytest plugin, which every pytest run loads if gossipnode is installed."""
 
 import os
 import subprocess
@@ -19,13 +19,13 @@ print(sorted(name for name in sys.modules if name.startswith(("gossip", "django"
 """
 
 
-def test_pytest_finds_the_plugin() -> None:
+def test_pytest11_entry_point_loads_plugin() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     [(name, value)] = project["entry-points"]["pytest11"].items()
     assert EntryPoint(name, value, "pytest11").load() is testing_plugin
 
 
-def test_the_plugin_loads_no_other_module() -> None:
+def test_importing_plugin_does_not_import_django_or_node_modules() -> None:
     loaded = subprocess.run(
         [sys.executable, "-c", LOADED], cwd=ROOT, capture_output=True, text=True, check=True
     )
@@ -33,8 +33,11 @@ def test_the_plugin_loads_no_other_module() -> None:
 
 
 @pytest.mark.parametrize("package", ["gossip", "gossipnode"])
-def test_pytest_does_not_warn_if_the_site_was_loaded_first(package: str) -> None:
-    """It marks all packages of a plugin's distribution, as `-p` does with this one."""
+def test_no_assert_rewrite_warning_if_package_is_imported_before_pytest(package: str) -> None:
+    """Every package in a pytest plugin's distribution is marked for assertion rewriting.
+
+    This test uses `-p` to mark the package in the same way.
+    """
     arguments = [
         "-p",
         package,

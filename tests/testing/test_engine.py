@@ -1,4 +1,4 @@
-"""A change that a test makes to members or entries reaches watchers like a real one."""
+"""The in-memory node turns a test's changes into the same notifications as a real node."""
 
 import pytest
 
@@ -31,7 +31,7 @@ def views(status: str | None) -> dict[str, MemberView]:
         ("inactive", "lost", None),
     ],
 )
-def test_a_changed_member_status_causes_the_notice_of_a_real_node(
+def test_member_status_change_produces_same_notice_as_real_node(
     was: str | None, is_now: str | None, expected: NoticeKind | None
 ) -> None:
     assert [notice.kind for notice in diff_members(views(was), views(is_now))] == [expected] * bool(
@@ -39,7 +39,7 @@ def test_a_changed_member_status_causes_the_notice_of_a_real_node(
     )
 
 
-def test_only_entries_that_differ_cause_changes() -> None:
+def test_diff_entries_returns_only_changed_and_deleted_entries() -> None:
     same, old, new, gone = (Entry(key, 1, b"1") for key in ("same", "k", "k", "gone"))
     new = Entry("k", 2, b"2")
     before = {entry.key: entry for entry in (same, old, gone, Entry("tombstone", 1, None))}

@@ -20,10 +20,10 @@ FILES = re.compile(r"^```python\n# (\S+\.py)\n(.*?)^```$", re.MULTILINE | re.DOT
     [("-p pytest_django.plugin --ds shop", 4), ("test_tills.py", 2)],
     ids=["in a site", "without pytest-django"],
 )
-def test_the_examples_of_the_testing_page_pass(tmp_path: Path, options: str, count: int) -> None:
+def test_examples_in_testing_guide_pass(tmp_path: Path, options: str, count: int) -> None:
     for name, text in FILES.findall((ROOT / "docs/django/testing.md").read_text()):
         (tmp_path / name).write_text(text)
-    # Otherwise pytest may find our own settings in a directory above.
+    # Create an empty config, so that pytest doesn't use this project's from a parent directory.
     (tmp_path / "pytest.ini").touch()
     (tmp_path / "shop.py").write_text('SECRET_KEY, INSTALLED_APPS = "x", ["gossip"]')
     # Load these plugins and no others, whether the package is installed or not.

@@ -1,4 +1,4 @@
-"""Messages, queries and tags as a program uses them, with the node of a test."""
+"""Messages, queries and tags through `gossip.services`, on the in-memory test node."""
 
 import asyncio
 import time
@@ -27,13 +27,13 @@ def nobody_listens() -> bool:
     return eventually(lambda: services.listener_counts().watching == 0)
 
 
-async def test_a_coroutine_replies_to_the_asker(node: MemoryNode) -> None:
+async def test_areply_sends_reply_to_query_sender(node: MemoryNode) -> None:
     node.deliver("b", "sign", 1)
     await services.areply(Message("b", "sign", b"1", reply="answers"), 2)
     assert node.sent[-1] == Message(ME, "answers", b"2", "b")
 
 
-def test_a_thread_hears_its_topics_and_gaps_and_replies(node: MemoryNode) -> None:
+def test_sync_listener_receives_matching_topics_and_gaps_and_can_reply(node: MemoryNode) -> None:
     with services.listen("sign", wait=20) as messages:
         node.deliver("b", "other", 0)
         services.send("sign/own", [1])
@@ -61,12 +61,14 @@ def test_a_thread_hears_its_topics_and_gaps_and_replies(node: MemoryNode) -> Non
         (lambda: services.ask("_reply/1", None), "for replies"),
     ],
 )
-def test_an_argument_that_cannot_work_is_refused(call: Callable[[], object], cause: str) -> None:
+def test_invalid_filter_limit_or_reserved_topic_raises_entry_fault(
+    call: Callable[[], object], cause: str
+) -> None:
     with pytest.raises(EntryFault, match=cause):
         call()
 
 
-def test_an_empty_filter_is_none(node: MemoryNode) -> None:
+def test_empty_status_or_topic_filter_matches_everything(node: MemoryNode) -> None:
     node.set_member("b", "suspected")
     assert len(services.members("")) == len(services.members("suspected")) == 1
     with services.listen(None, wait=20) as messages:
@@ -75,32 +77,32 @@ def test_an_empty_filter_is_none(node: MemoryNode) -> None:
 
 
 def leave_a_query_behind() -> None:
-    """Send a job, a query that expires while the listener works on that, and one that does not."""
+    """Send a message, a query that expires in 0.3 seconds, and a query that lasts 5 minutes."""
     services.send("job", None)
     services.ask("abandoned", None, wait=0.3).close()
     services.ask("wanted", None, wait=300).close()
 
 
-def test_a_thread_does_not_start_on_a_query_that_expired_while_it_worked() -> None:
+def test_sync_listener_skips_query_that_expired_while_queued() -> None:
     with services.listen(wait=20) as messages:
         leave_a_query_behind()
         assert next(messages).key == "job"
-        time.sleep(0.4)  # Slowness is the input.
+        time.sleep(0.4)  # Simulate slow work, during which the first query expires.
         wanted = next(messages)
     assert isinstance(wanted, Message)
     assert (wanted.topic, wanted.expired) == ("wanted", False)
     assert wanted.deadline == pytest.approx((time.time() + 300) * 1000, abs=20_000)
 
 
-async def test_a_task_does_not_start_on_a_query_that_expired_while_it_worked() -> None:
+async def test_async_listener_skips_query_that_expired_while_queued() -> None:
     async with services.alisten() as messages:
         await asyncio.to_thread(leave_a_query_behind)
         assert (await anext(messages)).key == "job"
-        await asyncio.sleep(0.4)  # Slowness is the input.
+        await asyncio.sleep(0.4)  # Simulate slow work, during which the first query expires.
         assert (await anext(messages)).key == "wanted"
 
 
-def test_a_waiting_thread_ends_when_another_closes_its_listener() -> None:
+def test_closing_listener_unblocks_waiting_thread() -> None:
     messages = services.listen()
     with ThreadPoolExecutor() as pool:
         reading = pool.submit(list, messages)
@@ -108,7 +110,7 @@ def test_a_waiting_thread_ends_when_another_closes_its_listener() -> None:
         assert reading.result(20) == []
 
 
-def test_a_query_yields_the_replies_of_those_asked_until_its_time_is_over(node: MemoryNode) -> None:
+def test_ask_yields_replies_from_addressed_active_members_until_timeout(node: MemoryNode) -> None:
     for name in "bcd":
         node.answer(name, "double", lambda query: query.data * 2)
     node.set_member("d", "suspected")
@@ -123,7 +125,7 @@ def test_a_query_yields_the_replies_of_those_asked_until_its_time_is_over(node: 
     assert nobody_listens()
 
 
-def test_an_asker_that_has_enough_or_is_refused_leaves_no_listener(node: MemoryNode) -> None:
+def test_abandoned_or_rejected_ask_does_not_leak_listener(node: MemoryNode) -> None:
     node.answer("b", "ping", lambda _: "pong")
     node.set_member("c", "inactive")
     assert next(services.ask("ping", None, wait=300)).data == "pong"
@@ -132,7 +134,7 @@ def test_an_asker_that_has_enough_or_is_refused_leaves_no_listener(node: MemoryN
     assert nobody_listens()
 
 
-async def test_a_query_takes_no_reply_of_a_member_that_it_did_not_ask(node: MemoryNode) -> None:
+async def test_directed_query_ignores_replies_from_other_members(node: MemoryNode) -> None:
     node.set_member("b")
     async with services.aask("ping", None, to="b") as replies:
         for sender in "cb":
@@ -140,7 +142,7 @@ async def test_a_query_takes_no_reply_of_a_member_that_it_did_not_ask(node: Memo
         assert (await anext(replies)).data == "b"
 
 
-async def test_a_query_is_iterable_without_a_context(node: MemoryNode) -> None:
+async def test_aask_can_be_iterated_without_async_with(node: MemoryNode) -> None:
     node.answer("b", "ping", lambda _: "pong")
     assert [reply.data async for reply in services.aask("ping", 1, wait=0.01)] == ["pong"]
 
@@ -169,7 +171,7 @@ def test_invalid_input_sends_nothing(
     assert (fault.value.reason, node.sent) == (reason, [])
 
 
-async def test_a_burst_waits_whole_for_a_listener_and_disturbs_no_watcher() -> None:
+async def test_message_burst_is_fully_queued_for_listener_without_affecting_watch() -> None:
     async with services.alisten() as messages, services.watch() as changes:
         for start in range(0, 10_000, 500):
             numbers = range(start, start + 500)
@@ -179,7 +181,7 @@ async def test_a_burst_waits_whole_for_a_listener_and_disturbs_no_watcher() -> N
         assert (await anext(changes)).subject == "key"
 
 
-def test_a_slow_listener_ends_with_an_error(
+def test_slow_listener_raises_watch_ended(
     node: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(listeners, "QUEUED", 5_000)
@@ -191,14 +193,14 @@ def test_a_slow_listener_ends_with_an_error(
     assert services.listener_counts().dropped == 1
 
 
-async def test_one_listener_too_many_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_listener_over_limit_raises_watch_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watchers, "WATCHERS", 1)
     async with services.alisten():
         with pytest.raises(services.WatchRefused, match="as many listeners as it can"):
             await asyncio.to_thread(services.ask, "a", 1)
 
 
-def test_tags_answers_and_sent_messages_are_undone(node: MemoryNode) -> None:
+def test_nested_memory_node_undoes_tags_fake_answers_and_sent_messages(node: MemoryNode) -> None:
     services.tag("role", "signer", ttl=600)
     with memory_node():
         services.tag("role", "other")
@@ -210,7 +212,7 @@ def test_tags_answers_and_sent_messages_are_undone(node: MemoryNode) -> None:
     assert list(services.ask("ping", 1, wait=0.01)) == []
 
 
-async def test_the_tags_of_a_member_select_it_and_reach_watchers(node: MemoryNode) -> None:
+async def test_member_tag_change_notifies_watchers_and_matches_tag_filter(node: MemoryNode) -> None:
     node.set_member("b")
     node.set_member("c")
     async with services.watch() as changes:

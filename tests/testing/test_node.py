@@ -1,4 +1,4 @@
-"""The node in memory that other programs use in their tests."""
+"""`memory_node`, the in-memory node that projects use in their own tests."""
 
 import asyncio
 import time
@@ -20,7 +20,7 @@ def listed() -> dict[str, str]:
     return {view.record.node_id: view.status for view in services.members()}
 
 
-def test_services_use_the_memory_node_until_its_context_ends() -> None:
+def test_services_use_memory_node_until_context_exits() -> None:
     with memory_node():
         services.set("k", [1])
         entry = services.get("k")
@@ -33,14 +33,14 @@ def test_services_use_the_memory_node_until_its_context_ends() -> None:
 
 
 @pytest.mark.usefixtures("gossip")
-async def test_coroutines_threads_and_other_event_loops_find_the_memory_node() -> None:
+async def test_memory_node_is_shared_by_coroutines_threads_and_other_event_loops() -> None:
     written = await services.aset("k", 1)
     assert services.get("k") == written
     assert await asyncio.to_thread(services.get, "k") == written
     assert await asyncio.to_thread(asyncio.run, services.aget("k")) == written
 
 
-def test_a_nested_memory_node_is_the_same_node_and_is_restored_afterwards(
+def test_nested_memory_node_reuses_outer_node_and_restores_state_on_exit(
     gossip: MemoryNode,
 ) -> None:
     kept = services.set("kept", 1), services.set("changed", 1), services.set("deleted", 1)
@@ -56,7 +56,7 @@ def test_a_nested_memory_node_is_the_same_node_and_is_restored_afterwards(
     assert listed() == {"b": "active"}
 
 
-def test_writes_from_the_future_are_undone_with_the_nested_memory_node(
+def test_key_written_with_future_clock_is_writable_after_nested_node_exits(
     gossip: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = time.time_ns
@@ -67,7 +67,7 @@ def test_writes_from_the_future_are_undone_with_the_nested_memory_node(
     assert services.set("k", 3).value == b"3"
 
 
-def test_entries_expire_by_a_patched_clock(
+def test_entry_expiry_follows_patched_clock(
     gossip: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = time.time_ns
@@ -77,7 +77,7 @@ def test_entries_expire_by_a_patched_clock(
     assert services.get("k") is None
 
 
-async def test_a_watch_gets_the_changes_of_a_test_and_their_undoing(gossip: MemoryNode) -> None:
+async def test_watch_receives_test_changes_and_their_rollback(gossip: MemoryNode) -> None:
     async with services.watch() as changes:
         with memory_node():
             services.set("k", 1)
@@ -92,7 +92,7 @@ async def test_a_watch_gets_the_changes_of_a_test_and_their_undoing(gossip: Memo
         ]
 
 
-async def test_a_watch_ends_with_the_memory_node() -> None:
+async def test_watch_ends_when_memory_node_exits() -> None:
     with memory_node():
         watching = services.watch()
         changes = await watching.__aenter__()
@@ -100,7 +100,7 @@ async def test_a_watch_ends_with_the_memory_node() -> None:
     await watching.__aexit__(None, None, None)
 
 
-def test_health_and_member_lists_follow_the_members_that_a_test_sets(gossip: MemoryNode) -> None:
+def test_health_and_member_lists_reflect_set_member(gossip: MemoryNode) -> None:
     assert services.health().status == "isolated"
     gossip.set_member("b", api_endpoint="http://b.example")
     assert services.health().status == "healthy"
@@ -113,7 +113,7 @@ def test_health_and_member_lists_follow_the_members_that_a_test_sets(gossip: Mem
     assert [view.record.node_id for view in services.members("lost")] == ["b"]
 
 
-def test_an_inactive_member_can_be_forgotten_but_an_active_one_cannot(gossip: MemoryNode) -> None:
+def test_forget_removes_inactive_member_but_rejects_active_member(gossip: MemoryNode) -> None:
     gossip.set_member("b")
     gossip.set_member("c", "inactive")
     services.forget("c")
@@ -122,7 +122,7 @@ def test_an_inactive_member_can_be_forgotten_but_an_active_one_cannot(gossip: Me
     assert listed() == {"b": "active"}
 
 
-def test_set_member_refuses_unknown_statuses_and_fields(gossip: MemoryNode) -> None:
+def test_set_member_rejects_unknown_statuses_and_fields(gossip: MemoryNode) -> None:
     with pytest.raises(ValueError, match="dead"):
         gossip.set_member("b", "dead")
     with pytest.raises(TypeError, match="colour"):
@@ -132,7 +132,7 @@ def test_set_member_refuses_unknown_statuses_and_fields(gossip: MemoryNode) -> N
 
 @pytest.fixture
 async def real_node() -> AsyncIterator[MemoryEngine]:
-    """An engine that the process runs already, in place of a real node."""
+    """A registered engine that stands in for a real node running in this process."""
     engine = MemoryEngine()
     registry.register(engine)
     yield engine
@@ -140,7 +140,7 @@ async def real_node() -> AsyncIterator[MemoryEngine]:
     await engine.finish()
 
 
-async def test_a_memory_node_refuses_to_replace_a_running_node(real_node: MemoryEngine) -> None:
+async def test_memory_node_raises_if_real_node_is_running(real_node: MemoryEngine) -> None:
     with pytest.raises(RuntimeError, match="runs a node already"), memory_node():
         pass
     assert registry.running() is real_node

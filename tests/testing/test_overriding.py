@@ -16,20 +16,20 @@ def held() -> dict[str, bytes | None]:
 
 
 @override_entries({"flags/dark": True, "limits": {"most": [1, 2.5, None]}})
-def test_a_decorated_function_finds_python_objects_as_json_entries() -> None:
+def test_function_decorator_stores_python_values_as_json_entries() -> None:
     assert held() == {"flags/dark": b"true", "limits": b'{"most":[1,2.5,null]}'}
 
 
 @override_entries({"a": 1})
 @pytest.mark.parametrize("number", [1, 2])
-async def test_a_decorated_coroutine_function_finds_the_entries(number: int) -> None:
+async def test_decorator_works_on_async_function(number: int) -> None:
     entry = await services.aget("a")
     assert entry is not None
     assert entry.value == b"1"
     await services.aset("b", number)
 
 
-def test_all_entries_are_restored_after_the_context() -> None:
+def test_all_entries_are_restored_when_context_exits() -> None:
     with override_entries({"a": 1, "b": 1}):
         before = services.get("a")
         with override_entries({"a": 2, "c": 2}):
@@ -42,14 +42,14 @@ def test_all_entries_are_restored_after_the_context() -> None:
         held()
 
 
-async def test_override_entries_works_as_an_asynchronous_context() -> None:
+async def test_override_entries_works_as_async_context_manager() -> None:
     async with override_entries({"a": 1}) as node:
         node.set_member("b")
         assert len(await services.amembers()) == 1
         assert await services.aget("a") is not None
 
 
-def test_an_override_can_be_entered_again_within_itself(gossip: MemoryNode) -> None:
+def test_same_override_instance_is_reentrant(gossip: MemoryNode) -> None:
     override = override_entries({"a": 1})
     with override:
         services.set("a", 2)
@@ -60,7 +60,7 @@ def test_an_override_can_be_entered_again_within_itself(gossip: MemoryNode) -> N
 
 
 @pytest.mark.parametrize("entries", [{"a": 1, "b": object()}, {"a": 1, "": 1}])
-def test_an_override_with_an_invalid_entry_changes_nothing(
+def test_override_with_invalid_entry_raises_and_changes_nothing(
     gossip: MemoryNode, entries: dict[str, object]
 ) -> None:
     with pytest.raises(EntryFault), override_entries(entries):
@@ -68,7 +68,7 @@ def test_an_override_with_an_invalid_entry_changes_nothing(
     assert held() == {}
 
 
-def test_a_decorated_class_must_be_a_test_case() -> None:
+def test_decorating_non_test_case_class_raises_type_error() -> None:
     with pytest.raises(TypeError, match="Plain is no TestCase"):
 
         @override_entries({"a": 1})
@@ -78,7 +78,7 @@ def test_a_decorated_class_must_be_a_test_case() -> None:
 
 @override_entries({"a": 1})
 class WithADatabase(TestCase):
-    """A `TestCase` of Django, which also sets up data for the whole class."""
+    """A Django `TestCase` that also writes an entry in `setUpTestData()`."""
 
     @classmethod
     def setUpTestData(cls) -> None:
@@ -92,12 +92,12 @@ class WithADatabase(TestCase):
         assert self.found == {"a": b"1", "b": b"true"}
 
     async def test_another(self) -> None:
-        """Find no changes from the other test."""
+        """This test must not see the changes that the other tests in this class make."""
         assert self.found == {"a": b"1", "b": b"true"}
         await services.aset("a", 2)
 
     @override_entries({"a": 3})
-    def test_entries_of_a_method_replace_those_of_its_class(self) -> None:
+    def test_method_decorator_overrides_class_decorator_entries(self) -> None:
         assert held()["a"] == b"3"
         assert "from set-up" in held()
 
@@ -118,7 +118,7 @@ class OfASubclass(WithADatabase):
 
 @override_entries({"a": 1})
 class WithoutADatabase(SimpleTestCase):
-    async def test_a_thread_finds_the_entries(self) -> None:
+    async def test_overridden_entries_are_visible_in_other_thread(self) -> None:
         assert await asyncio.to_thread(held) == {"a": b"1"}
 
 
@@ -127,5 +127,5 @@ class OfTheStandardLibrary(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self) -> None:
         await services.aset("b", 1)
 
-    async def test_the_entries_are_there_before_the_set_up(self) -> None:
+    async def test_overridden_entries_are_combined_with_async_setup_writes(self) -> None:
         assert held() == {"a": b"1", "b": b"1"}

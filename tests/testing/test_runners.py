@@ -1,4 +1,4 @@
-"""The tests of a site read and write in memory under each runner, even beside the site's node."""
+"""Under each test runner, a site's tests use an in-memory node, even while its real node runs."""
 
 from collections.abc import Iterator
 
@@ -214,7 +214,7 @@ RUNNERS = {
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
-    """Its node runs, and has values that no test may see or change."""
+    """A project whose real node is running, with a value that its tests must not see or change."""
     files = {
         "settings.py": SETTINGS,
         "urls.py": URLS,
@@ -234,7 +234,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
         "frozen.py": FROZEN,
     }
     directory = tmp_path_factory.mktemp("project")
-    # Otherwise pytest may find our own settings in a directory above.
+    # Create an empty config, so that pytest doesn't use this project's from a parent directory.
     (directory / "pytest.ini").touch()
     with Project(directory, files) as made:
         made.client.set("constance/ROWS", 99)
@@ -248,7 +248,7 @@ def assert_passes(project: Project, line: str, passed: str) -> None:
 
 
 @pytest.mark.parametrize("line", mostly_full(RUNNERS, quick=3))
-def test_each_test_sees_its_own_writes_and_no_others(project: Project, line: str) -> None:
+def test_writes_are_isolated_between_tests_under_each_runner(project: Project, line: str) -> None:
     assert_passes(project, line, RUNNERS[line])
 
 
@@ -258,13 +258,15 @@ def test_each_test_sees_its_own_writes_and_no_others(project: Project, line: str
     strict=True,
 )
 @pytest.mark.parametrize("method", mostly_full(["spawn", "fork"]))
-def test_the_live_server_of_channels_is_a_test_too(project: Project, method: str) -> None:
+def test_channels_live_server_uses_memory_node(project: Project, method: str) -> None:
     project.settings["START_METHOD"] = method
     assert_passes(project, f"{PYTEST} shop/live_channels.py", "1 passed")
 
 
 @pytest.mark.parametrize("runner", mostly_full(["-m django test shop.early", PYTEST]))
-def test_reads_at_import_see_nothing(project: Project, runner: str, tmp_path) -> None:
+def test_import_time_reads_under_test_runner_do_not_see_real_node(
+    project: Project, runner: str, tmp_path
+) -> None:
     early = "import unittest\nfrom shop.models import ROWS\nclass Tests(unittest.TestCase):\n"
     files = {
         "models.py": "from gossip import services\nROWS = services.get('constance/ROWS')",
@@ -277,7 +279,7 @@ def test_reads_at_import_see_nothing(project: Project, runner: str, tmp_path) ->
     assert code == 0, output
 
 
-def test_a_process_that_only_looks_like_a_test_reads_the_node(project: Project) -> None:
+def test_importing_test_modules_in_shell_does_not_activate_memory_node(project: Project) -> None:
     with project.shell() as shell:
         seen = shell("""
 import daphne.testing, django.test.runner, pytest
@@ -288,8 +290,11 @@ value("constance/ROWS")
     assert seen == 99
 
 
-def test_django_marks_a_test_run_as_we_expect() -> None:
-    """The mark is private. Without it, a runner other than Django's own would write to the node."""
+def test_django_private_test_state_attribute_still_exists() -> None:
+    """We detect test runs by this private attribute of Django.
+
+    Without it, tests under a runner other than Django's own would write to the real node.
+    """
     from django.test import utils
 
     assert hasattr(utils._TestState, "saved_data")
@@ -320,7 +325,7 @@ def test_it(of_module, of_test):
 """
 
 
-def test_a_test_that_is_repeated_does_not_see_its_first_writes(project: Project) -> None:
+def test_rerun_test_does_not_see_writes_from_first_attempt(project: Project) -> None:
     assert_passes(project, f"{PYTEST} -p shop.repeated shop/repeated.py", "1 passed")
 
 
@@ -402,5 +407,7 @@ WITHOUT_PLUGIN = PYTEST.replace("-p gossip.testing_plugin", "")
         ("-m django test shop.frozen", "Ran 1 test"),
     ],
 )
-def test_scopes_and_timers_survive_the_tools_of_a_site(project: Project, line, passed) -> None:
+def test_isolation_works_with_class_fixtures_playwright_and_freezegun(
+    project: Project, line, passed
+) -> None:
     assert_passes(project, line, passed)

@@ -20,6 +20,9 @@ The automatic isolation has these limits:
 - Under gevent, tests can read keys but can't write them.
 """
 
+# Start reading at `node`, which defines `memory_node`, and then at `isolation`, which undoes each
+# test's writes.
+
 from gossip.testing.node import MemoryNode, memory_node
 from gossip.testing.overriding import override_entries
 

@@ -26,8 +26,7 @@ SHOWN = 16_384
 STATUS_TEXTS = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
 """The label that the pages show for each member status."""
 _LAST = 253_402_300_799_000
-"""The last second of the year 9999, as Unix time in milliseconds. `datetime` ends with that year.
-"""
+"""The last second of the year 9999, in Unix milliseconds. `datetime` supports nothing later."""
 _DATA = {None: "", True: "in sync", False: "differs"}
 _LINK = {None: "", "keys": "encrypted", "tls": "TLS", "none": "not encrypted"}
 

@@ -46,8 +46,7 @@ WITHIN: Final = 1.0
 TROUBLES: Final = 100
 """The number of recent problem records that are searched to find when a current problem began."""
 PIPS: Final = 120
-"""The maximum number of members that the overview shows as dots. This many fit on a phone screen.
-"""
+"""The maximum number of members shown as dots in the overview. This many fit on a phone."""
 RECENT: Final = 5
 """The number of recent events that the overview shows."""
 REASONS_IN_VIEW: Final = {

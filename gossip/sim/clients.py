@@ -21,18 +21,18 @@ from gossip.sim.world import World
 _POLL_INTERVAL = 2.0
 """Seconds between two reads of all keys at all nodes."""
 _ERA = 60.0
-"""Seconds after which writers turn to other keys, so that no later write covers up a loss."""
+"""Seconds after which writers switch to new keys, so that later writes can't hide a lost one."""
 _TTLS = (10, 60, 60, 3_600, 30 * 86_400)
 _COPIES: tuple[Copies, ...] = (1, 2, 2, 3, "all")
 _SETTINGS = tuple(f"setting/{number}" for number in range(3))
-"""Keys that clients write only if they are absent, as programs do with their defaults."""
+"""Keys that clients write only if they are absent, like a program that stores its defaults."""
 _PAUSES = (0.0, 1.5, 5.0)
 """Seconds between two related requests of one client. The checker treats writes within a second of
 each other as concurrent, so it takes a longer pause to prove that the second one was lost."""
 
 
 class Clients:
-    """The clients of one cluster. They do nothing before `begin`."""
+    """The simulated clients of one cluster. They start polling the nodes when `begin` is called."""
 
     def __init__(self, hosts: Mapping[str, Host], world: World) -> None:
         self._hosts = hosts
@@ -41,24 +41,24 @@ class Clients:
         self._numbers = count(1_000)
         self._begun = False
         self.copies = False
-        """Whether writers ask for copies."""
+        """Whether writers ask for their writes to be stored on several nodes."""
         self._rate = 0.0
         self._load = 0
-        """Counts the calls of `load`. A writer stops when a later call has begun."""
+        """The number of calls to `load`. Each call stops the previous call's writer."""
 
     def begin(self) -> None:
-        """Read and watch at all nodes from now on."""
+        """Start polling and watching all nodes."""
         self._begun = True
         self._poll_again()
 
     def load(self, rate: float) -> None:
-        """Send so many writes a second, on average, to random nodes."""
+        """Send an average of `rate` writes per second to random nodes. A rate of 0 stops them."""
         self._rate, self._load = rate, self._load + 1
         if rate:
             self._write_again(self._load)
 
     def greet(self, name: str, pause: float = 0.001) -> None:
-        """Poll a node often right after its start, because it catches up in milliseconds."""
+        """Poll a node frequently just after it starts, so as not to miss its brief initial sync."""
         if self._begun and pause < _POLL_INTERVAL:
             host = self._hosts[name]
             self.poll(host)
@@ -67,7 +67,7 @@ class Clients:
             self._world.scheduler.after(pause, self.greet, name, 5 * pause)
 
     def fill(self, name: str, keys: int, size: int) -> None:
-        """Write so many new keys with values of so many bytes."""
+        """Write `keys` new keys on the given node, each with a value of `size` bytes."""
         for _ in range(keys):
             value = b'"%s"' % self._value().ljust(size - 2, b"x")
             self._send(self._hosts[name], KeyWrite(f"ballast/{next(self._numbers)}", value))
@@ -77,7 +77,7 @@ class Clients:
         self._send_batch(self._hosts[name], [KeyWrite(key, self._value()) for key in keys], copies)
 
     def clear(self, names: Collection[str]) -> None:
-        """Delete the keys of `fill`, each at the first of these nodes that shows it."""
+        """Delete each key that `fill` wrote, on the first of these nodes that has the key."""
         for key in [key for key in self._world.ledger.asked if key.startswith("ballast/")]:
             for host in filter(self._is_responsive, (self._hosts[name] for name in names)):
                 if self._read(host, [key]):
@@ -180,7 +180,8 @@ class Clients:
         )
         self._rng.choice(workloads)(host)
 
-    # Workloads. Most of them read a key first, which tells the checker what the write must beat.
+    # Workloads. Most of them read a key first, so that the consistency checker knows which value
+    # the write must replace.
 
     def _set(self, host: Host) -> None:
         key = self._read_some_key(host, "plain")
@@ -191,7 +192,7 @@ class Clients:
         self._send(host, KeyWrite(key, self._value(), None, lifetime), self._copies())
 
     def _take_lease(self, host: Host) -> None:
-        """Let two clients ask for the same lease at the same moment."""
+        """Simulate two clients that request the same lease at the same moment."""
         key = self._read_some_key(host, "lease")
         for _ in range(2):
             lifetime = self._rng.choice((15_000, 60_000))
@@ -208,7 +209,7 @@ class Clients:
     def _write_batch(self, host: Host) -> None:
         batch = [self._random_change(key) for key in self._keys("deleted")]
         if self._rng.random() < 0.3:
-            # A condition that fails refuses the writes before it too.
+            # Add a conditional write. If its condition fails, the whole batch must be rejected.
             batch.append(KeyWrite(self._rng.choice(_SETTINGS), self._value(), Absent()))
         self._read(host, [write.key for write in batch])
         self._send_batch(host, batch, self._copies())

@@ -1,7 +1,7 @@
-"""A simulated cluster in virtual time, with methods to change it and to inspect it.
+"""A simulated cluster in virtual time, with methods to control and inspect it.
 
-Hosts are named `n000`, `n001` and so on; the first `bootstraps` of them are the bootstrap peers of
-all. The same seed and the same calls give the same trace.
+Hosts are named `n000`, `n001` and so on. The same seed and the same calls always produce the same
+events.
 """
 
 from collections import Counter
@@ -29,7 +29,7 @@ def name_of(index: int) -> str:
 
 
 def url_of(name: str) -> str:
-    """Return the URL at which the node on this host accepts links."""
+    """Return the URL at which the node on this host accepts connections."""
     return f"ws://{name}.example:3000/ws"
 
 
@@ -49,10 +49,15 @@ class Cluster:
         keep_trace: int = 0,
         keep_notices: Collection[NoticeKind] = tuple(NoticeKind),
     ) -> None:
-        """`settings`: fields of `Config` for all hosts. `keep_trace`: see `Trace`.
+        """Create `size` hosts, without starting their nodes.
 
-        `keep_notices`: the kinds of notices to keep. They take memory, because every node notices
-        every join. Nobody can dial the hosts named in `unreachable`.
+        `settings` overrides fields of `Config` on all hosts. The first `bootstraps` hosts are every
+        node's bootstrap peers. The hosts in `unreachable` accept no connections, as if they were
+        behind NAT.
+
+        `keep_trace` is the number of recent events to keep as text. `keep_notices` selects the
+        kinds of notices to store. Restrict it to save memory in a large cluster, where every node
+        reports every join.
         """
         self.world = World(seed, conditions or Conditions(), keep_trace, keep_notices)
         self.hosts: dict[str, Host] = {}
@@ -89,10 +94,10 @@ class Cluster:
     def wait_for(
         self, condition: Callable[[], bool], *, within: float, every: float = 0.01
     ) -> float:
-        """Let time pass until the condition is true; return how many seconds it took.
+        """Run the simulation until the condition is true, and return the elapsed seconds.
 
-        Checks every `every` seconds. After `within` seconds, raises `InvariantBroken` with a
-        description of the cluster.
+        The condition is checked every `every` seconds. If it is still false after `within` seconds,
+        this raises `InvariantBroken` with a description of the cluster.
         """
         begun = self.now
         while not condition():
@@ -104,18 +109,21 @@ class Cluster:
     # Operations
 
     def start(self, *names: str, apart: float = 0.0) -> None:
-        """Start the nodes of these hosts, or of all, one after another, `apart` seconds apart."""
+        """Start the named nodes (by default, all), waiting `apart` seconds after each one."""
         for name in names or self.hosts:
             self.hosts[name].start()
             self.clients.greet(name)
             self.run(apart)
 
     def kill(self, name: str, *, dark: bool = False) -> None:
-        """End a process as by `kill -9`, or if `dark` as by a power failure, without a reset."""
+        """Kill a process, like `kill -9`.
+
+        With `dark`, simulate a power failure instead, in which peers receive no TCP reset.
+        """
         self.hosts[name].kill(dark=dark)
 
     def stall(self, name: str, seconds: float) -> None:
-        """Suspend a process for so many seconds, as by SIGSTOP and SIGCONT."""
+        """Suspend a process for `seconds`, as with SIGSTOP and SIGCONT."""
         self.hosts[name].stall(seconds)
 
     def stop(self, name: str) -> None:
@@ -124,7 +132,7 @@ class Cluster:
         self.hosts[name].stop()
 
     def restart(self, name: str, *, keep_disk: bool = True) -> None:
-        """Start a node that has ended, on its old disk or on an empty one."""
+        """Start a stopped or killed node again, with its old disk or an empty one."""
         host = self.hosts[name]
         if not keep_disk:
             host.lose_disk()
@@ -135,15 +143,19 @@ class Cluster:
     def write(
         self, name: str, key: str, value: bytes | None, lifetime: int | None = None
     ) -> RequestId | None:
-        """Write normalised JSON, or delete (None), as a client of this node, if it is up.
+        """Write a key as a client of this node would. Does nothing if the node is down.
 
-        `lifetime`: milliseconds until the entry expires; None: never.
+        `value` is normalized JSON, or None to delete the key. `lifetime` is the number of
+        milliseconds until the entry expires, or None if it never does.
         """
         host = self.hosts[name]
         return host.services.write(KeyWrite(key, value, None, lifetime)) if host.up else None
 
     def send(self, name: str, *messages: Outgoing) -> None:
-        """Send messages as a client of this node, if it is up. See `Process.messages`."""
+        """Send application messages from this node, unless it is down.
+
+        Each recipient collects the messages in `Process.messages`.
+        """
         host = self.hosts[name]
         if host.process is not None and host.up:
             host.process.feed(SendRequested(messages))
@@ -151,7 +163,7 @@ class Cluster:
     def partition(
         self, one: Iterable[str], other: Iterable[str] | None = None, *, reset: bool = False
     ) -> None:
-        """Cut the hosts in `one` off from those in `other`, or from all others, until `heal`."""
+        """Partition the hosts in `one` from `other` (by default, all the rest) until `heal`."""
         here = frozenset(one)
         there = self.hosts.keys() - here if other is None else frozenset(other)
         self.world.network.partition(here, there, reset=reset)
@@ -164,7 +176,7 @@ class Cluster:
         self.world.network.heal()
         self.world.history.end(self.now, "", FaultKind.CUT)
 
-    # Questions
+    # Inspecting the cluster
 
     @property
     def up(self) -> list[Host]:
@@ -172,11 +184,11 @@ class Cluster:
         return [host for host in self.hosts.values() if host.up]
 
     def get(self, name: str, key: str) -> Entry | None:
-        """Return what a read of this key gives on this host."""
+        """Return this host's entry for a key, which may be a tombstone."""
         return self.hosts[name].node.get(key)
 
     def visible(self, key: str, value: bytes | None) -> bool:
-        """Return whether every running node has this value, or a tombstone (None)."""
+        """Return whether every running node has this value. None stands for a tombstone."""
         entries = (host.node.get(key) for host in self.up)
         return all(entry is not None and entry.value == value for entry in entries)
 
@@ -189,15 +201,16 @@ class Cluster:
     def complete(
         self, *, statuses: tuple[str, ...] = ("active",), but: Collection[str] = ()
     ) -> bool:
-        """Return whether every running node lists all others, and only them, with these statuses.
+        """Return whether the member lists of all running nodes are correct.
 
-        Ignores the nodes in `but`.
+        Each node must list exactly the other running nodes, each with one of `statuses`. Lost
+        members and the nodes in `but` are ignored.
         """
         judges = (host for host in self.up if host.name not in but)
         return not any(self._misjudged(host, statuses).keys() - set(but) for host in judges)
 
     def statuses(self, name: str) -> dict[str, str]:
-        """Return the status of each member that this host lists."""
+        """Return the status of each member that this host lists, except the lost members."""
         members = self.hosts[name].node.members()
         return {view.record.node_id: view.status for view in members if view.status != "lost"}
 
@@ -208,7 +221,7 @@ class Cluster:
             for host in self.up
             if host.process is not None
             for end in host.process.ends()
-            # If both ends are open, count only the end that dialed.
+            # If both ends are open, count only the initiator's end.
             if end.dialed or not end.peer.open
         )
 
@@ -221,13 +234,14 @@ class Cluster:
         return held
 
     def notices(self, *kinds: NoticeKind) -> list[Noticed]:
-        """Return the notices of these kinds that nodes gave their operators."""
+        """Return the notices (log events) of these kinds from all nodes."""
         return [noticed for noticed in self.world.notices if noticed.notice.kind in kinds]
 
     def verify(self, *, but: Collection[str] = ()) -> None:
-        """Require equal entries on all nodes, no lost acknowledged write, and correct member lists.
+        """Check that the cluster has converged, or raise `InvariantBroken`.
 
-        The nodes in `but` may have other entries.
+        All running nodes must have the same entries, every acknowledged write, and correct member
+        lists. The nodes in `but` are not checked.
         """
         for host in self.up:
             if host.name in but:
@@ -240,12 +254,14 @@ class Cluster:
             raise InvariantBroken(self.describe())
 
     def judge(self) -> None:
-        """Require that the clients' history breaks no promise; call `clients.begin` first.
+        """Run the consistency checker on the history that was recorded since `clients.begin`.
 
-        The error names the first finding of each kind, then all that happened to the first key.
+        If a guarantee was violated, this raises `InvariantBroken`. The error shows the first
+        finding of each kind, followed by the history of the first affected key.
         """
         config = next(iter(self.hosts.values())).config
-        # A tombstone may be on its way at any moment, so let the last reads see one state.
+        # A tombstone may be replicating at any moment. Retry the final reads, so that they don't
+        # differ just because of that.
         for _ in range(3):
             if self.clients.poll_all():
                 break

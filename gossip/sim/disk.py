@@ -1,8 +1,11 @@
-"""The disk of a host, which survives its process, and the journal that writes to it.
+"""A simulated disk, which outlives its process, and the journal that writes to it.
 
-A commit is durable one virtual fsync after the request; commits that wait meanwhile share the next
-fsync. Entries from peers are written behind, and lost if the process dies first. A commit whose
-fsync failed is in doubt: the journal repeats it until the disk works, and refuses later ones.
+A commit becomes durable after one simulated fsync. Commits that arrive in the meantime share the
+next fsync. Entries from peers are buffered and written later (write-behind), so they are lost if
+the process dies first.
+
+If an fsync fails, the commit is *in doubt*: it may or may not be on disk. The journal retries that
+commit until the disk works again, and rejects later commits in the meantime.
 """
 
 import random
@@ -21,24 +24,26 @@ from gossip.sim.conditions import Conditions
 from gossip.sim.scheduler import Scheduler
 
 _RETRY = 0.5
-"""Seconds between two attempts of a commit that is in doubt."""
+"""Seconds between retries of a commit whose fsync failed."""
 
 
 class Disk(msgspec.Struct):
-    """The durable part of one host."""
+    """The data that one host keeps across restarts."""
 
     entries: dict[str, Entry] = msgspec.field(default_factory=dict)
     peers: dict[str, PeerRecord] = msgspec.field(default_factory=dict)
     incarnation: int = 0
     sync_status: SyncStatus = NEW
     damaged: set[str] = msgspec.field(default_factory=set)
-    """Keys whose rows were moved aside, and that have no sound row yet."""
+    """Keys whose corrupt rows were removed at startup, and that haven't been stored again since."""
     dropped: list[Entry] = msgspec.field(default_factory=list)
-    """The tombstones whose hashes it keeps, oldest first."""
+    """The discarded tombstones whose hashes are stored on this disk, oldest first."""
     failing: bool = False
-    """Full, read-only or gone: commits are refused, and writes behind are tried again later."""
+    """Whether the disk is full, read-only or missing. Commits then fail, and buffered writes are
+    retried later.
+    """
     unsynced: bool = False
-    """Its fsync fails: nobody knows whether a commit has reached it."""
+    """Whether fsync fails, so that the outcome of a commit is unknown."""
 
     def copy(self) -> "Disk":
         """Return a backup."""
@@ -52,7 +57,7 @@ class Disk(msgspec.Struct):
         )
 
     def damage(self, key: str, rng: random.Random) -> None:
-        """Flip one bit in the version or the value of this row. Its stored hashes stay."""
+        """Corrupt a row by flipping a bit of its version or value, without updating its hashes."""
         entry = self.entries[key]
         entry = replace(entry, _hashes=entry.hashes())
         if entry.value is None or rng.random() < 0.5:
@@ -63,7 +68,7 @@ class Disk(msgspec.Struct):
             self.entries[key] = replace(entry, value=bytes(value))
 
     def load(self) -> Restored:
-        """Move the damaged rows aside, and return the sound ones with the hashes."""
+        """Remove the corrupt rows, and return the intact entries and the tombstone hashes."""
         for key, entry in list(self.entries.items()):
             if replace(entry, _hashes=None).hash != entry.hash:
                 del self.entries[key]
@@ -73,7 +78,7 @@ class Disk(msgspec.Struct):
         return Restored(tuple(self.entries.values()), hashes, signed)
 
     def upsert(self, entry: Entry) -> None:
-        """Store this entry unless a greater one is there."""
+        """Store this entry if it wins against the stored entry for its key."""
         if entry.supersedes(self.entries.get(entry.key)):
             self.entries[entry.key] = entry
             self.damaged.discard(entry.key)
@@ -89,7 +94,7 @@ Failed = Callable[[tuple[RequestId, ...], str], None]
 
 
 class SimJournal:
-    """The journal of one process. It ends with the process, and then calls no callback."""
+    """The journal of one process. It stops calling its callbacks when the process ends."""
 
     def __init__(
         self,
@@ -121,7 +126,7 @@ class SimJournal:
             self._begin()
 
     def store_entry(self, entry: Entry) -> None:
-        """Write behind, coalesced by key."""
+        """Buffer an entry to be written later. Only the winning entry for each key is kept."""
         if entry.supersedes(self._behind_entries.get(entry.key)):
             self._behind_entries[entry.key] = entry
         if not entry.supersedes(self._behind_forgotten.get(entry.key)):
@@ -129,30 +134,33 @@ class SimJournal:
         self._schedule_behind()
 
     def forget_entry(self, tombstone: Entry) -> None:
-        """Write behind: replace this tombstone by its hash. A greater entry stays."""
+        """Schedule replacing this tombstone with its hash. A newer entry for the key is kept."""
         self._behind_forgotten[tombstone.key] = tombstone
         self._schedule_behind()
 
     def store_peer(self, node_id: str, peer: PeerRecord | None) -> None:
-        """Write behind: remember this member, or forget it (None)."""
+        """Schedule storing this member, or deleting it if `peer` is None."""
         self._behind_peers[node_id] = peer
         self._schedule_behind()
 
     def store_sync_status(
         self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
     ) -> None:
-        """Write behind, after the queued entries, then call `stored`. A later one replaces it."""
+        """Schedule storing the sync status after the buffered entries, and then calling `stored`.
+
+        If this is called again before the write, only the later status and callback are used.
+        """
         self._behind_sync_status = sync_status, stored
         self._schedule_behind()
 
     def crash(self, rng: random.Random) -> None:
-        """Lose all writes that wait. The commit under way may or may not have reached the disk."""
+        """Discard all pending writes. A commit in progress may or may not reach the disk."""
         self._open = False
         if self._writing and rng.random() < 0.5:
             self._apply(self._writing)
 
     def close(self) -> None:
-        """Write everything that still waits."""
+        """Write all pending commits and buffered changes to the disk."""
         self._open = False
         self._apply(self._writing + self._waiting)
         self._write_behind()
@@ -178,7 +186,7 @@ class SimJournal:
         else:
             self._apply(group)
             self._done(requests)
-        # The callbacks may have asked for another commit, which began at once.
+        # A callback may already have started the next commit, so check `_writing` again.
         if self._waiting and not self._writing:
             self._begin()
 

@@ -1,7 +1,8 @@
-"""The client history: requests, responses and injected faults, in order of time.
+"""The client history: requests, responses and injected faults, in chronological order.
 
-It records no entry versions, so both a simulation and a test of real nodes can write one. Times are
-seconds of true time. `gossip.sim.judge` reads it.
+`gossip.sim.judge` checks this history. It contains no entry versions, so a test of real nodes can
+record one just as a simulation can. Times are in seconds, and aren't affected by a node's wrong
+clock.
 """
 
 from collections.abc import Mapping
@@ -30,12 +31,12 @@ class WriteInvoked(Observation):
 
     key: str
     value: bytes | None
-    """None deletes. No two writes of a key may have the same value."""
+    """The value, or None for a delete. No two writes to a key may have the same value."""
     ttl: float | None = None
     if_absent: bool = False
     copies: Copies = 1
     batch: int | None = None
-    """The writes of one request have the same number."""
+    """A number that all writes of the same request share."""
     stale: str | None = None
     """The node's staleness marker (`Node.stale`) at the time of the request."""
     conditional: bool = False
@@ -43,13 +44,13 @@ class WriteInvoked(Observation):
 
 
 class WriteCompleted(Observation):
-    """A node acknowledged a write, or said that nothing was written."""
+    """A node acknowledged or rejected a write."""
 
     write: WriteInvoked
     refused: str | None = None
     copies: int = 1
     confirmed: bool = True
-    """False: the write is made, but has fewer copies than the client asked for."""
+    """False if the write was stored, but on fewer nodes than the client asked for."""
     members: tuple[str, ...] = ()
     """For `copies=all`: the members that the node listed as active, both at the request and at the
     reply."""
@@ -62,7 +63,7 @@ class Read(Observation):
     """A client read these keys. No other read or write was under way at this node."""
 
     values: Mapping[str, bytes | None]
-    """None: the node said that the key is absent."""
+    """The value of each key, or None if the node reported the key as missing."""
     unsure: tuple[str, ...] = ()
     """Keys for which the node answered 503."""
     stale: str | None = None
@@ -70,45 +71,45 @@ class Read(Observation):
 
 
 class Watching(Observation):
-    """A client listed these keys and began to watch. The watch ends with the process."""
+    """A client listed these keys and started watching them, until the process ends."""
 
     values: Mapping[str, bytes | None]
 
 
 class WatchNotified(Observation):
-    """The watcher was notified that a key was set, or is gone (None)."""
+    """The watcher was notified of a key's new value. None means that it was deleted or expired."""
 
     key: str
     value: bytes | None
 
 
 class HealthChecked(Observation):
-    """What readiness and health said."""
+    """The result of a node's readiness and health checks."""
 
     ready: bool = True
     healthy: bool = True
     reasons: tuple[str, ...] = ()
     stale: str | None = None
     alone: bool = False
-    """The node lists no other member."""
+    """Whether the node lists no other members."""
     caught_up: bool = True
 
 
 class Logged(Observation):
-    """A node told its operator that data is at risk."""
+    """A node logged a warning that data is at risk."""
 
     kind: NoticeKind
     text: str = ""
 
 
 class Dropped(Observation):
-    """A node replaced the tombstone of this key by its hash. No client sees that."""
+    """A node discarded this key's tombstone and kept only its hash. Clients can't observe this."""
 
     key: str
 
 
 class Evicted(Observation):
-    """A node had no room for the hash of this key, and has no later entry or hash of it."""
+    """A node evicted the hash of this key's tombstone, and has no newer entry or hash for it."""
 
     key: str
 
@@ -117,16 +118,16 @@ class ProcessStarted(Observation):
     """A process started."""
 
     seeds: tuple[str, ...] = ()
-    """The nodes that are its bootstrap peers."""
+    """The names of the node's bootstrap peers."""
 
 
 class FaultKind(StrEnum):
     """The kinds of faults."""
 
     KILLED = "killed"
-    """The process ended without warning. Lasts until its next start."""
+    """The process was killed. The fault lasts until the node starts again."""
     STOPPED = "stopped"
-    """The process was asked to stop. Lasts until its next start."""
+    """The process was asked to shut down. The fault lasts until the node starts again."""
     STALLED = "stalled"
     STARVED = "starved"
     """The process gets less processor time than it needs."""
@@ -141,13 +142,13 @@ class FaultKind(StrEnum):
     DAMAGED = "damaged"
     """The stored row of `key` was damaged."""
     WRONG_KEY = "wrong key"
-    """The node has another cluster key than its cluster."""
+    """The node has a different cluster key from the rest of the cluster."""
     CUT = "cut"
-    """No frame passes between the two `sides`."""
+    """A network partition: no frames pass between the two `sides`."""
     LOSS = "loss"
-    """The network loses or holds back frames."""
+    """The network loses or reorders frames."""
     SLOW = "slow"
-    """The links have little bandwidth."""
+    """The connections have limited bandwidth."""
 
 
 class InjectedFault(Observation):
@@ -161,7 +162,7 @@ class InjectedFault(Observation):
 
 
 class ClientHistory:
-    """The records of one run. Add them in order of time."""
+    """The records of one run. They must be added in chronological order."""
 
     def __init__(self) -> None:
         self.records: list[Observation] = []
@@ -191,13 +192,13 @@ class ClientHistory:
         )
 
     def end(self, at: float, node: str, *kinds: FaultKind) -> None:
-        """End the lasting faults of these kinds."""
+        """Set the end time of this node's ongoing faults of these kinds."""
         for kind in kinds:
             for fault in self._lasting.pop((node, kind), ()):
                 fault.until = at
 
     def about(self, key: str) -> list[str]:
-        """Describe the faults, and each change of health or of this key, to explain a failure."""
+        """Return a timeline of faults, health changes and events for this key, for an error."""
         lines, latest = [], dict[tuple[str, type], str]()
         for record in self.records:
             text, topic = _describe(record, key), (record.node, type(record))
@@ -210,7 +211,7 @@ class ClientHistory:
 
 
 def _describe(record: Observation, key: str) -> str:  # noqa: PLR0911  # one for each kind of record
-    """Return what a record says about this key or about its node; empty if nothing."""
+    """Describe a record in words, or return an empty string if it is irrelevant to this key."""
     match record:
         case Read() if key in record.values or key in record.unsure:
             return f"reads {record.values.get(key, 503)!r:.30}"

@@ -1,4 +1,4 @@
-"""A machine with a clock and a disk, on which one process after another runs a node."""
+"""A simulated machine with a clock and a disk, on which a node can be started repeatedly."""
 
 import random
 from collections.abc import Callable
@@ -18,23 +18,23 @@ from gossip.sim.services import Services
 from gossip.sim.world import World
 
 EPOCH = 1_800_000_000_000
-"""Milliseconds of wall time when a simulation begins."""
+"""The Unix time, in milliseconds, at which every simulation begins."""
 
 MakeNode = Callable[[Config, random.Random], Machine]
 
 
 class Host:
-    """The parts of a machine that outlive the process. It records its faults in the history."""
+    """A machine, which outlives its processes. Faults injected here are recorded in the history."""
 
     def __init__(self, name: str, config: Config, world: World, make_node: MakeNode) -> None:
         self.name = name
         self.config = config
         self.disk = Disk()
         self.seeds: tuple[str, ...] = ()
-        """The hosts that its bootstrap URLs lead to."""
+        """The names of this host's bootstrap peers."""
         self.process: Process | None = None
         self.make_process: Callable[..., Process] = Process
-        """A test may replace it, to let events cost time."""
+        """The process factory. Tests replace it to simulate the CPU time that events take."""
         self._world = world
         self._make_node = make_node
         self._starts = 0
@@ -50,14 +50,14 @@ class Host:
 
     @property
     def node(self) -> Machine:
-        """The node of the latest process. There must have been one."""
+        """The node of the most recent process. Raises `RuntimeError` if none was ever started."""
         if self.process is None:
             raise RuntimeError(f"{self.name} never started")
         return self.process.node
 
     @property
     def services(self) -> Services:
-        """The API through which clients use the latest process. There must have been one."""
+        """The client API of the most recent process. Raises `RuntimeError` if there is none."""
         if self.process is None:
             raise RuntimeError(f"{self.name} never started")
         return Services(self.process, self._world)
@@ -75,7 +75,7 @@ class Host:
             self._record(FaultKind.CLOCK, amount=ahead / 1000)
 
     def clock(self) -> Instant:
-        """Return the current time on both clocks of this host."""
+        """Return this host's monotonic time and wall-clock time."""
         now = self._world.scheduler.now
         return Instant(now, EPOCH + int(now * 1000) + self.skew)
 
@@ -114,7 +114,10 @@ class Host:
     def batch(
         self, *writes: KeyWrite, copies: Copies = 1, then: Callable[[], None] | None = None
     ) -> RequestId | None:
-        """Like `write`, for several different keys, all or none. Calls `then` after the reply."""
+        """Pass several writes directly to the core as one atomic batch.
+
+        The keys must be different. `then` is called after the reply.
+        """
         if self.process is None or not self.up:
             return None
         request = self.process.expect(writes)
@@ -122,13 +125,13 @@ class Host:
         return request
 
     def stall(self, seconds: float) -> None:
-        """Suspend the process for so many seconds; events wait meanwhile."""
+        """Suspend the process for `seconds`. Its events are queued until it resumes."""
         if self.process is not None and self.up:
             self._record(FaultKind.STALLED, seconds)
             self.process.stall(seconds)
 
     def kill(self, *, dark: bool) -> None:
-        """Kill the process. `dark`: cut the host's power instead."""
+        """Kill the process. With `dark`, simulate a power failure, which sends no TCP resets."""
         if self.process is not None and self.process.alive:
             self._record(FaultKind.KILLED)
             self.process.kill(dark=dark)
@@ -140,7 +143,7 @@ class Host:
             self.process.stop()
 
     def set_key(self, *, right: bool) -> None:
-        """Require a cluster key from the next process on: that of the cluster, or another."""
+        """Configure the correct cluster key or a wrong one, effective from the next start."""
         key = ClusterKey(32 * (b"r" if right else b"w"))
         self.config = replace(self.config, admission=Rules(mode=Admission.REQUIRE, keys=(key,)))
         self._world.history.end(self._world.scheduler.now, self.name, FaultKind.WRONG_KEY)
@@ -154,14 +157,14 @@ class Host:
         self._record(FaultKind.WIPED, 0)
 
     def fail_disk(self, *, failing: bool = False, unsynced: bool = False) -> None:
-        """Let commits or their fsync fail from now on; without arguments, the disk works again."""
+        """Make commits (`failing`) or fsync (`unsynced`) fail. With neither, repair the disk."""
         self.disk.failing, self.disk.unsynced = failing, unsynced
         self._world.history.end(self._world.scheduler.now, self.name, FaultKind.DISK)
         if failing or unsynced:
             self._record(FaultKind.DISK)
 
     def damage(self, key: str) -> None:
-        """Flip a bit in the stored row of this key, for the next process."""
+        """Corrupt the stored row of this key. The node notices at its next start."""
         self.disk.damage(key, self._world.rng)
         self._record(FaultKind.DAMAGED, 0, key=key)
 

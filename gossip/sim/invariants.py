@@ -1,8 +1,8 @@
-"""Checks every reply of a node against its guarantees, with a ledger of all client requests.
+"""Checks every reply to a write against the node's guarantees.
 
-The invariant: an acknowledged write is durable and visible on the node that answered, and newer
-than what the client could have read before. Later every node has it, or an entry that supersedes
-it.
+An acknowledged write must be durable and visible on the node that replied. It must also be newer
+than the entry that the client could have read before. Eventually, every node must have either that
+write or an entry that supersedes it.
 """
 
 from collections import Counter
@@ -19,11 +19,11 @@ Lookup = Callable[[str], Entry | None]
 
 
 class InvariantBroken(AssertionError):
-    """The simulated node broke a promise. The text says which."""
+    """A simulated node violated a guarantee. The message says which one."""
 
 
 class Request(msgspec.Struct, frozen=True):
-    """One write of a batch that a client waits for."""
+    """One write of a batch that hasn't been answered yet."""
 
     key: str
     value: bytes | None
@@ -33,11 +33,11 @@ class Request(msgspec.Struct, frozen=True):
 
 
 class Ledger:
-    """The requests of a simulation and their replies."""
+    """The record of all write requests in a simulation, which checks each reply as it arrives."""
 
     def __init__(self) -> None:
         self.acknowledged: dict[str, Entry] = {}
-        """The greatest acknowledged entry of each key."""
+        """The winning entry for each key, among those that were acknowledged."""
         self.asked: dict[str, set[bytes | None]] = {}
         """For each key, every value that a client wanted to write; None for a delete."""
         self.answers = 0
@@ -61,7 +61,7 @@ class Ledger:
     def answer(
         self, host: str, reply: Reply, read: Lookup, disk: Disk, *, warned: bool = False
     ) -> None:
-        """Check a reply against the promises and record it. Raises `InvariantBroken`.
+        """Record a reply, and raise `InvariantBroken` if it violates a guarantee.
 
         `warned` is the result of `ClientHistory.may_skip_tombstone` for this batch.
         """
@@ -116,7 +116,7 @@ class Ledger:
             _require(_covers(read(entry.key), entry), f"{host} restarted without it", entry)
 
     def missing(self, read: Lookup) -> list[Entry]:
-        """Return the acknowledged entries that this node lacks, unless others superseded them."""
+        """Return the acknowledged entries that a node is missing, unless it has newer ones."""
         promised = self.acknowledged.values()
         return [entry for entry in promised if not _covers(read(entry.key), entry)]
 
@@ -129,7 +129,7 @@ class Ledger:
         ]
 
     def release(self, others: Iterable[Disk]) -> None:
-        """After a disk is lost, stop expecting the acknowledged entries that only it had."""
+        """After a disk is lost, stop expecting the acknowledged entries that no other disk has."""
         disks = list(others)
         self.acknowledged = {
             key: entry

@@ -1,14 +1,15 @@
-"""Connections between hosts in virtual time, and what can go wrong with them.
+"""Simulated connections between hosts, and the ways in which they can fail.
 
-A connection has two ends, each owned by a process. Frames keep their order per direction unless
-the conditions say otherwise. If a frame reaches an end that no longer exists, the sender gets a
-reset, as from a kernel. If the host is dark (no power, no cable), the sender gets nothing and keeps
-a half-open connection.
+A connection has two ends, each owned by a process. Frames in the same direction stay in order,
+unless `Conditions` enables reordering. If a frame reaches an end that no longer exists, the sender
+receives a TCP reset. If the host is *dark*, which means that it has lost power or its network, the
+sender receives nothing and keeps a half-open connection.
 
-Only a partition stops a close frame. The same is true of opening a connection without `resend`;
-with it, opening takes as long as TCP needs to resend lost packets.
+Random loss doesn't affect close frames, although a partition does. It affects connection attempts
+only if `Conditions.resend` is set, and then delays them by the time that TCP would need to
+retransmit the lost packets.
 
-The network carries the bytes of a frame, but never reads them.
+The network never looks at the contents of a frame.
 """
 
 import random
@@ -22,7 +23,7 @@ from gossip.sim.conditions import Conditions
 from gossip.sim.scheduler import Scheduler
 
 SYN_RESEND = 1.0
-"""Seconds after which TCP sends the first packet of a connection again (RFC 6298, section 2)."""
+"""Seconds until TCP retransmits the first packet of a connection (RFC 6298, section 2)."""
 
 
 class SocketOwner(Protocol):
@@ -32,16 +33,19 @@ class SocketOwner(Protocol):
     alive: bool
 
     def opened(self, end: "End", dialed: str | None) -> None:
-        """A connection is open; `dialed` is its URL if this process dialed it."""
+        """Handle a new connection. `dialed` is its URL if this process opened it, or None."""
 
     def dial_failed(self, url: str, refused: bool) -> None:
-        """A dial failed; `refused` if nothing listens on the host."""
+        """Handle a failed connection attempt. `refused` means that nothing listens on the host."""
 
     def received(self, end: "End", frame: bytes) -> None:
         """A frame arrived."""
 
     def closed(self, end: "End", code: int | None) -> None:
-        """The connection is closed; `code` is None if it broke. Called once, as the last call."""
+        """Handle the end of a connection. `code` is None if the connection broke.
+
+        This is called once, and is the last call for that connection.
+        """
 
     def ends(self) -> Iterable["End"]:
         """Return the connections of this process."""
@@ -61,13 +65,15 @@ class End:
         self.dialed = dialed
         self.open = False
         self.closing = False
-        """A close frame was sent: nothing may follow it."""
+        """Whether this end has sent a close frame, after which it can't send anything else."""
         self.free = 0.0
-        """Time when the last byte sent so far has left, if the bandwidth is limited."""
+        """The time at which all queued bytes will have been sent, if the bandwidth is limited."""
         self.horizon = 0.0
-        """Arrival time of the latest frame sent in order; the next one does not overtake it."""
+        """The arrival time of the last frame that was sent in order. The next can't
+        arrive sooner.
+        """
         self.usable = 0.0
-        """Time when the other end is open; nothing arrives there earlier."""
+        """The time at which the other end opens. No frame can arrive there earlier."""
 
 
 class Traffic(msgspec.Struct):
@@ -76,7 +82,7 @@ class Traffic(msgspec.Struct):
     frames: int = 0
     bytes: int = 0
     lost: int = 0
-    """By chance or by a partition."""
+    """The number of frames that were lost at random or because of a partition."""
 
 
 class Network:
@@ -99,23 +105,23 @@ class Network:
     def register(self, url: str, name: str) -> None:
         """Make a URL resolve to this host, whether or not a process listens there.
 
-        If a URL resolves to several hosts, each dial leads to a random one.
+        If a URL resolves to several hosts, each connection attempt goes to a random one.
         """
         names = self._names.setdefault(url, [])
         if name not in names:
             names.append(name)
 
     def listen(self, owner: SocketOwner) -> None:
-        """Let this process accept connections to its host, which is not dark any more."""
+        """Start accepting connections for this process. This also ends a power failure."""
         self._listeners[owner.name] = owner
         self._dark.discard(owner.name)
 
     def deafen(self, owner: SocketOwner) -> None:
-        """Let this process accept no more connections; those that exist stay open."""
+        """Stop accepting connections for this process. Existing connections stay open."""
         self._listeners.pop(owner.name, None)
 
     def vanish(self, owner: SocketOwner, *, dark: bool) -> None:
-        """End this process: its peers see resets, or nothing at all if its host goes dark."""
+        """Kill this process. Its peers receive TCP resets, unless `dark` (a power failure)."""
         self.deafen(owner)
         owner.alive = False
         if dark:
@@ -126,7 +132,7 @@ class Network:
     # Connections
 
     def dial(self, owner: SocketOwner, url: str) -> None:
-        """Connect to this URL, and tell the owner the result once."""
+        """Start a connection attempt, which later calls `opened` or `dial_failed` on the owner."""
         there, back = self._travel() + self._opening(), self._opening()
         if there + back < self.conditions.dial_timeout:
             since = self._scheduler.now
@@ -155,7 +161,10 @@ class Network:
             self._transmit(end, frame)
 
     def close(self, end: End, code: int) -> None:
-        """Send a close frame after the frames already sent, and tell the owner of the answer."""
+        """Send a close frame after all earlier frames.
+
+        The owner's `closed` is called when the peer responds, or after `close_timeout`.
+        """
         if not end.open or end.closing:
             return
         end.closing = True
@@ -181,10 +190,10 @@ class Network:
         """End all partitions. Connections that went silent work again."""
         self._cut.clear()
 
-    # How things travel
+    # Delivering frames
 
     def _resent(self, first: float) -> float:
-        """Return the delay of a packet that is resent until it arrives, first after `first`."""
+        """Return the delay that retransmissions add to a packet. `first` is the first timeout."""
         late, wait = 0.0, first
         while self.conditions.loss and self._rng.random() < self.conditions.loss:
             self.traffic.lost += 1
@@ -192,7 +201,7 @@ class Network:
         return late
 
     def _opening(self) -> float:
-        """Return the delay of one direction of an opening: a packet of TCP and one of HTTP."""
+        """Return the retransmission delay of the TCP and HTTP handshakes, in one direction."""
         if self.conditions.resend is None:
             return 0.0
         return self._resent(SYN_RESEND) + self._resent(self.conditions.resend)
@@ -288,7 +297,8 @@ class Network:
             self._scheduler.after(self._travel(), self._break, end.peer)
 
     def _break(self, end: End) -> None:
-        # An end that sent its close frame waits for the answer or the time-out.
+        # An end that has sent a close frame ignores the reset, and waits for the response or the
+        # timeout.
         if not end.closing:
             self._finish(end, None)
 

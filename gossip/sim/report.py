@@ -1,4 +1,4 @@
-"""Presents the results of a study: lines of text, and a picture of its curves."""
+"""Formats the results of a study as text and as an SVG chart."""
 
 import statistics
 from collections.abc import Iterator, Sequence
@@ -84,7 +84,7 @@ def _time(seconds: float) -> str:
 
 
 def picture(plan: StudyPlan, study: Study) -> str:
-    """Return an SVG of the share of nodes that know of a write or a failure, over time."""
+    """Return an SVG chart of the fraction of nodes that know of a write or failure, over time."""
     curves = {
         "a write has arrived": (study.coverage, len(study.arrivals) * study.nodes),
         "a crashed process is suspected": (study.noticed, len(study.noticed) + study.missed),
@@ -132,7 +132,10 @@ def _axes(longest: float) -> Iterator[str]:
 
 
 def _points(times: Sequence[float], of: int, longest: float) -> Iterator[tuple[float, float]]:
-    """Yield some 200 points of a curve. `of`: the number of cases, even those without a time."""
+    """Yield about 200 points of a cumulative curve.
+
+    `of` is the total number of cases, including those in which the event never happened.
+    """
     ordered = sorted(times)
     across, up = _WIDTH - 2 * _MARGIN, _HEIGHT - 2 * _MARGIN
     yield _MARGIN, _HEIGHT - _MARGIN

@@ -1,7 +1,7 @@
-"""Scenarios: the operations on a simulated cluster, as a value.
+"""Scenarios, which describe a simulated cluster and a sequence of operations on it.
 
-The repr of a `Scenario` is the Python code that builds it. So the scenario of a seed that fails can
-be pasted into a test and cut down there.
+The `repr` of a `Scenario` is the Python code that builds it. If a seed fails, you can paste its
+scenario into a test and simplify it there.
 """
 
 from typing import Any
@@ -23,7 +23,7 @@ class Operation(msgspec.Struct, frozen=True):
 
 
 class Start(Operation, frozen=True):
-    """Start the nodes of these hosts, or of all, so many seconds apart."""
+    """Start the nodes on `hosts` (by default, all), waiting `apart` seconds after each one."""
 
     hosts: tuple[str, ...] = ()
     apart: float = 0.0
@@ -33,9 +33,10 @@ class Start(Operation, frozen=True):
 
 
 class Establish(Operation, frozen=True):
-    """Before the first start, give all hosts the disks of an old cluster without keys.
+    """Make all disks look as if they belonged to a long-running cluster without keys.
 
-    A store follows other rules in its first ten minutes, which is longer than most scenarios.
+    Apply this before starting any node. A node with a new database follows different rules for its
+    first ten minutes, which is longer than most scenarios run.
     """
 
     def apply(self, cluster: Cluster) -> None:
@@ -53,20 +54,22 @@ class Run(Operation, frozen=True):
 
 
 class Write(Operation, frozen=True):
-    """Write normalised JSON, or delete (None), at this host if its node is up."""
+    """Write a key on this host, unless it is down. `value` is normalized JSON, or None
+    to delete.
+    """
 
     host: str
     key: str
     value: bytes | None
     lifetime: int | None = None
-    """Milliseconds until the entry expires; None: never."""
+    """Milliseconds until the entry expires, or None if it never does."""
 
     def apply(self, cluster: Cluster) -> None:
         cluster.write(self.host, self.key, self.value, self.lifetime)
 
 
 class Batch(Operation, frozen=True):
-    """Write new values of these keys at this host, all or none."""
+    """Write new values to these keys on this host, in one atomic batch."""
 
     host: str
     keys: tuple[str, ...]
@@ -77,7 +80,7 @@ class Batch(Operation, frozen=True):
 
 
 class Kill(Operation, frozen=True):
-    """End a process without warning; a dark host does not even reset its connections."""
+    """Kill a process. With `dark`, simulate a power failure, which sends no TCP resets."""
 
     host: str
     dark: bool = False
@@ -87,7 +90,7 @@ class Kill(Operation, frozen=True):
 
 
 class Stall(Operation, frozen=True):
-    """Suspend a process for so many seconds."""
+    """Suspend a process for `seconds`."""
 
     host: str
     seconds: float
@@ -106,7 +109,7 @@ class Stop(Operation, frozen=True):
 
 
 class Restart(Operation, frozen=True):
-    """Start a node that has ended, on its old disk or on an empty one."""
+    """Start a stopped or killed node again, with its old disk or an empty one."""
 
     host: str
     keep_disk: bool = True
@@ -116,7 +119,7 @@ class Restart(Operation, frozen=True):
 
 
 class Partition(Operation, frozen=True):
-    """Cut these hosts off from others, or from all others."""
+    """Partition `hosts` from `others`, or by default from all other hosts."""
 
     hosts: tuple[str, ...]
     reset: bool = False
@@ -134,7 +137,7 @@ class Heal(Operation, frozen=True):
 
 
 class SetClock(Operation, frozen=True):
-    """Set a host's wall clock so many milliseconds ahead of the true time."""
+    """Set a host's wall clock to `ahead` milliseconds after the true time."""
 
     host: str
     ahead: int
@@ -144,7 +147,7 @@ class SetClock(Operation, frozen=True):
 
 
 class SetKey(Operation, frozen=True):
-    """Give the next process of a host the key of the cluster, or a wrong one."""
+    """Give a host the correct cluster key or a wrong one, effective from its next start."""
 
     host: str
     right: bool = True
@@ -159,7 +162,7 @@ class FailDisk(Operation, frozen=True):
     host: str
     failing: bool
     in_doubt: bool = False
-    """Only the fsync fails, so the outcome of a commit is unknown."""
+    """If True, only the fsync fails, so the outcome of a commit is unknown."""
 
     def apply(self, cluster: Cluster) -> None:
         unsynced = self.failing and self.in_doubt
@@ -167,7 +170,7 @@ class FailDisk(Operation, frozen=True):
 
 
 class Damage(Operation, frozen=True):
-    """Flip a bit in so many random rows on the disk of a node that has ended."""
+    """Corrupt `rows` random rows on the disk of a node that isn't running."""
 
     host: str
     rows: int = 1
@@ -189,7 +192,7 @@ class BackUp(Operation, frozen=True):
 
 
 class Restore(Operation, frozen=True):
-    """Put the latest backup on the disk of a node that has ended."""
+    """Restore the latest backup to the disk of a node that isn't running."""
 
     host: str
 
@@ -220,7 +223,7 @@ class Replace(Operation, frozen=True):
 
 
 class Load(Operation, frozen=True):
-    """Let the clients of a judged scenario send so many writes a second from now on."""
+    """Make the simulated clients send `rate` writes per second from now on."""
 
     rate: float
 
@@ -229,14 +232,14 @@ class Load(Operation, frozen=True):
 
 
 class AskForCopies(Operation, frozen=True):
-    """Let most writes of the load ask for two copies, three or all, from now on."""
+    """Make most of the clients' writes ask for 2, 3 or all copies from now on."""
 
     def apply(self, cluster: Cluster) -> None:
         cluster.clients.copies = True
 
 
 class Fill(Operation, frozen=True):
-    """Write so many new keys with values of so many bytes at this host, all at once."""
+    """Write `keys` new keys on this host all at once, each with a value of `size` bytes."""
 
     host: str
     keys: int
@@ -247,7 +250,7 @@ class Fill(Operation, frozen=True):
 
 
 class Clear(Operation, frozen=True):
-    """Delete the keys of `Fill` that these hosts show, or any."""
+    """Delete the keys that `Fill` wrote and that exist on `hosts` (by default, on any host)."""
 
     hosts: tuple[str, ...] = ()
 
@@ -297,12 +300,14 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     settings: dict[str, Any] = {}
     bootstraps: int = 1
     unreachable: tuple[str, ...] = ()
-    """Hosts that nobody can dial."""
+    """The hosts that accept no connections, as if they were behind NAT."""
     left_out: tuple[str, ...] = ()
     """Nodes whose entries may differ at the end, because their clocks are impossible."""
     judged: bool = False
-    """Clients read and watch at all nodes throughout, and their history decides, not the entries.
-    No two writes of a key may then have the same value."""
+    """If True, clients read and watch on all nodes throughout, and the consistency checker verifies
+    their history instead of comparing the final entries. No two writes to a key may then have the
+    same value.
+    """
     operations: tuple[Operation, ...]
 
     def run(self, keep_trace: int = 0) -> Cluster:

@@ -1,4 +1,4 @@
-"""Virtual time: runs actions in the order of their due times, then in the order of the calls."""
+"""The virtual clock, which runs scheduled actions in order of their due times."""
 
 from collections.abc import Callable
 from heapq import heappop, heappush
@@ -6,7 +6,7 @@ from typing import Any
 
 
 class Scheduler:
-    """The only clock of a simulation. Nothing happens between two actions."""
+    """The only clock of a simulation. It jumps directly from one scheduled action to the next."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -30,7 +30,7 @@ class Scheduler:
         self.at(self.now + delay, action, *args)
 
     def run_until(self, time: float) -> None:
-        """Run all actions that are due until this time, and set the clock to it."""
+        """Run all actions that are due by `time`, and then advance the clock to `time`."""
         heap = self._heap
         while heap and heap[0][0] <= time:
             self.now, _, action, args = heappop(heap)

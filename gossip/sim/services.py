@@ -20,7 +20,7 @@ from gossip.sim.process import Process
 from gossip.sim.world import World
 
 CATCH_UP_WITHIN = 3.0
-"""Seconds for which a request waits until the node has caught up."""
+"""The longest time, in seconds, that a request waits for the node to catch up."""
 NOT_FOUND = "not found"
 """The reason that is recorded if a conditional delete finds no value, and so writes nothing."""
 _POLL = 0.02
@@ -65,13 +65,16 @@ class Services:
         return None
 
     def entries(self, prefix: str = "", *, allow_stale: bool = False) -> list[Entry]:
-        """List the entries that have a value, except damaged ones. Otherwise this is like `get`."""
+        """List the entries that have a value, leaving out corrupt ones.
+
+        This raises `Unsure` and handles `allow_stale` in the same way as `get`.
+        """
         self._require_certainty(None, allow_stale=allow_stale)
         wall = self._process.clock().wall
         return [entry for entry in self._node.entries(prefix) if entry.lasts(wall)]
 
     def after_catch_up(self, then: Callable[[], object]) -> None:
-        """Call `then` at the time when a read that has to wait for the node would be answered."""
+        """Call `then` once the node has caught up, or when a real read would stop waiting."""
 
         def call() -> _Call:
             yield from self._wait_for_catch_up()

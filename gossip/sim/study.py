@@ -1,7 +1,7 @@
-"""Measures how a simulated cluster forms, rests, spreads writes and notices failures.
+"""Measures a simulated cluster's startup, idle traffic, replication and failure detection.
 
-The real core runs in virtual time. An operator wants to know these figures before there is such a
-cluster. The same `StudyPlan`, which includes the seed, gives the same figures.
+This runs the real core in virtual time, so that an operator can see these figures before building
+the cluster. The same `StudyPlan`, which includes the seed, always gives the same figures.
 """
 
 import re
@@ -24,29 +24,30 @@ from gossip.sim.network import End
 HEADERS = 60
 """Bytes of TCP, IP and WebSocket headers that are counted for each frame."""
 _JOINS = 50.0
-"""Nodes that are started per second; more if that would take longer than `_STARTED`."""
+"""Nodes started per second. The rate is raised if starting all would take over `_STARTED`."""
 _STARTED = 2.0
 """Maximum number of seconds in which all nodes are started."""
 _FORMED_WITHIN = 300.0
 _SETTLE = 20.0
 """Seconds between two phases, so that the first one does not affect the second."""
 _LULL = 10.0
-"""The length of the two windows whose traffic we compare, to see whether it still falls."""
+"""Seconds in each of the consecutive windows that are compared to see if traffic is falling."""
 _FALLS = 0.8
-"""Traffic still falls if a window has less than this share of the one before. In small clusters,
-chance alone causes smaller differences."""
+"""Traffic counts as falling if a window has less than this fraction of the previous window's bytes.
+Smaller drops happen by chance in small clusters.
+"""
 _AT_REST_WITHIN = 300.0
 _AWAY = 10.0
 """Seconds until a crashed node comes back."""
 _WRITERS = 5
-"""Nodes that write in turn."""
+"""The number of nodes that take turns to write."""
 _BETWEEN_WRITES = 0.1
 _EVERYWHERE_WITHIN = 30.0
 _NOTICED_WITHIN = 120.0
 WRITE_POLL_INTERVAL = 0.005
-"""Seconds between two checks of which nodes have a write: the precision of the times."""
+"""Seconds between checks of which nodes have a write. This limits the precision of the results."""
 LIST_POLL_INTERVAL = 0.05
-"""Seconds between two checks of which nodes list a node that ended."""
+"""Seconds between checks of which nodes still list a killed node as active."""
 
 ProgressCallback = Callable[[str], None]
 
@@ -60,53 +61,65 @@ class StudyPlan(msgspec.Struct, frozen=True, kw_only=True):
     settings: dict[str, Any] = {}
     """Fields of `Config` for all nodes."""
     quiet: float = 60.0
-    """Time for which the cluster is measured at rest."""
+    """How long to measure the traffic of the idle cluster."""
     churn: float = 0.0
-    """Nodes per minute that are killed meanwhile and come back ten seconds later; two stay up."""
+    """Nodes to kill per minute during the idle measurement. Each restarts ten seconds later, and at
+    least two nodes always keep running.
+    """
     writes: int = 100
-    """Number of writes: ten a second, at five nodes in turn."""
+    """The number of writes. They are sent at ten per second, to five nodes in turn."""
     kills: int = 6
-    """Number of nodes to end: half by their process, half by their host, which sends no reset."""
+    """The number of nodes to kill. Every second one is a power failure, which sends no
+    TCP reset.
+    """
 
 
 class Study(msgspec.Struct, kw_only=True):
-    """The results. Times are seconds of virtual time."""
+    """The results of a study. Times are seconds of virtual time."""
 
     nodes: int
     formed: float | None = None
-    """Time from the last start until all nodes listed all; None if that took too long."""
+    """The time from the last node's start until all member lists were complete, or None if that
+    took too long.
+    """
     settled: float | None = None
-    """Time from then until traffic stopped falling; None if it still fell after five minutes."""
+    """The time from the cluster's formation until its traffic stopped falling, or None if it was
+    still falling after five minutes.
+    """
     links: list[int] = []
-    """Number of links of each node, at rest."""
+    """The number of connections of each node in the idle cluster."""
     crashes: int = 0
-    """Number of nodes that crashed and came back during the measurement at rest."""
+    """The number of nodes that crashed and restarted during the idle measurement."""
     frames: float = 0.0
-    """Frames that a running node sends per second, at rest."""
+    """Frames that a running node sends per second while idle."""
     bytes: float = 0.0
-    """Bytes that it sends per second, headers included."""
+    """Bytes that a running node sends per second while idle, including headers."""
     arrivals: list[list[float]] = []
     """For each write, the times until it arrived at the nodes, in ascending order."""
     everywhere: list[float | None] = []
     """For each write, the time until it arrived at the last node; None if that took too long."""
     hops: Counter[int] = msgspec.field(default_factory=Counter)
-    """For each number of hops, how many nodes first got a write that way, over all writes."""
+    """For each hop count, the number of times that a write first reached a node in that
+    many hops.
+    """
     copies: float = 0.0
-    """How often a write arrived at a node, on average."""
+    """The average number of times that each node received each write."""
     noticed: list[float] = []
-    """Times from the end of a process until each list no longer showed it as active."""
+    """For each killed process and each other node, the time until that node no longer listed the
+    member as active.
+    """
     hosts_noticed: list[float] = []
-    """The same for hosts that went dark."""
+    """Like `noticed`, but for hosts that lost power."""
     missed: int = 0
-    """Number of lists that still showed a node as active after its process had ended."""
+    """The number of times that a node failed to detect a killed process in time."""
     hosts_missed: int = 0
-    """The same for hosts that went dark."""
+    """Like `missed`, but for hosts that lost power."""
     suspected: int = 0
-    """Number of suspicions of running nodes, over all lists."""
+    """The number of times that any node suspected a member that was running."""
     removed: int = 0
-    """Number of removals of running nodes, over all lists."""
+    """The number of times that any node removed a member that was running."""
     gone: list[float] = []
-    """Times from the end of a process or host until its removal from each list."""
+    """For each killed node, the times until the other nodes removed it from their member lists."""
 
     @property
     def coverage(self) -> list[float]:
@@ -114,9 +127,10 @@ class Study(msgspec.Struct, kw_only=True):
         return [taken for arrivals in self.arrivals for taken in arrivals]
 
     def reached(self, share: float) -> float | None:
-        """Return the median time until this share of the nodes had a write.
+        """Return the median time until the fraction `share` of the nodes had received a write.
 
-        None if most writes never reached that share. There must have been a write.
+        Returns None if most writes never reached that fraction. The study must include at least one
+        write.
         """
         place = ceil(share * self.nodes) - 1
         median = statistics.median_low(
@@ -140,7 +154,7 @@ _written = re.compile(rb'"(study/\d+)"').findall
 
 
 def study(plan: StudyPlan, progress: ProgressCallback) -> Study:
-    """Carry out a plan; `progress` gets lines of text meanwhile."""
+    """Run a study, and call `progress` with a line of text at each step."""
     return _Run(plan, progress).run()
 
 
@@ -160,7 +174,7 @@ class _Run:
         self._study = Study(nodes=plan.nodes)
         self._seen_notices = 0
         self._ran = 0.0
-        """Seconds for which nodes ran during the measurement at rest, summed over all nodes."""
+        """The total running time of all nodes during the idle measurement, in seconds."""
 
     def run(self) -> Study:
         self._form()
@@ -191,7 +205,7 @@ class _Run:
         self._study.links = [held[name] for name in cluster.hosts]
 
     def _settle(self) -> None:
-        """Wait until traffic stops falling: after a start, this takes long if much is lost."""
+        """Wait until traffic stops falling after startup, which is slow under heavy packet loss."""
         cluster, began = self._cluster, self._cluster.now
         before = inf
         while cluster.now - began < _AT_REST_WITHIN:
@@ -204,7 +218,7 @@ class _Run:
         self._progress(f"traffic still falls after {_AT_REST_WITHIN:.0f} s")
 
     def _sent_in(self, seconds: float) -> tuple[int, int]:
-        """Run for so many seconds; return the frames and bytes sent by all, headers included."""
+        """Run for `seconds`, and return the total frames and bytes sent, including headers."""
         traffic = self._cluster.world.network.traffic
         frames, sent = traffic.frames, traffic.bytes
         self._cluster.run(seconds)
@@ -276,7 +290,7 @@ class _Run:
         self._count_notices()
 
     def _poll_arrivals(self, spreading: dict[bytes, _Spreading]) -> None:
-        """Let a little time pass; record where writes arrived, and drop those that all have."""
+        """Run for one polling interval, record new arrivals, and stop tracking finished writes."""
         cluster, study = self._cluster, self._study
         cluster.run(WRITE_POLL_INTERVAL)
         for name, write in list(spreading.items()):
@@ -330,7 +344,7 @@ class _Run:
             self._until_gone(ended)
 
     def _until_gone(self, ended: dict[str, float]) -> None:
-        """Wait until no list has these nodes, which ended at these times."""
+        """Wait until all nodes have removed the killed members. `ended` has each kill's time."""
         cluster, up = self._cluster, self._cluster.up
         config = up[0].config
         due = cluster.now + config.cleanup_timeout + config.suspicion_timeout + _SETTLE
@@ -345,7 +359,7 @@ class _Run:
         ]
 
     def _until_noticed(self, name: str) -> tuple[list[float], int]:
-        """Return when each list showed the end of this node, and how many never did."""
+        """Return how long each node took to detect this member's failure, and how many didn't."""
         cluster = self._cluster
         began, unaware, times = cluster.now, list(cluster.up), list[float]()
         while unaware and cluster.now - began < _NOTICED_WITHIN:
@@ -356,7 +370,11 @@ class _Run:
         return times, len(unaware)
 
     def _count_notices(self) -> None:
-        """Count the new notices about nodes that have run since the last count."""
+        """Count the new suspicions and removals of running nodes.
+
+        Call this before killing or restarting a node, because it uses the current set of running
+        nodes.
+        """
         notices = self._cluster.world.notices
         up = {host.name for host in self._cluster.up}
         for noticed in notices[self._seen_notices :]:

@@ -1,4 +1,4 @@
-"""A digest of everything that happened: two runs with the same digest took the same course."""
+"""A hash of all events in a simulation. Two runs with the same hash behaved identically."""
 
 from collections import deque
 from hashlib import blake2b
@@ -10,11 +10,11 @@ class Trace:
     """Adds every event of every node to a digest, and keeps the latest events as text."""
 
     def __init__(self, keep: int = 0) -> None:
-        """`keep`: the number of latest events to keep as text, which is slow for frames."""
+        """Keep the last `keep` events as text. Formatting frames as text is slow."""
         self.events = 0
         self.latest: deque[str] = deque(maxlen=keep)
         self.enabled = True
-        """False: a run that needs no digest saves the time for it."""
+        """Set this to False to skip hashing, which speeds up a run that doesn't need the digest."""
         self._hash = blake2b(digest_size=16)
 
     def record(self, time: float, host: str, event: Event) -> None:
@@ -24,7 +24,7 @@ class Trace:
             return
         update = self._hash.update
         if type(event) is FrameReceived:
-            # The only frequent event, formatted by hand: a repr of each frame would be too slow.
+            # Frames are by far the most frequent event, and `repr` would be too slow for them.
             update(f"{time!r} {host} frame {event.link} ".encode())
             update(event.data if isinstance(event.data, bytes) else event.data.encode())
         else:

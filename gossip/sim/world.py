@@ -17,7 +17,7 @@ _JUDGED = (NoticeKind.OLD_KEYS_SPREAD, NoticeKind.NOT_HANDED_OVER, NoticeKind.TO
 
 
 class Noticed(msgspec.Struct, frozen=True):
-    """A notice that a node gave its operator."""
+    """A notice (a log event), with the time at which it occurred and the host that reported it."""
 
     time: float
     host: str
@@ -43,7 +43,9 @@ class World:
         self.history = ClientHistory()
         self.notices: list[Noticed] = []
         self.noticed: Callable[[float, str, Notice], None] | None = None
-        """Called with the time, the host and each notice, whether or not its kind is kept."""
+        """An optional callback for every notice, including kinds that aren't stored in
+        `notices`.
+        """
         self._keep_notices = frozenset(keep_notices)
         self.set_conditions(conditions)
 
@@ -58,7 +60,7 @@ class World:
             self.history.add(InjectedFault(now, "", FaultKind.SLOW))
 
     def note(self, host: str, notice: Notice) -> None:
-        """Record a notice that a node gives its operator, if its kind is kept."""
+        """Pass a node's notice to the callback, and store it if it is of a selected kind."""
         if self.noticed is not None:
             self.noticed(self.scheduler.now, host, notice)
         if notice.kind in _JUDGED:

@@ -1,10 +1,19 @@
-"""The consistency checker: finds broken promises in a `ClientHistory`, without reading a version.
+"""The consistency checker, which finds violated guarantees in a `ClientHistory`.
 
-Theory of operation. A write *follows* all that its node had shown or acknowledged of the key, and
-all that those follow. With right clocks it also follows every write that was acknowledged a while
-before, at any node. A node that knows a write never again shows one that it follows, and calls the
-key absent only if a delete or an elapsed ttl explains that. At the end, every node must answer as
-if it knew all that any running node knows.
+It works from the values that clients saw, and never looks at entry versions. Start reading at
+`judge` below, and then read `writes`.
+
+The checker orders the writes to each key. A write *follows* every write that its node had already
+returned or acknowledged, and every write that those follow. If the clocks are correct, it also
+follows every write that any node acknowledged more than about a second earlier.
+
+A node *knows* a write once it has returned or acknowledged that write. From then on, the node must
+not return any write that the known one follows. It may report the key as missing only if a delete
+or an expiry explains that. At the end, every node must respond as if it knew every write that any
+running node knows.
+
+The modules on the left track this knowledge. Those on the right check it, and report the kinds of
+`Finding` that are listed next to them:
 
     faults ──▶ writes ──▶ memory ──▶ reads       lost, back, early, late, denied, …
                                      watchers    unheard, twice
@@ -36,12 +45,14 @@ def judge(
     quota: int = 2**31,
     slack: float = 1.1,
 ) -> list[Finding]:
-    """Return the broken promises: the first of each kind for each key.
+    """Return the violations in a history: the first of each kind for each key.
 
-    The history must end with reads of all keys at all running nodes, after the faults and the
-    writes have ended and the nodes have had time to agree. `found_after` and `quota` are the
-    settings `found_after` and `max_state_bytes`. `slack`: seconds by which times may be inexact;
-    nodes take clocks within a second for equal.
+    The history must end with reads of all keys on all running nodes, after the faults and the
+    writes have ended and the nodes have had time to converge.
+
+    `found_after` and `quota` are the nodes' settings `found_after` and `max_state_bytes`. `slack`
+    is the tolerance, in seconds, for comparing times. It is needed because nodes treat clocks that
+    are within a second of each other as equal.
     """
     state = CheckerState(history, quota=quota, slack=slack)
     reads, copies = ReadChecker(state, found_after), CopyChecker(state)

@@ -1,10 +1,15 @@
-"""Checks whether nodes agree, and whether they admit it if they do not.
+"""Checks that nodes converge, and that they report a problem while they haven't.
 
-healthy    a node says so for long, while it differs from all peers that it can reach
-unmarked   a node reports a key missing, not marked stale, that most nodes have shown for a minute
-apart      nodes differ at the end
-unready    a node is not ready at the end, or newcomers make the only complete one unready
-hasty      a node is ready before it has caught up
+The kinds of finding are:
+
+    healthy    A node reports good health for minutes, although its data differs from that of
+               all the peers that it can reach.
+    unmarked   For a minute, a node reports a key as missing although most nodes have it, and
+               doesn't mark the response as stale.
+    apart      The nodes have different values at the end.
+    unready    A node isn't ready at the end, or new nodes make the only node that has all the
+               data unready.
+    hasty      A node is ready before it has caught up.
 
 These times apply to the default settings. They grow if the history has a `Configured` record for a
 node that repairs its data more slowly, or that waits longer before it suspects a member.
@@ -22,9 +27,9 @@ _UNMARKED = 60.0
 """Seconds in which a node with default settings either receives a key that most nodes have, or
 notices that it is cut off."""
 _REPAIR_RESERVE = 15.0
-"""Seconds of the default limits that are reserved for rounds: three rounds of five seconds."""
+"""The part of the default time limits that is reserved for anti-entropy: three 5-second rounds."""
 _DETECTION_RESERVE = 30.0
-"""Seconds of `_UNMARKED` that a node may spend waiting for its suspicion timeout."""
+"""The part of `_UNMARKED`, in seconds, that a node may spend waiting for its suspicion timeout."""
 _EVERY = 10.0
 """Seconds between two comparisons of one node with its peers."""
 
@@ -60,15 +65,17 @@ class AgreementChecker:
         """The longest delays that the settings of any node cause."""
         self._compared: dict[str, float] = {}
         self._odd: dict[str, dict[tuple[str, bytes | None], float]] = {}
-        """By node, key and value: since when a node that says it is healthy has been the only one
-        to show this value."""
+        """For each node that reports good health, the (key, value) pairs that differ from all of
+        its peers, and the time at which each difference was first seen.
+        """
         self._lacking: dict[str, dict[str, float]] = {}
-        """By node and key: since when the node has called a key absent that most nodes show,
-        without a mark."""
+        """For each node and key, the time since which the node has reported the key as missing
+        without a stale marker, although most nodes have the key.
+        """
         self._met: set[str] = set()
-        """Nodes that have listed a member since their start."""
+        """The nodes that have listed at least one other member since they started."""
         self._complete: set[str] = set()
-        """The nodes whose latest health said that they have the whole state."""
+        """The nodes whose latest health check reported that they have all the data."""
 
     def take(self, record: Observation) -> None:
         """Check this record."""
@@ -87,17 +94,19 @@ class AgreementChecker:
                 self._check(record)
 
     def finish(self) -> None:
-        """Require that all running nodes are ready and give the same answers."""
+        """Check that all running nodes are ready and return the same values."""
         state = self._state
         for node in state.running:
-            # A node calls itself behind for two minutes after its quota has refused an entry.
+            # A node reports `behind` for two minutes after it has rejected an entry because of its
+            # quota. In that case, require only that it is ready.
             health = state.health.get(node)
             if health and not (
                 health.ready if state.says(node, Problem.QUOTA) else is_complete(health)
             ):
                 state.find("unready", node, "", f"its health says {health.reasons}")
         for key in state.writes:
-            # A damaged row answers 503 for good if no other node has the key.
+            # Treat a 503 like a missing key. Reading a corrupt row fails permanently if no other
+            # node has the key.
             results = {node: state.values[node].get(key) for node in state.running}
             if len(set(results.values())) > 1:
                 text = ", ".join(f"{node} {value!r:.30}" for node, value in results.items())
@@ -131,7 +140,10 @@ class AgreementChecker:
                 self._compare(node)
 
     def _miss(self, node: str) -> None:
-        """Note the keys that the node denies, and that most nodes show with one lasting value."""
+        """Track the keys that this node reports as missing although most nodes have them.
+
+        A key counts only if those nodes agree on its value, and the value doesn't expire.
+        """
         state, faults, now = self._state, self._state.faults, self._state.now
         before, self._lacking[node] = self._lacking.get(node, {}), {}
         span = now - _EVERY, now
@@ -180,7 +192,7 @@ class AgreementChecker:
         theirs = state.values[peer].get(key, mine)
         if mine == theirs:
             return False
-        # Each node hides an expired entry by its own clock.
+        # Each node expires entries by its own clock, so different clocks can explain a missing key.
         clocks = {state.faults.ahead(each, state.now, state.now) for each in (node, peer)}
         expires = any(write.invoked.ttl is not None for write in state.writes[key].all)
         return not (expires and len(clocks) > 1 and None in (mine, theirs))

@@ -24,12 +24,12 @@ from gossip.sim.judge.memory import Memory
 from gossip.sim.judge.writes import KeyWrites, Knowledge, TrackedWrite
 
 INCOMPLETE = (Mark.PROVISIONAL, Mark.BEHIND)
-"""The marks of a node that lacks the state."""
+"""The stale markers that mean that a node doesn't have all the data."""
 _HELD_UP = (FaultKind.DISK, FaultKind.STALLED)
 
 
 class Finding(NamedTuple):
-    """A broken promise."""
+    """A violation of a guarantee. Each checker's module lists the values of `kind` that it uses."""
 
     kind: str
     at: float
@@ -42,12 +42,12 @@ class Finding(NamedTuple):
 
 
 def is_complete(health: HealthChecked) -> bool:
-    """Return whether the node claims to have the state of its cluster."""
+    """Return whether the node reports that it is ready and has all of the cluster's data."""
     return health.ready and health.stale not in INCOMPLETE
 
 
 class CheckerState:
-    """The state of a history up to the record that is being judged."""
+    """What is known about the nodes and writes, up to the record that is being checked."""
 
     def __init__(self, history: ClientHistory, *, quota: int, slack: float) -> None:
         self.quota, self.slack = quota, slack
@@ -57,29 +57,32 @@ class CheckerState:
         self.writes: dict[str, KeyWrites] = defaultdict(KeyWrites)
         self.write_of: dict[WriteInvoked, TrackedWrite] = {}
         self.memories: dict[str, dict[str, Memory]] = defaultdict(lambda: defaultdict(Memory))
-        """By node and key."""
+        """What each node must remember about each key, indexed by node and then by key."""
         self.running: dict[str, ProcessStarted] = {}
         self.values: dict[str, dict[str, bytes | None]] = defaultdict(dict)
-        """By node and key: the latest answer of the running process, unless that was 503."""
+        """For each node and key, the latest value read from the current process. A 503 response
+        removes the key.
+        """
         self.health: dict[str, HealthChecked] = {}
-        """The latest of each running process."""
+        """The latest health check of each node's current process."""
         self._floor = -inf
-        """The highest floor that fast clocks may have caused. Later writes get versions above
-        it."""
+        """The highest tombstone garbage collection watermark that fast clocks may have caused.
+        Later writes get versions above the watermark, which may be in the future.
+        """
         self.findings: dict[tuple[str, str], Finding] = {}
         self._completions = {r.write: r for r in history.records if isinstance(r, WriteCompleted)}
 
     def find(self, kind: str, node: str, key: str, text: str) -> None:
-        """Record a broken promise."""
+        """Record a violation, unless one of this kind was already found for this key."""
         self.findings.setdefault((kind, key), Finding(kind, self.now, node, key, text))
 
     def says(self, node: str, problem: Problem) -> bool:
-        """Return whether the node's health names this problem."""
+        """Return whether the node's latest health check reported this problem."""
         health = self.health.get(node)
         return health is not None and problem in by_kind(health.reasons)
 
     def may_have_lost(self, node: str, key: str, since: float) -> bool:
-        """Return whether the node has lost its row of this key, or its hash, since this time."""
+        """Return whether the node may have lost this key's row or tombstone hash since `since`."""
         evicted = self.memories[node][key].evicted_at >= since
         return evicted or self.faults.lost_disk(node, key, since, self.now)
 
@@ -97,7 +100,7 @@ class CheckerState:
         return reduce(Knowledge.plus, later, Knowledge(old=knowledge.old))
 
     def take(self, record: Observation) -> None:
-        """Advance to this record."""
+        """Update the shared state with the next record of the history."""
         self.now, node = record.at, record.node
         match record:
             case Read():
@@ -133,7 +136,7 @@ class CheckerState:
                 self._apply_fault(record)
 
     def _apply_fault(self, fault: InjectedFault) -> None:
-        """Let a node forget what only its memory, its lost disk or its damaged row had."""
+        """Stop expecting a node to know the writes that this fault may have erased."""
         node, memories = fault.node, self.memories[fault.node]
         if fault.kind in (FaultKind.KILLED, FaultKind.STOPPED):
             self.running.pop(node, None)
@@ -141,7 +144,8 @@ class CheckerState:
             if fault.kind is FaultKind.KILLED or self.faults.during(
                 node, fault.at, closed, *_HELD_UP
             ):
-                # Entries from peers are written behind.
+                # Entries from peers are buffered before they are stored, so the most recent ones
+                # may be lost.
                 stored = self.faults.stored_until(node, fault.at)
                 for memory in memories.values():
                     memory.forget(stored - self.slack, durable=False)

@@ -1,10 +1,13 @@
-"""Checks whether data is on as many disks as a node said, by what is left at the end.
+"""Checks that data was stored on as many disks as a node claimed, by looking at what survived.
 
-copies     a write with n copies has fewer, or is lost with fewer than n disks
-dropped    a node stopped without a warning, and what it had is lost with its disk alone
+The kinds of finding are:
 
-A peer that already has a later write to the key also confirms a copy. A promise is therefore kept
-if a node shows either the promised write or one that may replace it.
+    copies     A write that asked for n copies was confirmed with fewer, or a write was lost
+               although fewer disks failed than it had copies.
+    dropped    A node shut down without a warning, but its data was on no other disk.
+
+A peer that already has a later write to the key also confirms a copy. The check therefore passes if
+a node returns either the write itself or one that may replace it.
 """
 
 from typing import NamedTuple
@@ -17,7 +20,7 @@ from gossip.sim.judge.writes import Knowledge
 
 
 class _Promise(NamedTuple):
-    """A node's promise that a write is on so many disks, its own included."""
+    """A node's claim that a write is stored on `disks` disks, including its own."""
 
     kind: str
     at: float
@@ -28,14 +31,16 @@ class _Promise(NamedTuple):
 
 
 class CopyChecker:
-    """The promises of writes with copies, and of hand-overs."""
+    """Checks writes that asked for several copies, and the handover of data at shutdown."""
 
     def __init__(self, state: CheckerState) -> None:
         self._state = state
         self._promises: list[_Promise] = []
 
     def take(self, record: Observation) -> None:
-        """Note what this record promises."""
+        """Remember the durability claims that this record makes, so that `finish` can
+        check them.
+        """
         match record:
             case WriteCompleted(refused=None) if record.write.copies != 1:
                 self._written(record)
@@ -54,7 +59,7 @@ class CopyChecker:
                 ]
 
     def finish(self) -> None:
-        """Require that a running node shows each promised write, or one that may replace it."""
+        """Check that each promised write, or one that may replace it, survives on some node."""
         state = self._state
         for promise in self._promises:
             kind, at, node, key, knowledge, disks = promise
@@ -84,7 +89,11 @@ class CopyChecker:
         )
 
     def _must_hand_over(self, stop: InjectedFault) -> bool:
-        """Return whether a stopping node had to hand over or warn: it had time, and a peer."""
+        """Return whether a stopping node was required to hand over its data or log a warning.
+
+        This is required if the node wasn't killed or stalled while stopping, and had a peer that
+        wasn't stopped too.
+        """
         state, faults, node = self._state, self._state.faults, stop.node
         span = stop.at, min(stop.until, stop.at + STOPS_WITHIN)
         health = state.health.get(node)
@@ -95,7 +104,7 @@ class CopyChecker:
         )
 
     def _has(self, node: str, key: str, knowledge: Knowledge) -> bool:
-        """Return whether this node's last response fits a node that has this knowledge."""
+        """Return whether this node's last response for the key is consistent with `knowledge`."""
         state, writes = self._state, self._state.writes[key]
         if (value := state.values[node].get(key)) is None:
             ahead = state.faults.ahead(node, state.now, state.now)[1]

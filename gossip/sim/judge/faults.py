@@ -10,11 +10,11 @@ DOWN = (FaultKind.KILLED, FaultKind.STOPPED)
 STOPS_WITHIN = 5.0
 """Seconds from the request to stop until the process has ended."""
 _BLIP = 1.0
-"""Seconds up to which a cut loses frames, but closes no link."""
+"""The longest partition, in seconds, that loses frames without closing any connection."""
 _LINKED = 30.0
-"""Seconds after a fault within which two nodes have a link again and know each other's clock."""
+"""Seconds after a fault within which two nodes must reconnect and learn each other's time."""
 _REMEMBERED = 90.0
-"""Seconds for which a node may still count a peer's clock that was set right."""
+"""Seconds for which a node may still use a peer's wrong time after that clock was corrected."""
 _RETRY = 5.0
 """Seconds that a journal may wait before it tries a failed disk again."""
 
@@ -35,7 +35,10 @@ class Faults:
     def during(
         self, node: str, since: float, until: float, *kinds: FaultKind
     ) -> list[InjectedFault]:
-        """Return the faults of these kinds that touch this time; `node` "" is the network."""
+        """Return a node's faults of these kinds that overlap the period.
+
+        Pass an empty `node` for the faults of the network.
+        """
         return [
             fault
             for kind in kinds
@@ -44,12 +47,12 @@ class Faults:
         ]
 
     def runs(self, node: str, since: float, until: float) -> bool:
-        """Return whether one process ran all this time, without a stall."""
+        """Return whether the node ran for the whole period, without a restart or a stall."""
         started = self._first_start.get(node, inf) <= since
         return started and not self.during(node, since, until, *DOWN, FaultKind.STALLED)
 
     def cuts(self, one: str, other: str, since: float, until: float) -> list[InjectedFault]:
-        """Return the cuts between two nodes in this time."""
+        """Return the partitions that separated two nodes at any time in the period."""
         return [
             cut
             for cut in self.during("", since, until, FaultKind.CUT)
@@ -57,12 +60,12 @@ class Faults:
         ]
 
     def reach(self, one: str, other: str, since: float, until: float) -> bool:
-        """Return whether both nodes ran all this time, with no cut between them."""
+        """Return whether both nodes ran for the whole period, with no partition between them."""
         both = self.runs(one, since, until) and self.runs(other, since, until)
         return both and not self.cuts(one, other, since, until)
 
     def accepts(self, one: str, other: str, since: float, until: float) -> bool:
-        """Return whether one node ran all this time, and would have answered the other at once."""
+        """Return whether `one` was running and able to answer `other` promptly in this period."""
         before = since - _LINKED
         return (
             self.runs(one, before, until)
@@ -75,7 +78,7 @@ class Faults:
         )
 
     def linked(self, one: str, other: str, since: float, until: float) -> bool:
-        """Return whether two nodes must have had a sound and fast link all this time."""
+        """Return whether two nodes must have had a working, fast connection throughout."""
         return self.runs(other, since - _LINKED, until) and self.accepts(one, other, since, until)
 
     def lost_disk(self, node: str, key: str, since: float, until: float) -> bool:
@@ -84,7 +87,7 @@ class Faults:
         return any(fault.key in ("", key) for fault in self.during(node, since, until, *kinds))
 
     def stored_until(self, node: str, at: float) -> float:
-        """Return the time up to which the node's disk has worked without a backlog."""
+        """Return the latest time, up to `at`, when no fault was delaying the node's disk writes."""
         while held_up := [
             fault.at
             for fault in self.during(node, at - _RETRY, at, FaultKind.DISK, FaultKind.STALLED)
@@ -94,7 +97,7 @@ class Faults:
         return at
 
     def ahead(self, node: str, since: float, until: float) -> tuple[float, float]:
-        """Return the least and the most by which the node's clock was ahead in this time."""
+        """Return the minimum and maximum offset of the node's clock in the period, in seconds."""
         wrong = self.during(node, since, until, FaultKind.CLOCK)
         amounts = [fault.amount for fault in wrong]
         if not any(fault.at <= since and fault.until > until for fault in wrong):
@@ -102,12 +105,12 @@ class Faults:
         return min(amounts), max(amounts)
 
     def most_ahead(self, node: str, since: float, until: float) -> tuple[float, float]:
-        """Like `ahead`, for the majority time of the clocks that the node saw.
+        """Return bounds on the offset of the majority time that the node calculated.
 
-        A right clock counts only if the node must have seen it, and a wrong one if it may have.
-
-        A node can't detect a wrong time that most clocks share. The checks therefore allow keys to
-        expire early, and versions to be in the future, by as much as the majority was ahead.
+        A correct clock counts only if the node must have seen it, and a wrong clock counts if the
+        node may have seen it. A node can't detect a wrong time that most clocks share. The checks
+        therefore allow keys to expire early, and versions to be in the future, by as much as the
+        majority was ahead.
         """
         peers = [peer for peer in self.nodes if peer != node]
         clocks = [(self.ahead(node, since, until), True)] + [

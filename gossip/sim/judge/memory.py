@@ -6,22 +6,24 @@ from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
 
 class Memory:
-    """The knowledge of a node about a key, with the time at which it gained each part."""
+    """What one node must know about one key, and when it learned each part."""
 
     def __init__(self) -> None:
         self.now = Knowledge()
         self.shown: TrackedWrite | None = None
-        """The value that the latest read gave."""
+        """The write whose value the latest read returned."""
         self.damaged = False
-        """Its row was damaged, and the node has not answered for the key since."""
+        """Whether the key's row was corrupted, and the node hasn't answered for the key since."""
         self.inherited = False
-        """The node knows the key only because it said that it had caught up."""
+        """Whether the node is expected to know the key only because it claimed to have
+        caught up.
+        """
         self.dropped_at = self.evicted_at = -inf
         """When the node last dropped a tombstone of the key, and when it evicted the hash."""
         self._gains: list[tuple[float, bool, Knowledge]] = []
 
     def gain(self, at: float, knowledge: Knowledge, *, durable: bool = False) -> None:
-        """Add knowledge. `durable`: the node has promised that it is on its disk."""
+        """Add knowledge. Pass `durable` if the node has claimed that the write is on its disk."""
         grown = self.now.plus(knowledge)
         if durable or grown != self.now:
             self._gains.append((at, durable, knowledge))
@@ -36,17 +38,17 @@ class Memory:
         return knowledge
 
     def drop(self, at: float) -> None:
-        """Note that the node has dropped a tombstone, which had beaten all that it knows."""
+        """Record that the node discarded a tombstone, which superseded all writes that it knew."""
         self.dropped_at = at
         self.gain(at, Knowledge(old=self.now.known | self.now.followed))
 
     def evict(self, at: float) -> None:
-        """Note that the node has evicted the key's hash. We only remember which writes were old."""
+        """Record that the node evicted the tombstone's hash. Only `Knowledge.old` is kept."""
         self._gains = [(when, kept, Knowledge(old=part.old)) for when, kept, part in self._gains]
         self.now, self.shown, self.evicted_at = Knowledge(old=self.now.old), None, at
 
     def forget(self, since: float, *, durable: bool) -> None:
-        """Drop what the node has gained since this time; the durable parts only if `durable`."""
+        """Forget what the node learned from `since` on. Durable parts stay unless `durable`."""
         kept = [gain for gain in self._gains if gain[0] < since or (gain[1] and not durable)]
         self._gains, self.now, self.shown = kept, Knowledge(), None
         for _, _, part in kept:

@@ -1,10 +1,12 @@
-"""Checks that a deleted key does not return without a warning.
+"""Checks that a deleted key doesn't come back without a warning.
 
-silent     a caught-up node takes a value that a dropped tombstone beat, and no log names the key
+The only kind of finding is `silent`: a node that has caught up accepted a value whose tombstone was
+discarded, and no node logged a warning about the key.
 
-`reads` checks that no node takes such a value while it has the tombstone or the hash. Without them,
-a node can still tell that the value is old, if it has dropped the tombstone or has copied a node
-that had. A node that is catching up cannot: all old keys are new to it.
+`reads` checks that no node accepts such a value while it has the tombstone or its hash. Without
+either, a node can still tell that the value is old, provided that it discarded the tombstone itself
+or copied its data from a node that did. A node that is catching up can't tell, because all old keys
+are new to it.
 """
 
 from collections import defaultdict
@@ -14,11 +16,11 @@ from gossip.sim.history import FaultKind, Logged, Observation, Read
 from gossip.sim.judge.checker_state import CheckerState, Finding
 
 _LOGGED_WITHIN = 1.0
-"""Seconds for which a node collects old keys for one line of its log."""
+"""Seconds for which a node collects old keys before it logs them in one warning."""
 
 
 class OldKeyChecker:
-    """Compares the keys that return with those that the logs name."""
+    """Checks that every deleted key that comes back is mentioned in a warning."""
 
     def __init__(self, state: CheckerState) -> None:
         self._state = state
@@ -29,7 +31,7 @@ class OldKeyChecker:
         self._log = ""
 
     def take(self, record: Observation) -> None:
-        """Note what this record shows or names."""
+        """Collect the warnings about old keys, and the reads in which a deleted key came back."""
         match record:
             case Logged(kind=NoticeKind.OLD_KEYS_SPREAD):
                 self._log += record.text
@@ -40,7 +42,7 @@ class OldKeyChecker:
                     self._absent[record.node].clear()
 
     def finish(self) -> None:
-        """Require that some node has named each key that returned."""
+        """Check that some node logged a warning for each key that came back."""
         for finding in self._returned:
             if repr(finding.key) not in self._log:
                 self._state.findings.setdefault((finding.kind, finding.key), finding)
@@ -60,9 +62,9 @@ class OldKeyChecker:
             return
         span = absent_at, state.now + _LOGGED_WITHIN
         if write.invoked.ttl is not None and faults.during(node, *span, FaultKind.CLOCK):
-            # An expired key returns if the clock is set back, and no log names that.
+            # An expired key reappears when the clock is set back. Nodes don't warn about that.
             return
-        # The warning may be lost if the process that took the value is killed before it logs.
+        # The warning may be lost if the process that accepted the value is killed before it logs.
         killed = faults.during(node, *span, FaultKind.KILLED)
         if not (killed or faults.lost_disk(node, key, *span)):
             text = f"it shows {write}, whose delete is forgotten, and no log names the key"

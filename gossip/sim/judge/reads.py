@@ -1,22 +1,27 @@
 """Checks each response of a node against what the node must know.
 
-invented   a value that no client wrote
-refused    a value whose write was refused
-lost       a value that a known write follows, or an absent key that nothing explains
-back       the same value after a delete, or after the node had replaced it
-early      a key is absent while its ttl runs
-late       a key is present after its ttl
-lease      "only if absent" succeeded although the key had a value
-missed     a delete reported "not found" although the key had a value
-denied     a new node calls a key absent that its cluster had, and is ready or not marked stale
-unsure     a ready node that is not marked stale returns 503 for a key whose row is sound
-quota      a node holds far more than its quota, or refuses to delete
+The kinds of finding are:
+
+    invented   A read returned a value that no client wrote.
+    refused    A read returned a value whose write was rejected.
+    lost       A read returned a value that a known write had replaced, or a key is missing
+               without a reason.
+    back       A value came back after a delete, or after the node had replaced it.
+    early      A key is missing before its TTL has ended.
+    late       A key is still present after its TTL has ended.
+    lease      An "only if absent" write succeeded although the key had a value.
+    missed     A delete reported "not found" although the key had a value.
+    denied     A new node reported an existing key as missing, while it was ready or without
+               marking the response as stale.
+    unsure     A ready node that has all the data returned 503 for a key that isn't corrupt.
+    quota      A node stores far more than its quota, or rejected a delete because of it.
 
 A delete that reported "not found" counts as an acknowledged write, so an earlier value that
-outlives it is `back`. There are two exceptions: a conditional delete must write nothing, and a
-node may skip the tombstone if it warns that it has no room (`ClientHistory.may_skip_tombstone`).
+outlives it is `back`. There are two exceptions: a conditional delete must write nothing, and a node
+may skip the tombstone if it warns that it has no room (`ClientHistory.may_skip_tombstone`).
 
-A restarted node that says it is ready must know what all its peers knew, if one has responded.
+Once a restarted node is ready, it must know the writes that all of its peers knew, provided that
+one of them responded.
 
 Two limits are tolerated. After a crash, a node may have lost the entries that it received from
 peers in the last quarter of a second, until it fetches them again. A new node needs to have only
@@ -46,13 +51,13 @@ from gossip.sim.judge.faults import DOWN, STOPS_WITHIN
 from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
 _OTHERS_WAIT = 60.0
-"""Seconds that other nodes leave the tombstone of an expiry to its origin."""
+"""Seconds that other nodes wait for an expired entry's writer to publish its tombstone."""
 _TICKS = 3.0
-"""Seconds in which a node notices that a ttl has ended, and tells its peers."""
+"""Seconds within which a node must notice that an entry has expired, and tell its peers."""
 _REPAIR = 30.0
-"""Seconds in which a node repairs a frame that it missed."""
+"""Seconds within which anti-entropy must deliver an entry whose push was lost."""
 _OF_PEERS = 1.5
-"""Multiple of the quota up to which a node takes entries of peers."""
+"""A node accepts entries from peers until its data reaches this multiple of its quota."""
 
 
 class ReadChecker:
@@ -63,18 +68,19 @@ class ReadChecker:
         self._found_after = found_after
         self._faults = state.faults
         self._settled: dict[str, dict[str, bytes | None]] = {}
-        """By node and key: a result that was judged right. It needs no new check until the node
-        learns or forgets something."""
+        """For each node and key, a read result that has already passed the checks. The same result
+        isn't checked again until the node learns or forgets something.
+        """
         self._since: dict[tuple[str, TrackedWrite], float] = {}
-        """When a node first showed a write."""
+        """For each node and write, the time at which the node started returning that write."""
         self._new = set(state.faults.nodes)
-        """Nodes that have not been complete on their present disk."""
+        """The nodes that haven't been ready yet with their current disk."""
         self._restarted: set[str] = set()
-        """Nodes that have restarted with a complete disk, and are not ready yet."""
+        """The nodes that have restarted with a complete copy of the data, and aren't ready yet."""
         self._began: dict[str, ProcessStarted] = {}
-        """The first start of each node on its present disk."""
+        """The first start of each node with its current disk."""
         self._claims: dict[WriteInvoked, Knowledge] = {}
-        """What the node knows for each conditional write that waits for its reply."""
+        """For each unanswered "only if absent" write, what its node knows about the key."""
         self._deletes: dict[WriteInvoked, Knowledge] = {}
         """What the node knew when it received each delete that still waits for its reply."""
         self._batches: dict[int | None, list[TrackedWrite]] = defaultdict(list)
@@ -129,7 +135,7 @@ class ReadChecker:
         return self._faults.ahead(node, self._state.now - self._state.slack, self._state.now)[1]
 
     def _learn(self, node: str, write: TrackedWrite, *, durable: bool = False) -> None:
-        """Let the node know this write, and all of its batch if it has committed that itself."""
+        """Record that the node knows this write, and the whole batch if it was the writer."""
         state, invoked = self._state, write.invoked
         for each in self._batches.get(invoked.batch, [write]) if node == invoked.node else [write]:
             key = each.invoked.key
@@ -215,7 +221,10 @@ class ReadChecker:
     def _absent(
         self, node: str, key: str, knowledge: Knowledge, ahead: float, kind: str = ""
     ) -> list[TrackedWrite]:
-        """Return the writes that explain why the key is absent; record a finding if one is due."""
+        """Return the writes that explain why the key is missing.
+
+        If there are none, and the node should have had the key, record a finding.
+        """
         state, writes = self._state, self._state.writes[key]
         causes = writes.gone(knowledge.followed, state.now + state.slack, ahead)
         if causes:
@@ -238,7 +247,8 @@ class ReadChecker:
             return True
         if now < end + _TICKS:
             return False
-        # The origin's tombstone does not bind a node that has evicted its hash.
+        # If the node has evicted the tombstone's hash, it may no longer know that the writer
+        # published a tombstone for the expired entry.
         kept = self._state.memories[node][write.invoked.key].evicted_at < end
         ran = write.acknowledged < inf and faults.runs(origin, write.invoked.at, end + _TICKS)
         if kept and ran:
@@ -311,7 +321,7 @@ class ReadChecker:
     # New and restarted nodes
 
     def _on_compared(self, node: str) -> None:
-        """Let a restarted node know what its peers knew, if it must have pulled from one."""
+        """Expect a restarted node to know what its peers knew, if it must have synced with one."""
         state, faults, started = self._state, self._faults, self._state.running[node]
         self._restarted.remove(node)
         responded = any(
@@ -336,7 +346,7 @@ class ReadChecker:
         return self._offered(node, key, peers, self._began[node].at)
 
     def _offered(self, node: str, key: str, peers: list[str], began: float) -> Knowledge:
-        """Return what the node gets from any of these peers, in a pull after `began`."""
+        """Return what a pull after `began` must have delivered, whichever peer was the source."""
         state = self._state
         sources = [
             peer
@@ -353,7 +363,11 @@ class ReadChecker:
         return Knowledge(old=offered.old) if evicted else offered
 
     def _may_found(self, node: str) -> bool:
-        """Return whether no bootstrap peer has the state, or all that do were silent for long."""
+        """Return whether a new node was allowed to bootstrap a new cluster.
+
+        It was if none of its bootstrap peers has the data, or if it may have been unable to reach
+        those peers for `found_after` seconds.
+        """
         state, faults, started = self._state, self._faults, self._began[node]
         seeds = [seed for seed in started.seeds if seed not in self._new]
         if state.now + state.slack < started.at + self._found_after:

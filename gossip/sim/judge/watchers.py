@@ -1,14 +1,16 @@
-"""Checks whether watchers are notified of what readers see, promptly and once.
+"""Checks that watchers are notified of each change promptly, and only once.
 
-unheard    reads have shown something else than the watcher knows, for seconds
-twice      the watcher heard the same change again
+The kinds of finding are:
+
+    unheard    Reads have returned a value for seconds, but the watcher hasn't been notified.
+    twice      The watcher was notified of the same change again.
 """
 
 from gossip.sim.history import Observation, ProcessStarted, Read, Watching, WatchNotified
 from gossip.sim.judge.checker_state import CheckerState
 
 _PROMPTLY = 1.5
-"""Seconds by which a watcher may lag behind readers: nodes look for expiries once a second."""
+"""Seconds by which a watcher may lag behind reads. Nodes check for expired keys once a second."""
 
 
 class WatchChecker:
@@ -17,12 +19,15 @@ class WatchChecker:
     def __init__(self, state: CheckerState) -> None:
         self._state = state
         self._views: dict[str, dict[str, bytes | None]] = {}
-        """By node and key: what the watcher takes for the present value."""
+        """For each node and key, the current value according to the watcher's notifications."""
         self._lagging: dict[tuple[str, str], tuple[float, bytes | None]] = {}
-        """By node and key: another value that reads have given, and since when."""
+        """For each node and key, a value that reads return but that the watcher hasn't received
+        yet, and the time at which it was first read.
+        """
         self._deletes: dict[tuple[str, str], tuple[int, int]] = {}
-        """By node and key: how many deletes the watcher has heard in a row, and which writes were
-        already outdated before them."""
+        """For each node and key, the number of consecutive delete notifications, and the set of
+        writes that were already outdated before them.
+        """
 
     def take(self, record: Observation) -> None:
         """Check this record."""
@@ -65,7 +70,8 @@ class WatchChecker:
                 state.find("twice", node, key, f"the watcher heard {notified.value!r:.30} again")
             self._deletes[node, key] = 0, state.memories[node][key].now.followed
         else:
-            # Deletes look alike, so count them against the writes that can have caused one.
+            # Delete notifications are indistinguishable. To detect a duplicate, compare their
+            # number with the number of writes that could have caused one.
             count, followed = self._deletes.get((node, key), (0, 0))
             self._deletes[node, key] = count + 1, followed
             ahead = (
@@ -74,7 +80,8 @@ class WatchChecker:
             causes = (
                 state.writes[key].gone(followed, notified.at + state.slack, ahead) if count else []
             )
-            # A node that has dropped a tombstone takes it for news if it comes again.
+            # If a node receives a tombstone that it has discarded, it treats the tombstone as new
+            # and notifies the watcher again.
             dropped = state.memories[node][key].dropped_at >= state.running[node].at
             if count and count >= len(causes) and not dropped:
                 state.find("twice", node, key, "the watcher heard the same delete again")

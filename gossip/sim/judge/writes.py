@@ -1,10 +1,10 @@
-"""The writes of one key: which follow which, and when each may end or must have ended.
+"""Tracks the order of the writes to one key, and when each of them may expire.
 
-A set of writes is an integer with one bit for each, because a long history has a set for each write
-and for each read.
+A set of writes is stored as an integer with one bit per write, because a long history needs a set
+for every write and every read.
 
 With correct clocks, a write must win against every write that was acknowledged a while earlier.
-Wrong clocks relax that rule in two ways:
+Wrong clocks relax that rule in two ways.
 
 A write from a slow clock may lose to an earlier write or delete, and its `ttl` may end early. This
 is tolerated only if no majority of correct clocks was visible to the writer, which is always the
@@ -28,14 +28,15 @@ class Knowledge(NamedTuple):
     """What a node must remember of one key, as sets of writes."""
 
     known: int = 0
-    """The writes that the node has shown or acknowledged."""
+    """The writes that the node has returned to a client or acknowledged."""
     followed: int = 0
-    """The writes that are outdated for it, because it knows a write that was made after them."""
+    """The writes that the node must treat as outdated, because it knows a later write."""
     replaced: int = 0
-    """The writes that it has shown, and then stopped showing."""
+    """The writes that the node used to return, but no longer does."""
     old: int = 0
-    """The writes that a tombstone beat which the node has dropped. It can tell that they are
-    old."""
+    """The writes that were deleted by a tombstone that the node has since discarded. The node can
+    still recognize them as old.
+    """
 
     def plus(self, other: "Knowledge") -> "Knowledge":
         return Knowledge(*(mine | theirs for mine, theirs in zip(self, other, strict=True)))
@@ -72,15 +73,17 @@ class TrackedWrite:
         if completed is not None and not (self.refused or self.excused):
             self.acknowledged = completed.at
         self.made_by = self.acknowledged
-        """The node made the entry between `invoked.at` and this time."""
+        """The latest time at which the node can have created the entry."""
         span = invoked.node, invoked.at, invoked.at if completed is None else completed.at
         own, most = faults.ahead(*span), faults.most_ahead(*span)
         self.slow = min(0.0, max(own[0], most[0]))
-        """Seconds by which its timestamp may be too early, if the writer's clock was slow and no
-        majority of right clocks corrected it."""
+        """How far the write's timestamp may be in the past, as a negative number of seconds. This
+        is 0 unless the writer's clock was slow and no majority of correct clocks made up for it.
+        """
         self.fast = max(0.0, own[1], most[1])
-        """Seconds by which its timestamp may be too late, if the writer's or most clocks were
-        fast."""
+        """How many seconds the write's timestamp may be in the future, because the writer's clock
+        or the majority of clocks was fast.
+        """
 
     def __str__(self) -> str:
         invoked = self.invoked
@@ -94,7 +97,10 @@ class TrackedWrite:
         return Knowledge(self.bit, self.follows)
 
     def may_be_gone(self, at: float, ahead: float) -> bool:
-        """Return whether this write explains an absent key, for a clock that is so far ahead."""
+        """Return whether this write is a delete, or may have expired by the time `at`.
+
+        `ahead` is the number of seconds by which the reader's clock is fast.
+        """
         invoked = self.invoked
         if invoked.ttl is None:
             return invoked.value is None
@@ -110,7 +116,7 @@ class KeyWrites:
         self.from_the_future = False
 
     def add(self, write: TrackedWrite, knowledge: Knowledge, slack: float) -> None:
-        """Add a write whose node had this knowledge."""
+        """Add a write, and work out which writes it follows from its node's `knowledge`."""
         write.follows = knowledge.known | knowledge.followed
         if not self.from_the_future and not write.slow:
             for earlier in self.all:
@@ -122,9 +128,9 @@ class KeyWrites:
             self.by_value[write.invoked.value] = write
 
     def among(self, bits: int) -> Iterator[TrackedWrite]:
-        """Yield the writes of this set that were not refused."""
+        """Yield the writes in the bit set `bits`, except those that were rejected."""
         return (write for write in self.all if write.bit & bits and not write.refused)
 
     def gone(self, followed: int, at: float, ahead: float) -> list[TrackedWrite]:
-        """Return the writes outside `followed` that explain an absent key."""
+        """Return the deletes and possibly expired writes that aren't in the set `followed`."""
         return [write for write in self.among(~followed) if write.may_be_gone(at, ahead)]

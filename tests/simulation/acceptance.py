@@ -22,18 +22,20 @@ from gossip.sim.scenario import (
 HARSH = Conditions(loss=0.2, duplication=0.05, reordering=0.2)
 
 KEYS = 40
-"""Fewer keys than writes, so that most keys are written again, often on both sides."""
+"""The number of keys. There are more writes than keys, so most keys are overwritten, often on both
+sides of the partition.
+"""
 
 DELETED = 0.1
-"""Share of the writes that delete."""
+"""The fraction of writes that are deletes."""
 
 
 def acceptance(seed: int, size: int = 100, minutes: float = 0.5) -> Scenario:
-    """Start a cluster, partition the network for `minutes`, crash nodes, and heal, under writes.
+    """Return a scenario with continuous writes, a partition of `minutes` minutes, and crashes.
 
-    One frame in five is lost from the first write until all nodes have the same entries. Then the
-    network loses nothing, and in the end all nodes must list all others. That may take a while: a
-    node whose `join` was lost has to dial again.
+    One frame in five is lost, from the first write until all nodes have the same entries. The loss
+    then stops, and all member lists must become complete. That can take a while, because a node
+    whose `join` was lost has to reconnect.
     """
     rng = random.Random(seed)
     names = [name_of(index) for index in range(size)]
@@ -60,7 +62,7 @@ def acceptance(seed: int, size: int = 100, minutes: float = 0.5) -> Scenario:
 
 
 def _written(rng: random.Random, names: list[str], *, seconds: float) -> list[Operation]:
-    """Return writes at random nodes for this time, two or three a second."""
+    """Return operations that write to random nodes for `seconds`, about 2.5 times a second."""
     operations: list[Operation] = []
     passed = 0.0
     while passed < seconds:

@@ -1,12 +1,12 @@
-"""The simulator with processor time: each event has a cost, and waits for a core.
+"""Extends the simulator with CPU time: each event has a cost, and must wait for a core.
 
-A `Processor` serves its processes in turn, a slice each, as the kernel does. A process takes its
-events from the real `Inbox`, and a dial opens only once the listener has had time for the
+A `Processor` gives each of its processes a time slice in turn, as the kernel does. A process takes
+its events from the real `Inbox`, and a connection opens only once the listener has had time for the
 handshake.
 
-The costs are fitted to real nodes with a key on a Xeon of 2 GHz. There an idle second takes 8 ms in
-a full mesh of forty and 6.5 ms in a large cluster, and a change of a member takes each of the forty
-4 ms. `tests.benchmarks.compare --nodes` measures both.
+The costs are calibrated against real nodes with a cluster key on a 2 GHz Xeon. There, an idle node
+uses 8 ms of CPU time per second in a full mesh of 40 nodes, and 6.5 ms in a large cluster. A
+membership change costs each of the 40 nodes 4 ms. `tests.benchmarks.compare --nodes` measures both.
 """
 
 from collections import defaultdict, deque
@@ -37,18 +37,18 @@ COSTS = {
     effects.Commit: 1.5 * MS,
 }
 TRANSACTION = 1.5 * MS
-"""For the entries that the journal writes behind, together."""
+"""The cost of the transaction in which the journal writes its buffered entries."""
 STEP = 0.1
 """Seconds within which a change of `Processor.cores` takes effect."""
 
 
 class Processor:
-    """Cores that some processes share."""
+    """A set of CPU cores that several processes share."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self.cores = inf
         self.used = 0.0
-        """Seconds of processor time so far."""
+        """The CPU time used so far, in seconds."""
         self._scheduler = scheduler
         self._ready: deque[BusyProcess] = deque()
         self._running = False
@@ -71,7 +71,10 @@ class Processor:
         self._spend(spent)
 
     def _spend(self, work: float) -> None:
-        """Wait until the work is done. A starved slice takes seconds, and `cores` may change."""
+        """Schedule the next time slice for when `work` seconds of CPU time have been used.
+
+        On an overloaded processor this can take seconds, so wait in steps in case `cores` changes.
+        """
         if work > STEP * self.cores:
             self._scheduler.after(STEP, self._spend, work - STEP * self.cores)
         else:
@@ -79,7 +82,7 @@ class Processor:
 
 
 class _LinkEvents:
-    """A `Source` of the inbox."""
+    """The queued events of one connection. This implements the `Source` interface of `Inbox`."""
 
     def __init__(self) -> None:
         self.enlisted = False
@@ -127,10 +130,11 @@ class BusyProcess(Process):
         self._wake()
 
     def run_slice(self) -> float:
-        """Work for about one slice; return the seconds spent."""
+        """Handle events for about one time slice, and return the CPU time used."""
         spent, self._debt = self._debt, 0.0
         if self._handshakes and self._has_work():
-            # The event loop runs other tasks between two slices of the driver.
+            # Complete one handshake. A real event loop also runs other tasks between the driver's
+            # time slices.
             self._handshakes.popleft()()
             spent += ACCEPT
         ends = spent + SLICE
@@ -167,7 +171,9 @@ class BusyProcess(Process):
 
 
 class BusyNetwork(Network):
-    """A dial times out if its listener is too slow."""
+    """A network in which a connection attempt times out if the listener is too busy to
+    accept it.
+    """
 
     def _connect(self, dialer: SocketOwner, listener: Any, url: str, late: float) -> None:
         outcomes = [None]
@@ -183,7 +189,7 @@ class BusyNetwork(Network):
 
 
 class BusyCluster(Cluster):
-    """Each host has unlimited cores of its own, until `share` says otherwise."""
+    """A cluster that simulates CPU time. Each host has unlimited cores until `share` is called."""
 
     def __init__(self, seed: int, size: int, **options: Any) -> None:
         super().__init__(seed, size, **options)

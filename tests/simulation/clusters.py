@@ -1,4 +1,4 @@
-"""Clusters, and questions about them, that several test files use."""
+"""Shared helpers that build and inspect simulated clusters."""
 
 from collections.abc import Collection
 
@@ -8,11 +8,11 @@ from gossip.sim.conditions import Conditions
 
 CALM = Conditions(latency=0.02, jitter=0.01)
 SPARSE = {"limits": Limits(full_mesh=30)}
-"""Settings with which forty nodes are beyond the full mesh, at a third of the cost of seventy."""
+"""Settings that make 40 nodes form a partial mesh, at a third of the cost of simulating 70."""
 
 
 def formed(size: int, *, seed: int = 1, conditions: Conditions | None = None) -> Cluster:
-    """Return a cluster whose nodes all list and link each other, some seconds after its start."""
+    """Return a fully connected cluster that has been running for a few seconds."""
     cluster = Cluster(seed, size, conditions=conditions)
     cluster.start(apart=0.1)
     cluster.wait_for(lambda: cluster.complete() and meshed(cluster), within=15)
@@ -23,7 +23,7 @@ def formed(size: int, *, seed: int = 1, conditions: Conditions | None = None) ->
 def crowd(
     size: int = 40, *, seed: int = 1, unreachable: Collection[str] = (), seconds: float = 20
 ) -> Cluster:
-    """Return a cluster in which all nodes have listed each other for so many seconds."""
+    """Return a cluster with `SPARSE` settings, `seconds` after its member lists were complete."""
     cluster = Cluster(
         seed, size, conditions=CALM, bootstraps=2, unreachable=unreachable, settings=SPARSE
     )
@@ -34,13 +34,13 @@ def crowd(
 
 
 def meshed(cluster: Cluster) -> bool:
-    """Return whether each pair of running nodes shares exactly one link."""
+    """Return whether each pair of running nodes shares exactly one connection."""
     links, size = cluster.links(), len(cluster.up)
     return len(links) == size * (size - 1) // 2 and set(links.values()) <= {1}
 
 
 def parts(cluster: Cluster) -> list[set[str]]:
-    """Return the connected components of the graph of links."""
+    """Return the groups of nodes that are connected to each other, directly or indirectly."""
     neighbours: dict[str, set[str]] = {host.name: set() for host in cluster.up}
     for one, other in cluster.links():
         if one in neighbours and other in neighbours:
@@ -63,7 +63,7 @@ def suspected_by_all(cluster: Cluster, name: str) -> bool:
 
 
 def written(cluster: Cluster, keys: int = 10) -> Cluster:
-    """Write this many keys, from `key 0` on; return the cluster once all nodes have them."""
+    """Write `key 0`, `key 1` and so on, and return the cluster once all nodes have them."""
     for number in range(keys):
         cluster.write("n000", f"key {number}", b"0")
     cluster.wait_for(cluster.equal, within=1)
@@ -71,6 +71,6 @@ def written(cluster: Cluster, keys: int = 10) -> Cluster:
 
 
 def tables(cluster: Cluster) -> int:
-    """Return the number of different member tables: one as soon as all nodes agree."""
+    """Return the number of distinct member tables, which is 1 if all nodes agree."""
     nodes = [host.node for host in cluster.up]
     return len({tuple(node._table.broadcaster.state.entries()) for node in nodes})  # type: ignore[attr-defined]

@@ -1,7 +1,7 @@
-"""A large cluster on a bad network, where some nodes stall, removes no living node.
+"""Checks that a large cluster removes no live node, despite packet loss and stalls.
 
-The network loses packets. TCP sends them again, so they and all that follows on their connection
-arrive late. At any time one node in twenty does nothing for five seconds.
+TCP retransmits lost packets, which delays them and everything behind them on their connection. At
+any time, one node in twenty is stalled for five seconds.
 """
 
 import random
@@ -19,9 +19,9 @@ HOUR = 3_600.0
 STALL = 5.0
 STALLED = 0.05
 LOSSES = 0.2, 0.5
-"""The seeds take these in turn."""
+"""The packet loss rates. Consecutive seeds alternate between them."""
 RESEND = 0.2
-"""Seconds until TCP sends a lost packet again: the shortest time on Linux."""
+"""Seconds until TCP retransmits a lost packet. This is the minimum on Linux."""
 KEPT = "nobody removed"
 
 
@@ -32,11 +32,13 @@ class Run(proof.Run, frozen=True, kw_only=True):
     nodes: int = NODES
     virtual_seconds: float = HOUR
     removed: int = 0
-    """Removals of living nodes, over all lists."""
+    """The number of times that any node removed a live member."""
     suspected_stalled: int = 0
-    """Suspicions, over all lists, of nodes that stalled then or less than ten seconds before."""
+    """The number of suspicions of members that were stalled, or had been in the last
+    ten seconds.
+    """
     suspected: int = 0
-    """Suspicions of other nodes, over all lists."""
+    """The number of suspicions of members that hadn't stalled recently."""
 
 
 class Trial:
@@ -58,7 +60,7 @@ class Trial:
         """The number of suspicions of nodes that had stalled (True) and of others (False)."""
 
     def run(self, seconds: float) -> None:
-        """Run for this time, and stall other nodes every five seconds."""
+        """Run for `seconds`, stalling a new random set of nodes every five seconds."""
         cluster = self.cluster
         count = max(1, round(STALLED * len(cluster.hosts)))
         seen = len(cluster.world.notices)

@@ -1,4 +1,4 @@
-"""Large clusters under one kind of fault each, before the judge of members."""
+"""Injects one kind of fault into a large cluster, and checks the nodes with `MemberJudge`."""
 
 import gc
 import random
@@ -24,21 +24,29 @@ from tests.support import proof
 RIGHT = "right"
 _KEYED = Rules(mode=Admission.REQUIRE, keys=(ClusterKey(b"k" * 32),))
 _SIZES = {(40, 70): 20, (71, 80): 65, (81, 110): 12, (111, 250): 3}
-"""Ranges of sizes with their weights. Most lie just beyond the full mesh, where they are cheap."""
+"""Ranges of cluster sizes, with their weights. Most clusters are only just large enough to form a
+partial mesh, because those are the cheapest partial meshes to simulate.
+"""
 _SIZES_OF_SITES = {(8, 40): 1}
-"""Only a full mesh keeps the one link between two sites."""
+"""Cluster sizes for the `two-sites` fault. Only a full mesh is sure to keep the single connection
+between the sites.
+"""
 _PROFILE_TURNS = ("mixed", "default", "specification", "random", "default")
-"""The profile of settings for each seed in turn."""
+"""The settings profiles that consecutive seeds cycle through."""
 _HOPS_BETWEEN_SITES = 3
-"""From a node to its gateway, to the other gateway, and to a node of the other site."""
+"""The hops from a node to its gateway, on to the other gateway, and to a node of that site."""
 _RESTARTED = 16
-"""Nodes that a rolling restart covers. Each costs every other node two rows."""
+"""The number of nodes in a rolling restart. Each restart sends two membership entries to every
+other node.
+"""
 _SPARE = 2
-"""How many times the processor time that they need all nodes get together after a shortage."""
+"""The CPU capacity after a shortage on all nodes, as a multiple of their normal usage."""
 _SPARE_OF_ONE = 5
-"""The same for a single node. The indirect probes of its peers double its load while it is slow."""
+"""Like `_SPARE`, after a shortage on one node. This is higher because indirect probes from its
+peers double the node's load while it is slow.
+"""
 _CALM = 1.5
-"""The most that they may use after it, in the same unit."""
+"""The highest acceptable CPU usage after recovery, as a multiple of the normal usage."""
 
 
 class Run(proof.Run, frozen=True, kw_only=True):
@@ -49,14 +57,14 @@ class Run(proof.Run, frozen=True, kw_only=True):
     behind_nat: int
     keyed: bool
     settings: str
-    """The name of the profile."""
+    """The name of the settings profile."""
     false_suspicions: int
     virtual_seconds: float
     frames: int
 
 
 class Trial:
-    """A cluster that starts through one seed, and the judge that listens to it."""
+    """A cluster with one bootstrap peer, and the `MemberJudge` that receives its notices."""
 
     def __init__(
         self,
@@ -69,7 +77,7 @@ class Trial:
         sizes: Mapping[tuple[int, int], int] = _SIZES,
         profile: str = "default",
     ) -> None:
-        """`busy`: events cost processor time. `nat`: nobody can dial a fifth of the nodes."""
+        """With `busy`, events cost CPU time. With `nat`, a fifth of the nodes are behind NAT."""
         self.rng = rng = random.Random(f"members/{seed}")
         [bounds] = rng.choices(list(sizes), list(sizes.values()))
         drawn, conditions = rng.randint(*bounds), rng.choice([Conditions(), CALM])
@@ -82,7 +90,7 @@ class Trial:
             for host in self.cluster.hosts.values():
                 host.config = replace(host.config, admission=_KEYED)
         self.complaints: list[str] = []
-        """The errors that the judge does not look for."""
+        """Failures that were found by checks other than `MemberJudge`."""
         self.names = list(self.cluster.hosts)
         self.settings = choose_settings(profile, seed, self.names)
         for configure in self.settings:
@@ -99,7 +107,10 @@ class Trial:
         self.cluster.start(name)
 
     def form(self) -> None:
-        """Start all nodes at once, or the first would build a full mesh; wait for their links."""
+        """Start all nodes, and wait until they have found each other.
+
+        They start at the same moment, because otherwise the first nodes would build a full mesh.
+        """
         for name in self.names:
             self.start(name)
         self.cluster.wait_for(self._all_listed, within=self.deadlines.recovery, every=1.0)
@@ -109,7 +120,7 @@ class Trial:
         return all(host.node.listed == len(self.names) - 1 for host in self.cluster.up)
 
     def ask(self) -> None:
-        """Put the lists and the health of all nodes before the judge."""
+        """Pass every running node's member list and health reasons to the checker."""
         reports = []
         for host in self.cluster.up:
             node, config = host.node, host.config
@@ -126,7 +137,7 @@ def _cut(trial: Trial, *, half: bool, shortest: float, longest: float) -> None:
     trial.form()
     away = rng.sample(trial.names, len(trial.names) // 2 if half else 1)
     cluster.partition(away, reset=rng.random() < 0.25)
-    # Short cuts end while probes and dials are under way, so they get more of the seeds.
+    # Favor short partitions. They heal while probes and connection attempts are still in progress.
     seconds = shortest * (longest / shortest) ** rng.random()
     isolation, detection = trial.deadlines.isolation, trial.deadlines.detection
     for due in isolation, detection - isolation:
@@ -165,10 +176,10 @@ def _restart_in_turn(trial: Trial, names: list[str]) -> None:
 
 
 def _two_sites(trial: Trial) -> None:
-    """One pair of nodes connects two sites. They rest, restart in turn, and lose each other."""
+    """Connect two sites through one pair of nodes, restart some nodes, and split the sites."""
     cluster, rng = trial.cluster, trial.rng
     near, far, *others = trial.names
-    # Each site gets a second node that can be dialed, so that a restart isolates nobody.
+    # Give each site a second node that accepts connections, so that a restart isolates nobody.
     public = [name for name in others if name not in trial.hidden]
     free = [name for name in others if name not in public[:2]]
     west = [far, public[0], *rng.sample(free, rng.randint(1, len(free) - 1))]
@@ -180,7 +191,8 @@ def _two_sites(trial: Trial) -> None:
         host.config.max_ttl_is_set and host.config.max_ttl < _HOPS_BETWEEN_SITES
         for host in cluster.hosts.values()
     )
-    # The judge is not told of these cuts, so they excuse no suspicion.
+    # Don't record these partitions in the history, so that the checker doesn't accept them as a
+    # reason for suspicions.
     cluster.world.network.partition(set(east) - {near}, west, reset=False)
     cluster.world.network.partition([near], west[1:], reset=False)
     trial.form()
@@ -201,10 +213,10 @@ def _two_sites(trial: Trial) -> None:
 
 
 def _replacements(trial: Trial) -> None:
-    """Nodes crash, and new ones with empty disks take their addresses, most with new ids."""
+    """Replace crashed nodes with empty ones at the same addresses, most with new node IDs."""
     cluster, rng = trial.cluster, trial.rng
     trial.form()
-    # The seed stays, or the new nodes would know nobody.
+    # Keep the bootstrap peer running, or the new nodes couldn't find the cluster.
     crashed = rng.sample(trial.names[1:], rng.randint(1, 5))
     for name in crashed:
         cluster.kill(name, dark=rng.random() < 0.5)
@@ -222,7 +234,7 @@ def _replacements(trial: Trial) -> None:
 
 
 def _cold_start(trial: Trial) -> None:
-    """All start within a moment, the seed at any place among them."""
+    """Start all nodes within five seconds in random order, so the bootstrap peer may be late."""
     spread = trial.rng.choice([0.0, 1.0, 5.0])
     for name in trial.rng.sample(trial.names, len(trial.names)):
         trial.start(name)
@@ -239,7 +251,7 @@ def _packet_loss(trial: Trial) -> None:
 
 
 def _shortage(trial: Trial, *, of_all: bool, writes: bool) -> None:
-    """Nodes that share a processor get a part of what they need, and then plenty again."""
+    """Give one or all nodes less CPU time than they need, and then check that they recover."""
     cluster, rng, history = trial.cluster, trial.rng, trial.cluster.world.history
     assert isinstance(cluster, BusyCluster)
     trial.form()
@@ -247,7 +259,7 @@ def _shortage(trial: Trial, *, of_all: bool, writes: bool) -> None:
     processor, keys = cluster.share(starved), count()
 
     def load(seconds: int) -> float:
-        """Let time pass, with a write in each second or none; return the cores that it took."""
+        """Run for `seconds`, writing once a second if enabled. Return the average cores used."""
         before = processor.used
         for _ in range(seconds):
             if writes:
@@ -255,7 +267,7 @@ def _shortage(trial: Trial, *, of_all: bool, writes: bool) -> None:
             cluster.run(1)
         return (processor.used - before) / seconds
 
-    # The links of a new cluster are still being opened.
+    # Wait until the new cluster has opened its connections before measuring its normal load.
     load(25 if len(trial.names) <= 70 else 5)
     need = load(10)
     processor.cores = need * rng.choice([0.2, 0.5])
@@ -291,7 +303,9 @@ FAULTS: dict[str, Callable[[Trial], None]] = {
     **SHORTAGES,
 }
 _TURNS = [*FAULTS, *(name for name in FAULTS if "minutes" not in name and name not in SHORTAGES)]
-"""The fault of each seed. Those that last minutes cost most, and get half as many turns."""
+"""The faults that consecutive seeds cycle through. Long partitions and CPU shortages are the
+slowest to simulate, so they occur half as often.
+"""
 
 
 def prove(
@@ -305,13 +319,14 @@ def prove(
 ) -> Run:
     """Run one seed. If it fails, print its settings.
 
-    The seed chooses the fault, the size, the cluster key and the profile of settings, unless they
-    are given. Two of seven seeds have nodes behind NAT. The lengths of the two lists of turns have
-    no common divisor, so every fault occurs with every profile.
+    The seed chooses the fault, the size, the cluster key and the settings profile, unless they are
+    given. Two in seven seeds have nodes behind NAT. The lengths of `_TURNS` and `_PROFILE_TURNS`
+    have no common divisor, so every fault occurs with every profile.
     """
     fault = fault or _TURNS[(seed - 1) % len(_TURNS)]
     if keyed is None:
-        # Every other seed, and in the next turn of the faults the others.
+        # Use a cluster key for every other seed. Swap the pattern on each pass through `_TURNS`, so
+        # that every fault runs with and without a key.
         keyed = sum(divmod(seed - 1, len(_TURNS))) % 2 == 0
     profile = profile or _PROFILE_TURNS[seed % len(_PROFILE_TURNS)]
     begun = time.monotonic()
@@ -320,7 +335,8 @@ def prove(
     trial = Trial(
         seed, nodes, busy=fault in SHORTAGES, nat=nat, keyed=keyed, sizes=sizes, profile=profile
     )
-    # The nodes make little cyclic garbage, and each collection would scan all their tables.
+    # Disable garbage collection for speed. The nodes create few reference cycles, and each
+    # collection would scan all of their tables.
     gc.collect()
     gc.disable()
     try:

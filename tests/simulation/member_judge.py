@@ -1,25 +1,28 @@
-"""The judge of members: finds false statements in notices, member lists and health reasons.
+"""The membership checker, which finds errors in notices, member lists and health reasons.
 
-Theory of operation. A notice tells the watchers of each change of a member's status. So the judge
-follows the notices, and needs the lists themselves only a few times in a run. Its rules:
+A node emits a notice for every change of a member's status. The checker follows these notices, so
+it needs the member lists themselves only a few times in a run. The kinds of finding are:
 
-    suspected   a node showed another as silent, though both ran and could reach each other
-    unlisted    half a minute after the last fault, a node does not list one that runs as active
-    named       at that time, a health reason still names a node that runs
-    ghost       a node lists one as active that has been down or cut off for half a minute
-    unisolated  a node that has reached nobody for 15 seconds still lists an active member
-    refused     a node did not admit another, though all have the same cluster key
-    untold      a node's list of active members differs from what its notices have reported
+    suspected   A node suspected or removed a member, although both were running and could
+                reach each other.
+    unlisted    30 seconds after the last fault, a node doesn't list a running member as active.
+    named       30 seconds after the last fault, a health reason still mentions a running node.
+    ghost       A node lists a member as active that has been down or cut off for 30 seconds.
+    unisolated  A node that has been cut off from all others for 15 seconds still lists an
+                active member.
+    refused     A node rejected another, although all nodes have the same cluster key.
+    untold      A node's list of active members differs from what its notices have reported.
 
-A fault excuses a suspicion only between the nodes that it affects, and only for half a minute after
-its end. Packet loss excuses every suspicion. If a node lacks processor time, others may suspect it,
-but it may not suspect them.
+A fault justifies a suspicion only between the nodes that it affects, and only until 30 seconds
+after its end. Packet loss justifies every suspicion. If a node is short of CPU time, others may
+suspect it, but it may not suspect them.
 
 A node knows some members only through other nodes. If all of those nodes fail, it must suspect such
 a member within a minute, or within 90 seconds if the member is behind NAT. If they return within
 about 15 seconds, as they do after a restart, the member stays active. One case takes much longer. A
-member behind NAT needs up to five seconds after its start to name a witness. If it fails before
-then, together with all of its peers, it can stay active for half an hour.
+member behind NAT needs up to five seconds after its start to name a witness, which is the peer that
+others rely on for its status. If the member fails before then, together with all of its peers, it
+can stay active for half an hour.
 
 These times apply to the default settings. `Deadlines` derives them from the nodes' configuration.
 """
@@ -54,11 +57,13 @@ class Deadlines(NamedTuple):
     detection: float = 30.0
     """From the failure of a member until no node lists it as active."""
     isolation: float = 15.0
-    """Until a node notices that it can reach nobody. Two dials take ten seconds to time out."""
+    """Until a node notices that it is isolated. Two connection attempts time out in ten seconds."""
     distant: float = 60.0
     """Until a node suspects a member that it knew only through nodes that have all failed."""
     distant_behind_nat: float = 90.0
-    """The same for a member behind NAT, whose witness must be suspected first."""
+    """Like `distant`, for a member behind NAT. This is longer because the peer that vouches for the
+    member (its witness) must be suspected first.
+    """
 
     @classmethod
     def for_cluster(cls, configs: Collection[Config]) -> Self:
@@ -75,7 +80,7 @@ class Deadlines(NamedTuple):
 
 
 class MemberReport(NamedTuple):
-    """What a running node says when it is asked."""
+    """A snapshot of one running node's active members and health reasons."""
 
     host: str
     node_id: str
@@ -86,10 +91,10 @@ class MemberReport(NamedTuple):
 
 
 class MemberJudge:
-    """Takes the notices of all nodes as they come, and their reports now and then."""
+    """Checks every notice as it occurs, and occasional snapshots of the member lists."""
 
     def __init__(self, history: ClientHistory, deadlines: Deadlines) -> None:
-        """`history` has the faults. It may still grow."""
+        """The checker reads the faults from `history`, including those that are added later."""
         self.findings: dict[str, Finding] = {}
         """The first finding of each kind."""
         self.false_suspicions = 0
@@ -100,11 +105,11 @@ class MemberJudge:
         self._records = history.records
         self._read = 0
         self._faults = defaultdict[str, list[InjectedFault]](list)
-        """By host; those of the network under the empty name."""
+        """The faults of each host. Network faults are stored under the empty string."""
         self._hosts: dict[str, str] = {}
         """The host of each node id. A node that was replaced has none."""
         self._told: dict[str, set[str]] = {}
-        """By host: the ids of the members that are active according to its notices."""
+        """For each host, the IDs of the members that are active according to its notices."""
 
     def started(self, host: str, node_id: str) -> None:
         """Note that a process is about to start on this host, with this id."""
@@ -113,7 +118,7 @@ class MemberJudge:
         self._told[host] = set()
 
     def noticed(self, at: float, host: str, notice: Notice) -> None:
-        """Judge one notice of the node on this host."""
+        """Check one notice from the node on this host."""
         if notice.kind is NoticeKind.NOT_ADMITTED:
             self._find("refused", at, host, notice.subject, notice.detail)
         elif notice.kind in _ACTIVE:
@@ -130,7 +135,7 @@ class MemberJudge:
                 self._find("suspected", at, host, notice.subject, f"{notice.kind}, {notice.detail}")
 
     def reported(self, at: float, reports: Collection[MemberReport]) -> None:
-        """Judge what all nodes that run, and are not paused, say at this time."""
+        """Check the reports of all nodes that are running and not paused at the time `at`."""
         faults = [fault for each in self._all_faults().values() for fault in each]
         detection, isolation = self._deadlines.detection, self._deadlines.isolation
         calm = all(_end_of(fault) + self._deadlines.recovery <= at for fault in faults)
@@ -165,7 +170,7 @@ class MemberJudge:
                 yield fault
 
     def _apart_since(self, at: float, host: str, node_id: str) -> float:
-        """Since when this node is surely out of the host's reach; `inf` if it is not."""
+        """Return the time since which the host has been unable to reach this node, or `inf`."""
         if (other := self._hosts.get(node_id)) is None:
             return -inf
         faults = (fault for fault in self._between(host, other) if fault.kind not in _DELAYS)

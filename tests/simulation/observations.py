@@ -1,4 +1,4 @@
-"""What a client or an operator learns from a simulated node."""
+"""Helpers that return what a client or an operator would see on a simulated node."""
 
 from collections.abc import Iterable
 
@@ -17,10 +17,10 @@ def denied(host: Host, keys: Iterable[str]) -> list[str]:
 
 
 def reasons(host: Host) -> tuple[str, ...]:
-    """The reasons in its health."""
+    """The reasons that the node's health check reports."""
     return host.node.overview(host.clock()).reasons
 
 
 def words(host: Host) -> list[str]:
-    """The first word of each reason."""
+    """The kind of each health reason, which is the word before the colon."""
     return [reason.partition(":")[0] for reason in reasons(host)]

@@ -1,4 +1,4 @@
-"""Judge what the nodes of large clusters say of members and health, under each kind of fault.
+"""Check the member lists and health reports of large clusters under each kind of fault.
 
     python -m tests.simulation.prove_members [--seeds 200] [--jobs 2]
     python -m tests.simulation.prove_members --fault half-for-minutes --nodes 1000 --no-key --seed 1
@@ -24,7 +24,7 @@ if __name__ == "__main__":
     parser.add_argument("--key", action=argparse.BooleanOptionalAction)
     parser.add_argument("--settings", choices=PROFILES)
     chosen, rest = parser.parse_known_args()
-    # Each choice has a record of its own.
+    # The results of each combination of options are recorded in a separate file.
     key = {True: "key", False: "no-key"}.get(chosen.key)
     parts = "members", chosen.fault, chosen.nodes, key, chosen.settings
     name = "-".join(str(each) for each in parts if each)

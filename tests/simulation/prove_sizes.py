@@ -2,7 +2,7 @@
 
 python -m tests.simulation.prove_sizes [--seeds 9] [--jobs 2]
 
-Each seed is a case of `sizes`. `--seeds 13` runs the largest clusters as well.
+Each seed selects one of `sizes.CASES`. `--seeds 13` runs the largest clusters as well.
 """
 
 import sys

@@ -30,10 +30,10 @@ class Run(proof.Run, frozen=True, kw_only=True):
     """The number of acknowledged writes."""
     keys: int = 0
     dropped: int = 0
-    """Tombstones that nodes replaced by hashes."""
+    """The number of tombstones that nodes discarded and replaced with hashes."""
     evicted: int = 0
     warnings: int = 0
-    """Lines of the logs that name old keys."""
+    """The number of logged warnings about old keys that may have been deleted."""
     trace: str = ""
 
 

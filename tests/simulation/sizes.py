@@ -1,9 +1,8 @@
 """Measures clusters of several sizes, on networks with and without loss.
 
-It measures how they form, rest, spread writes and notice failures.
-
-Each pair of nodes and loss is a case, and its number is the seed. The smaller clusters come first,
-so that the first few seeds take only minutes.
+The measurements cover startup, idle traffic, replication and failure detection. Each combination of
+size and loss rate is a *case*, which the seed selects. The smaller clusters come first, so that the
+first few seeds take only minutes.
 """
 
 import statistics
@@ -23,10 +22,10 @@ USUAL = len(SIZES) * len(LOSSES)
 """The number of cases that run by default: the largest clusters take hours."""
 LATENCY = 0.05
 RESEND = 0.2
-"""Seconds until TCP sends a lost packet again: the shortest time on Linux."""
+"""Seconds until TCP retransmits a lost packet. This is the minimum on Linux."""
 WRITES = 100
 KEPT = "nothing lost or missed, nobody removed"
-"""The outcome of a run without faults. It says nothing of whether the times meet our aims."""
+"""The outcome of a run without errors. It doesn't imply that the measured times are good."""
 
 
 class Run(proof.Run, frozen=True, kw_only=True):
@@ -35,35 +34,37 @@ class Run(proof.Run, frozen=True, kw_only=True):
     nodes: int
     loss: float
     formed: float | None = None
-    """From the last start until all nodes listed all others."""
+    """The time from the last node's start until all member lists were complete."""
     settled: float | None = None
-    """From then until traffic stopped falling; None in older runs, which did not wait for it."""
+    """The time from the cluster's formation until its traffic stopped falling. This is None in
+    older results, which didn't measure it.
+    """
     links_most: int = 0
     write_p50: float | None = None
-    """From a write until all nodes have it."""
+    """The median time until a write reached all nodes."""
     write_p99: float | None = None
     hops_most: int = 0
     copies: float = 0.0
     frames: float = 0.0
-    """Frames that a node sends per second at rest."""
+    """Frames that an idle node sends per second."""
     bytes: float = 0.0
-    """Bytes that a node sends per second at rest, with the headers of TCP/IP and WebSocket."""
+    """Bytes that an idle node sends per second, including TCP/IP and WebSocket headers."""
     killed_p50: float | None = None
-    """From the end of a process until a list no longer shows its node as active."""
+    """The median time until a node no longer lists a killed process as active."""
     killed_p99: float | None = None
     dark_p50: float | None = None
-    """The same for hosts that go dark: they answer nothing, not even with a reset."""
+    """Like `killed_p50`, for a host that loses power and so doesn't even send a TCP reset."""
     dark_p99: float | None = None
     dark_most: float | None = None
     suspected: int = 0
-    """Suspicions of running nodes, over all lists."""
+    """The number of times that any node suspected a member that was running."""
     removed: int = 0
     peak_mb: float | None = None
     """The peak memory of the process that simulated all nodes."""
 
 
 def plan(seed: int) -> StudyPlan:
-    """Return the plan of the case with this number, which starts at 1, with default settings."""
+    """Return the study plan for a case, with default settings. Cases are numbered from 1."""
     nodes, loss = CASES[seed - 1]
     conditions = Conditions(latency=LATENCY, jitter=0.0, loss=loss, resend=RESEND)
     return StudyPlan(nodes=nodes, seed=seed, conditions=conditions, writes=WRITES)
@@ -107,7 +108,7 @@ def measure(planned: StudyPlan, at: str) -> Run:
 
 
 def _wrong(result: Study) -> Iterator[str]:
-    """Yield the faults, which must not happen in a cluster of any size."""
+    """Yield a description of each error that is unacceptable at any cluster size."""
     if result.formed is None:
         yield "not formed"
     if lost := result.everywhere.count(None):

@@ -1,7 +1,7 @@
-"""A large cluster without its bootstrap peers is partitioned into halves for an hour, and healed.
+"""Checks that a large cluster reunites after an hour's partition, without its bootstrap peers.
 
-Both halves get writes, to keys of their own and to common ones. By the end of the hour, each half
-has removed the members of the other, and no list of bootstrap peers names a node that still runs.
+Both halves accept writes, to their own keys and to shared ones. By the end of the hour, each half
+has removed the members of the other, and none of the bootstrap peers is running.
 """
 
 import time
@@ -15,7 +15,7 @@ from tests.support import proof
 NODES = 1_000
 HOUR = 3_600.0
 WITHIN = 30.0
-"""Seconds from healing until there is one cluster with one state."""
+"""Seconds after healing within which the member lists and the data must converge."""
 GIVEN_UP = 600.0
 _BOOTSTRAPS = 3
 _BETWEEN_WRITES = 30.0
@@ -28,9 +28,9 @@ class Run(proof.Run, frozen=True, kw_only=True):
     nodes: int
     apart: float
     whole: float | None = None
-    """From healing until all nodes listed all others."""
+    """The time from healing until all member lists were complete."""
     equal: float | None = None
-    """From healing until all states were equal as well."""
+    """The time from healing until all nodes also had the same data."""
     keys: int = 0
     frames: int = 0
 
@@ -51,7 +51,7 @@ class Trial:
         self.keys = 0
 
     def part(self, seconds: float) -> None:
-        """Partition the network between the halves, and write at both for this time."""
+        """Partition the two halves for `seconds`, and write to both in the meantime."""
         cluster = self.cluster
         cluster.partition(self.halves[0])
         for number in range(round(seconds / _BETWEEN_WRITES)):
@@ -65,9 +65,7 @@ class Trial:
             raise InvariantBroken(f"{len(parts(cluster))} parts before healing")
 
     def heal(self) -> tuple[float, float]:
-        """Heal the network; return the seconds until all nodes list all others, and until their
-        states are equal as well.
-        """
+        """Heal the partition, and return the seconds until the members and the data converged."""
         cluster, healed = self.cluster, self.cluster.now
         cluster.heal()
         cluster.wait_for(cluster.complete, within=GIVEN_UP, every=0.5)

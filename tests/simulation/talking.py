@@ -1,4 +1,4 @@
-"""Clients that send numbered messages, and a judge of what listeners saw."""
+"""Sends numbered application messages, and checks what the listeners received."""
 
 from collections import defaultdict
 from itertools import count
@@ -11,13 +11,13 @@ from gossip.sim.process import Process
 
 
 class Talk:
-    """The messages of one test. It forgets what listeners got before."""
+    """Tracks the messages of one test. Creating it clears what the listeners received earlier."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self._numbers = count()
         self._owed: defaultdict[Process, list[DeliveredMessage]] = defaultdict(list)
-        """The messages that were sent while each listener was there."""
+        """For each process, the messages that were sent to it while it was running."""
         self._sent: set[DeliveredMessage] = set()
         self._positions = {}
         for host in cluster.up:
@@ -30,7 +30,7 @@ class Talk:
         return process.messages
 
     def send(self, sender: str, to: str = "") -> None:
-        """Send one message, if the node takes it."""
+        """Send one message, unless the sender is down or can't reach the recipient."""
         host = self.cluster.hosts[sender]
         if not host.up or host.node.unreachable(to):
             return
@@ -42,7 +42,11 @@ class Talk:
         self.cluster.send(sender, Outgoing(message.topic, message.value, to))
 
     def judge(self) -> int:
-        """Require order, no duplicate, and a gap in the place of each loss; return the losses."""
+        """Check the delivered messages, and return the number of lost ones.
+
+        Messages must arrive in order and only once, and a gap must be reported wherever one is
+        missing.
+        """
         return sum(self._judge(process) for process in list(self._owed) if process.alive)
 
     def _judge(self, process: Process) -> int:
@@ -70,6 +74,6 @@ class Talk:
         return lost
 
     def gaps(self) -> int:
-        """Return how many gaps all listeners got."""
+        """Return the total number of gaps (reports of lost messages) that listeners received."""
         heard = (each for host in self.cluster.up for each in self.heard(host.name))
         return sum(isinstance(each, DeliveryGap) for each in heard)

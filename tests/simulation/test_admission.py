@@ -14,7 +14,7 @@ SUSPECTED = NoticeKind.PEER_SUSPECTED, NoticeKind.PEER_REMOVED
 
 
 def change(cluster: Cluster, name: str, wanted: Rules) -> None:
-    """Change the admission rules of one node, as an operator does by its files."""
+    """Change one node's admission rules, as if an operator had edited its key or members file."""
     process = cluster.hosts[name].process
     assert process is not None
     process.feed(RulesChanged(wanted))
@@ -22,7 +22,9 @@ def change(cluster: Cluster, name: str, wanted: Rules) -> None:
 
 @pytest.mark.parametrize("mode", [Admission.ACCEPT, Admission.REQUIRE])
 @pytest.mark.parametrize("loss", [0.0, 0.1])
-def test_nodes_with_the_cluster_key_find_and_admit_each_other(mode: Admission, loss: float) -> None:
+def test_nodes_with_same_cluster_key_authenticate_and_form_cluster(
+    mode: Admission, loss: float
+) -> None:
     conditions = Conditions(latency=0.05, loss=loss, resend=0.2)
     settings = {"admission": rules(mode, KEY)}
     cluster = Cluster(1, 12, settings=settings, bootstraps=2, conditions=conditions)
@@ -38,7 +40,7 @@ def test_nodes_with_the_cluster_key_find_and_admit_each_other(mode: Admission, l
     assert proofs == {True}
 
 
-def test_a_cluster_changes_its_key_under_writes_without_any_suspicion() -> None:
+def test_cluster_key_rotation_during_writes_causes_no_suspicions() -> None:
     old, both, turned, new = (
         rules(Admission.REQUIRE, *keys)
         for keys in ((KEY,), (KEY, OTHER_KEY), (OTHER_KEY, KEY), (OTHER_KEY,))
@@ -64,7 +66,7 @@ def test_a_cluster_changes_its_key_under_writes_without_any_suspicion() -> None:
 
 
 @pytest.mark.parametrize("apart", [0.1, 1.0, 12.0])
-def test_a_member_without_the_new_cluster_key_is_removed(apart: float) -> None:
+def test_member_without_new_cluster_key_is_removed(apart: float) -> None:
     """No node suspects the other members, which change their keys at different times."""
     cluster = Cluster(1, 6, settings={"admission": rules(Admission.REQUIRE, KEY)})
     cluster.start()
@@ -92,7 +94,8 @@ def test_two_clusters_with_different_names_never_merge(keys: tuple) -> None:
     mode = Admission.REQUIRE if keys else Admission.OFF
     names = {name: "ab"[number % 2] for number, name in enumerate(cluster.hosts)}
     for name, host in cluster.hosts.items():
-        # A node without the state founds nothing beside a bootstrap peer that refuses it.
+        # Mark the data as complete. A new node wouldn't bootstrap a cluster while one of its
+        # bootstrap peers rejects it.
         host.disk.sync_status = SyncStatus()
         cluster.start(name)
         change(cluster, name, Rules(cluster=names[name], mode=mode, keys=keys))

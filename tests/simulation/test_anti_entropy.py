@@ -1,4 +1,4 @@
-"""Nodes get the entries that they missed by a restart, frame loss or a partition."""
+"""Anti-entropy delivers the entries that a node missed while it was down or partitioned."""
 
 import pytest
 
@@ -8,9 +8,7 @@ from tests.simulation.clusters import formed, written
 
 @pytest.mark.parametrize("keep_disk", [True, False])
 @pytest.mark.parametrize("name", ["n000", "n002"])
-def test_a_restarted_node_is_a_member_with_all_entries_within_six_seconds(
-    name: str, keep_disk: bool
-) -> None:
+def test_restarted_node_rejoins_and_syncs_within_six_seconds(name: str, keep_disk: bool) -> None:
     cluster = written(formed(3))
     cluster.kill(name)
     cluster.run(1)
@@ -54,7 +52,7 @@ def test_all_acknowledged_writes_survive_a_kill_of_all_nodes_at_once() -> None:
 
 
 @pytest.mark.parametrize("reset", [True, False])
-def test_writes_on_both_sides_of_a_partition_end_equal_on_all_nodes(reset: bool) -> None:
+def test_writes_on_both_sides_of_partition_converge_after_healing(reset: bool) -> None:
     cluster = written(formed(6))
     cluster.partition(["n000", "n001", "n002"], reset=reset)
     for number in range(20):
@@ -69,7 +67,7 @@ def test_writes_on_both_sides_of_a_partition_end_equal_on_all_nodes(reset: bool)
     assert cluster.visible("key 0", None)
 
 
-def test_a_node_that_missed_a_delete_does_not_revive_the_key() -> None:
+def test_node_that_missed_delete_does_not_resurrect_key() -> None:
     cluster = written(formed(3))
     cluster.kill("n002")
     cluster.write("n000", "key 3", None)
@@ -80,7 +78,7 @@ def test_a_node_that_missed_a_delete_does_not_revive_the_key() -> None:
     assert cluster.visible("key 3", None)
 
 
-def test_writes_from_before_the_first_peer_reach_later_nodes() -> None:
+def test_write_on_lone_node_replicates_to_nodes_that_start_later() -> None:
     cluster = Cluster(1, 3)
     cluster.start("n002")
     cluster.write("n002", "key", b"1")
@@ -89,7 +87,7 @@ def test_writes_from_before_the_first_peer_reach_later_nodes() -> None:
     cluster.wait_for(lambda: cluster.visible("key", b"1") and cluster.complete(), within=10)
 
 
-def test_a_node_without_its_disk_gets_a_thousand_missed_keys_within_six_seconds() -> None:
+def test_node_with_empty_disk_syncs_thousand_keys_within_six_seconds() -> None:
     cluster = written(formed(3))
     cluster.kill("n002")
     for number in range(1_000):

@@ -1,4 +1,4 @@
-"""A node without the state founds no cluster on a guess, and says what it does not know."""
+"""A new node bootstraps a cluster only when that is safe, and reports when data may be missing."""
 
 from math import inf
 from random import Random
@@ -17,7 +17,7 @@ from tests.support.meeting import KEY, OTHER_KEY, rules
 
 
 def running(size: int = 3, **settings) -> Cluster:
-    """A cluster whose nodes all name each other, and have the key `setting`."""
+    """Return a cluster that stores `setting`, and in which every node is a bootstrap peer."""
     cluster = Cluster(1, size, bootstraps=size, settings=settings)
     cluster.start()
     cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=1.5)
@@ -44,7 +44,7 @@ def replaced(cluster: Cluster, name: str, /, **changes):
     ],
     ids=["key", "no key", "cluster", "id"],
 )
-def test_a_refused_newcomer_never_founds_even_if_the_cluster_falls_silent(changes) -> None:
+def test_rejected_new_node_never_bootstraps_even_after_peer_dies(changes) -> None:
     cluster = running(2, admission=rules(Admission.REQUIRE, KEY))
     new = replaced(cluster, "n001", **changes)
     cluster.run(10)
@@ -53,7 +53,7 @@ def test_a_refused_newcomer_never_founds_even_if_the_cluster_falls_silent(change
     assert (new.node.ready, denied(new, ["setting"]), words(new)[0]) == (False, [], "refused")
 
 
-def test_the_node_that_refuses_a_newcomer_logs_its_name_and_address() -> None:
+def test_rejection_log_includes_name_and_address_of_new_node() -> None:
     cluster = running(2, admission=rules(Admission.REQUIRE, KEY))
     replaced(cluster, "n001", admission=rules(Admission.REQUIRE, OTHER_KEY), name="shop-2")
     cluster.run(30)
@@ -61,7 +61,7 @@ def test_the_node_that_refuses_a_newcomer_logs_its_name_and_address() -> None:
     assert any(it.name == "shop-2" and url_of("n001") in it.detail for it in refusals)
 
 
-def test_a_newcomer_behind_a_refused_one_does_not_found_either() -> None:
+def test_new_node_does_not_bootstrap_if_its_bootstrap_peer_was_rejected() -> None:
     cluster = running(admission=rules(Admission.REQUIRE, KEY))
     wrong = rules(Admission.REQUIRE, OTHER_KEY)
     replaced(cluster, "n001", admission=wrong, bootstrap=(url_of("n000"),))
@@ -77,7 +77,7 @@ def all_down_and_one_empty(**changes):
     return cluster, replaced(cluster, "n002", **changes)
 
 
-def test_a_node_among_silent_peers_serves_with_a_mark_and_judges_no_condition() -> None:
+def test_provisional_node_is_stale_and_rejects_only_conditional_writes() -> None:
     cluster, new = all_down_and_one_empty()
     cluster.run(2.5)
     new.write("own", b"1")
@@ -96,7 +96,7 @@ def test_a_node_among_silent_peers_serves_with_a_mark_and_judges_no_condition() 
     assert [(host.node.ready, host.node.stale) for host in cluster.up] == [(True, None)] * 3
 
 
-def test_provisional_writes_are_not_the_state_after_a_restart() -> None:
+def test_provisional_node_with_own_writes_is_still_unready_after_restart() -> None:
     cluster, new = all_down_and_one_empty()
     cluster.run(30)
     new.write("own", b"1")
@@ -109,7 +109,7 @@ def test_provisional_writes_are_not_the_state_after_a_restart() -> None:
     assert (new.node.ready, new.node.stale) == (True, None)
 
 
-def test_never_turns_off_only_the_time_out() -> None:
+def test_found_after_never_allows_bootstrap_only_once_all_peers_respond() -> None:
     cluster, new = all_down_and_one_empty(found_after=inf)
     cluster.run(3_600)
     assert (new.node.ready, words(new)[0]) == (False, "provisional")
@@ -119,14 +119,14 @@ def test_never_turns_off_only_the_time_out() -> None:
     cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=2)
 
 
-def test_time_in_which_a_node_stood_still_is_no_silence_of_its_peers() -> None:
+def test_time_spent_stalled_does_not_count_towards_bootstrap_timeout() -> None:
     cluster, new = all_down_and_one_empty()
     cluster.stall("n002", 100)
     cluster.run(110)
     assert not new.node.ready
 
 
-def test_nobody_founds_while_a_peer_waits_for_a_silent_node() -> None:
+def test_no_node_bootstraps_while_peer_waits_for_unresponsive_bootstrap_url() -> None:
     cluster = Cluster(1, 4)
     for before, name in ("n001", "n002"), ("n002", "n003"):
         host = cluster.hosts[name]
@@ -138,7 +138,7 @@ def test_nobody_founds_while_a_peer_waits_for_a_silent_node() -> None:
     assert all(host.node.ready for host in cluster.up)
 
 
-def test_a_name_that_may_stand_for_several_nodes_counts_as_silent() -> None:
+def test_bootstrap_url_shared_by_several_nodes_keeps_new_nodes_provisional() -> None:
     shared = "ws://cluster.example/ws"
     cluster = Cluster(1, 2, settings={"bootstrap": (shared,)})
     cluster.world.network.register(shared, "n000")
@@ -167,7 +167,7 @@ def test_a_restarted_node_waits_two_seconds_for_silent_members() -> None:
     assert node.stale == "minority"
 
 
-def test_a_node_is_marked_while_half_of_the_cluster_has_lately_fallen_silent() -> None:
+def test_node_reports_minority_after_recently_losing_half_of_cluster() -> None:
     cluster = running(4)
     node = cluster.hosts["n000"].node
     cluster.kill("n003")
@@ -183,7 +183,7 @@ def test_a_node_is_marked_while_half_of_the_cluster_has_lately_fallen_silent() -
     assert node.stale == "minority"
 
 
-def test_members_that_left_in_order_leave_no_doubt() -> None:
+def test_graceful_leaves_do_not_make_remaining_node_stale() -> None:
     cluster = running()
     cluster.stop("n001")
     cluster.stop("n002")
@@ -191,7 +191,7 @@ def test_members_that_left_in_order_leave_no_doubt() -> None:
     assert cluster.hosts["n000"].node.stale is None
 
 
-def test_a_provisional_node_that_stops_warns_that_no_peer_has_its_writes() -> None:
+def test_provisional_node_warns_at_shutdown_that_writes_were_not_handed_over() -> None:
     cluster, new = all_down_and_one_empty()
     new.write("own", b"1")
     cluster.run(5)
@@ -200,7 +200,7 @@ def test_a_provisional_node_that_stops_warns_that_no_peer_has_its_writes() -> No
     assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n002"]
 
 
-def test_a_restarted_node_takes_no_write_for_all_before_it_knows_all() -> None:
+def test_write_with_copies_all_is_not_stored_while_node_is_starting() -> None:
     cluster = running(5)
     cluster.world.network.conditions = Conditions(latency=0.02, jitter=0.05)
     cluster.kill("n000")
@@ -214,7 +214,7 @@ def test_a_restarted_node_takes_no_write_for_all_before_it_knows_all() -> None:
     assert value(host, "k") is None
 
 
-def test_a_node_that_met_no_bootstrap_peer_since_its_start_warns_at_its_stop() -> None:
+def test_node_that_never_reached_bootstrap_peer_warns_at_shutdown() -> None:
     cluster = running(2)
     cluster.stop("n000")
     cluster.run(2)
@@ -229,7 +229,10 @@ def test_a_node_that_met_no_bootstrap_peer_since_its_start_warns_at_its_stop() -
 
 
 def in_a_row(seed: int, size: int = 6) -> Cluster:
-    """Each host reaches only its neighbors, and names the one before it. The first names n001."""
+    """Return a chain of hosts, each of which can reach only its neighbors.
+
+    Each host's bootstrap peer is the previous host. The first host uses n001.
+    """
     conditions = Conditions(latency=0.02, jitter=0.1)
     cluster = Cluster(seed, size, conditions=conditions, settings={"found_after": inf})
     names = list(cluster.hosts)
@@ -251,7 +254,7 @@ def all_get_ready(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("hidden", [(), ("n002", "n003", "n004", "n005")], ids=["public", "NAT"])
-def test_two_new_locations_with_one_link_between_them_found(seed: int, hidden) -> None:
+def test_two_new_sites_joined_by_one_connection_bootstrap_cluster(seed: int, hidden) -> None:
     cluster = Cluster(seed, 6, bootstraps=2, unreachable=hidden, settings={"found_after": inf})
     east, west = ["n000", "n002", "n003"], ["n001", "n004", "n005"]
     for gateway, *others in east, west:
@@ -266,7 +269,7 @@ def test_two_new_locations_with_one_link_between_them_found(seed: int, hidden) -
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_nobody_founds_while_a_member_out_of_reach_waits_for_a_silent_node(seed: int) -> None:
+def test_no_node_bootstraps_while_distant_member_waits_for_bootstrap_peer(seed: int) -> None:
     cluster = in_a_row(seed)
     start_in_any_order(cluster, seed, list(cluster.hosts)[1:])
     cluster.run(90)
@@ -277,8 +280,8 @@ def test_nobody_founds_while_a_member_out_of_reach_waits_for_a_silent_node(seed:
 
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("fate", ["runs", "crashes"])
-def test_nobody_founds_while_a_member_out_of_reach_has_the_state(seed: int, fate: str) -> None:
-    """The state cannot pass n001, which has no room for it."""
+def test_no_node_bootstraps_while_distant_member_has_data(seed: int, fate: str) -> None:
+    """The data can't replicate beyond n001, whose quota is too small to store it."""
     cluster = in_a_row(seed)
     holder, full, *others = cluster.hosts.values()
     holder.config = replace(holder.config, bootstrap=())

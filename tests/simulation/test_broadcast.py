@@ -30,7 +30,7 @@ def test_lost_packets_do_not_delay_the_writes_of_a_large_full_mesh(loss: float) 
         cluster.run(0.02)
         delayed += not cluster.visible("key", b"%d" % number)
         cluster.run(0.2)
-    # Under heavy loss, about one write in sixty finds all paths to some node stalled.
+    # Under heavy loss, about one write in sixty is delayed on every path to some node.
     assert delayed <= (2 if loss > 0.1 else 0)
 
 
@@ -52,7 +52,7 @@ def test_a_thousand_keys_reach_all_nodes_within_a_second_of_the_last_write() -> 
     cluster.verify()
 
 
-def test_a_write_that_the_disk_refuses_reaches_no_node() -> None:
+def test_write_that_fails_to_commit_is_not_replicated() -> None:
     cluster = formed(3)
     cluster.hosts["n000"].disk.failing = True
     cluster.write("n000", "key", b"1")
@@ -64,7 +64,7 @@ def test_a_write_that_the_disk_refuses_reaches_no_node() -> None:
     cluster.wait_for(lambda: cluster.visible("key", b"2"), within=0.1)
 
 
-def test_two_writes_with_equal_versions_end_equal_on_all_nodes() -> None:
+def test_writes_with_equal_versions_converge_on_all_nodes() -> None:
     cluster = formed(4)
     for number in range(20):
         for name in ("n001", "n003"):
@@ -76,7 +76,7 @@ def test_two_writes_with_equal_versions_end_equal_on_all_nodes() -> None:
     cluster.verify()
 
 
-def test_concurrent_writes_of_a_key_at_two_nodes_end_equal_on_all_nodes() -> None:
+def test_concurrent_writes_to_same_key_converge_on_all_nodes() -> None:
     cluster = formed(5)
     for number in range(200):
         cluster.write("n000", f"key {number % 50}", b"%d" % number)
@@ -98,7 +98,7 @@ def test_a_later_write_wins_at_a_node_whose_clock_is_behind() -> None:
 
 
 def ahead_of_the_others() -> Cluster:
-    """Return three nodes. One wrote while its clock was ten minutes ahead, twice the limit."""
+    """Return three nodes, one of which wrote with a clock ten minutes fast (twice the limit)."""
     cluster = Cluster(1, 3, settings={"max_clock_skew": 300.0})
     cluster.start("n001")
     cluster.hosts["n001"].skew = 600_000
@@ -110,7 +110,7 @@ def ahead_of_the_others() -> Cluster:
     return cluster
 
 
-def test_an_update_from_the_far_future_spreads_and_can_be_overwritten() -> None:
+def test_write_from_fast_clock_replicates_and_can_be_overwritten() -> None:
     cluster = ahead_of_the_others()
     assert cluster.visible("early", b"1")
     cluster.write("n000", "early", b"2")
@@ -149,12 +149,12 @@ def test_a_future_version_of_one_key_does_not_raise_the_versions_of_others() -> 
     ],
     ids=["full mesh", "sparse", "most behind NAT"],
 )
-def test_a_few_pushes_for_each_node_reach_all(size, options, frames) -> None:
+def test_write_reaches_all_nodes_with_few_frames_per_node(size, options, frames) -> None:
     result = spread(settled(size, **options))
     assert (result["missed"], 1 <= result["frames"] <= frames) == (0, True), result
 
 
-def test_only_a_message_and_its_last_trailer_take_all_links() -> None:
+def test_broadcast_uses_all_connections_only_for_message_and_last_empty_frame() -> None:
     cluster, receivers, counts = settled(40, settings=SPARSE), [], []
     cluster.world.network.arrived = lambda end, frame: (
         b'"x":"post"' in frame and b'"origin"' in frame and receivers.append(end.owner.name)

@@ -1,4 +1,4 @@
-"""New nodes fetch the state before they deny a key, and new clusters begin in every order."""
+"""New nodes sync before they report a key as missing, whatever order the nodes start in."""
 
 from itertools import permutations
 
@@ -17,11 +17,11 @@ from tests.simulation.observations import denied, value, words
 
 KEYS = [f"key {number}" for number in range(3_000)]
 FAR = Conditions(latency=0.1)
-"""A pull of `KEYS` takes seconds."""
+"""A latency at which downloading all of `KEYS` takes seconds."""
 
 
 def holding(size: int, running: int) -> Cluster:
-    """A cluster whose first nodes run, and have `KEYS`."""
+    """Return a cluster in which the first `running` nodes are up and have all of `KEYS`."""
     cluster = Cluster(1, size, conditions=FAR)
     for key in KEYS:
         cluster.hosts["n000"].disk.upsert(Entry(key, EPOCH, b"1"))
@@ -30,7 +30,7 @@ def holding(size: int, running: int) -> Cluster:
 
 
 def never_denies(cluster: Cluster, host: Host, within: float = 30.0) -> None:
-    """Wait until this node is ready, and require that it denies no key until then, or then."""
+    """Wait for the node to catch up, checking that it never reports one of `KEYS` as missing."""
 
     def ready() -> bool:
         assert not denied(host, KEYS[::30])
@@ -52,7 +52,7 @@ def test_a_new_node_is_ready_only_with_all_keys_on_its_disk() -> None:
     assert not denied(new, KEYS)
 
 
-def test_a_node_that_restarts_half_way_goes_on_fetching() -> None:
+def test_initial_sync_resumes_after_restart() -> None:
     cluster = holding(2, 1)
     new = cluster.hosts["n001"]
     new.start()
@@ -66,7 +66,7 @@ def test_a_node_that_restarts_half_way_goes_on_fetching() -> None:
     never_denies(cluster, new)
 
 
-def test_a_node_whose_source_died_serves_after_a_minute_and_says_so() -> None:
+def test_node_serves_reads_and_reports_behind_minute_after_sync_source_dies() -> None:
     cluster = holding(2, 1)
     new = cluster.hosts["n001"]
     new.start()
@@ -82,7 +82,7 @@ def test_a_node_whose_source_died_serves_after_a_minute_and_says_so() -> None:
     assert not denied(new, KEYS)
 
 
-def test_a_node_that_joins_through_one_that_fetches_waits_for_all_keys() -> None:
+def test_node_joining_through_syncing_peer_waits_for_all_keys() -> None:
     cluster = holding(3, 1)
     last = cluster.hosts["n002"]
     last.config = replace(last.config, bootstrap=(url_of("n001"),))
@@ -92,7 +92,7 @@ def test_a_node_that_joins_through_one_that_fetches_waits_for_all_keys() -> None
 
 
 @pytest.mark.parametrize("skew", [0, -EPOCH + 1_000, 365 * 86_400_000])
-def test_a_founder_catches_up_when_it_meets_the_older_cluster(skew: int) -> None:
+def test_wiped_first_node_catches_up_when_existing_cluster_reconnects(skew: int) -> None:
     cluster = holding(3, 3)
     first = cluster.hosts["n000"]
     cluster.kill("n000")
@@ -104,7 +104,7 @@ def test_a_founder_catches_up_when_it_meets_the_older_cluster(skew: int) -> None
 
 
 @pytest.mark.parametrize("skew", [0, -2 * 86_400_000])
-def test_a_founder_that_was_cut_off_for_an_hour_keeps_its_writes_and_catches_up(skew: int) -> None:
+def test_node_that_bootstrapped_in_partition_keeps_writes_and_catches_up(skew: int) -> None:
     cluster = holding(2, 1)
     new = cluster.hosts["n001"]
     new.skew = skew
@@ -135,7 +135,7 @@ def small_cluster(age: float) -> Cluster:
     return cluster
 
 
-def test_no_joining_node_makes_an_established_one_unready() -> None:
+def test_joining_node_with_more_data_does_not_make_established_nodes_unready() -> None:
     cluster = small_cluster(age=ESTABLISHED + 10)
     cluster.hosts["n003"].start()
     for _ in range(400):
@@ -165,7 +165,7 @@ def test_restarting_one_node_recovers_new_cluster_whose_only_sync_source_died() 
     cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=80, every=1)
 
 
-def test_a_source_that_returns_without_its_disk_completes_nobody() -> None:
+def test_sync_source_that_restarts_empty_does_not_end_initial_sync_early() -> None:
     cluster = holding(3, 2)
     source, new = cluster.hosts["n001"], cluster.hosts["n002"]
     new.config = replace(new.config, bootstrap=(url_of("n001"),))
@@ -179,7 +179,7 @@ def test_a_source_that_returns_without_its_disk_completes_nobody() -> None:
 
 @pytest.mark.parametrize("apart", [0.0, 1.9, 2.1, 30.0, 61.0])
 @pytest.mark.parametrize("bootstraps", [1, 3])
-def test_a_new_cluster_begins_in_every_order_of_start(bootstraps: int, apart: float) -> None:
+def test_new_cluster_bootstraps_in_any_start_order(bootstraps: int, apart: float) -> None:
     for seed, order in enumerate(permutations(["n000", "n001", "n002"])):
         cluster = Cluster(seed, 3, bootstraps=bootstraps)
         for name in order:
@@ -192,7 +192,7 @@ def test_a_new_cluster_begins_in_every_order_of_start(bootstraps: int, apart: fl
         assert [(denied(host, order), words(host)) for host in cluster.up] == [([], [])] * 3
 
 
-def test_a_node_that_stops_hands_over_a_write_that_no_push_delivered() -> None:
+def test_stopping_node_hands_over_write_whose_push_was_lost() -> None:
     cluster = Cluster(1, 3, settings={"interval": 3_600.0})
     cluster.start(apart=5.0)
     cluster.world.network.conditions = Conditions(loss=1.0)
@@ -207,7 +207,7 @@ def test_a_node_that_stops_hands_over_a_write_that_no_push_delivered() -> None:
 
 
 @pytest.mark.parametrize("peer", ["frozen", "dead", "dying"])
-def test_a_node_stops_in_time_and_warns_if_no_peer_takes_its_writes(peer: str) -> None:
+def test_stopping_node_warns_promptly_if_no_peer_confirms_handover(peer: str) -> None:
     cluster = Cluster(1, 2)
     cluster.start(apart=5.0)
     cluster.stall("n000", 60.0)
@@ -222,7 +222,7 @@ def test_a_node_stops_in_time_and_warns_if_no_peer_takes_its_writes(peer: str) -
     assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n001"]
 
 
-def test_a_newcomer_whose_fetch_has_stalled_stays_unready_and_keeps_others_from_founding() -> None:
+def test_stalled_initial_sync_keeps_node_unready_and_blocks_bootstrap() -> None:
     cluster = holding(3, 1)
     new, last = cluster.hosts["n001"], cluster.hosts["n002"]
     new.start()
@@ -237,7 +237,7 @@ def test_a_newcomer_whose_fetch_has_stalled_stays_unready_and_keeps_others_from_
 
 
 def restarted_after_writes(size: int = 2) -> tuple[Cluster, Host]:
-    """The last node starts again, after all of `KEYS` have changed."""
+    """Return a cluster and its last host, which just restarted after all `KEYS` changed."""
     cluster = holding(size, size)
     host = cluster.up[-1]
     cluster.stop(host.name)
@@ -249,7 +249,7 @@ def restarted_after_writes(size: int = 2) -> tuple[Cluster, Host]:
     return cluster, host
 
 
-def test_a_restarted_node_is_ready_only_with_what_it_missed_and_serves_meanwhile() -> None:
+def test_restarted_node_serves_reads_but_is_unready_until_synced() -> None:
     cluster, host = restarted_after_writes()
     cluster.wait_for(lambda: not host.node.starting, within=2)
     node = host.node
@@ -271,7 +271,7 @@ def test_a_restarted_node_waits_ten_seconds_at_most_for_a_peer() -> None:
 
 
 @pytest.mark.parametrize("dying", ["n000", "n001"])
-def test_a_restarted_node_compares_with_another_peer_if_one_dies(dying: str) -> None:
+def test_restarted_node_syncs_with_another_peer_if_one_dies(dying: str) -> None:
     cluster, host = restarted_after_writes(3)
     cluster.wait_for(lambda: any(value(host, key) == b"2" for key in KEYS), within=5)
     cluster.kill(dying)
@@ -279,7 +279,7 @@ def test_a_restarted_node_compares_with_another_peer_if_one_dies(dying: str) -> 
     assert {value(host, key) for key in KEYS} == {b"2"}
 
 
-def test_a_restarted_node_does_not_wait_for_a_peer_without_the_state() -> None:
+def test_restarted_node_does_not_wait_for_peer_with_empty_disk() -> None:
     cluster = holding(2, 2)
     cluster.kill("n000")
     cluster.kill("n001")
@@ -288,7 +288,7 @@ def test_a_restarted_node_does_not_wait_for_a_peer_without_the_state() -> None:
     assert cluster.wait_for(lambda: cluster.hosts["n000"].node.ready, within=5) < 2.5
 
 
-def test_restarts_do_not_keep_a_store_young() -> None:
+def test_node_becomes_established_despite_frequent_restarts() -> None:
     cluster = Cluster(1, 3, conditions=FAR)
     cluster.start("n000", "n001", apart=3.0)
     for end, seconds in [(cluster.stop, 55)] * 6 + [(cluster.kill, 70)] * 6:

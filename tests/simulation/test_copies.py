@@ -1,4 +1,4 @@
-"""Writes that wait for copies, and hand-overs, among nodes whose disks fail or go."""
+"""Writes that ask for several copies, and handovers at shutdown, including with failing disks."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def started(size: int) -> Cluster:
 
 
 def write(cluster: Cluster, copies: Copies) -> tuple[WriteCompleted, list[str]]:
-    """Write `k` at the first node. Returns the answer, and whose disks have it at that moment."""
+    """Write `k` on the first node. Return the reply, and the hosts that had stored it by then."""
     disks: list[str] = []
 
     def scan_disks() -> None:
@@ -31,13 +31,13 @@ def write(cluster: Cluster, copies: Copies) -> tuple[WriteCompleted, list[str]]:
 
 
 @pytest.mark.parametrize(("copies", "least"), [(2, 2), (3, 3), ("all", 5)])
-def test_an_acknowledged_write_is_on_so_many_disks(copies: Copies, least: int) -> None:
+def test_acknowledged_write_is_on_requested_number_of_disks(copies: Copies, least: int) -> None:
     answer, disks = write(started(5), copies)
     assert (answer.confirmed, answer.copies) == (True, least)
     assert len(disks) >= least
 
 
-def test_other_peers_stand_in_for_a_failing_and_a_frozen_one() -> None:
+def test_healthy_peers_provide_copies_when_others_are_failing_or_stalled() -> None:
     cluster = started(5)
     cluster.hosts["n001"].fail_disk(failing=True)
     cluster.stall("n002", 3.0)
@@ -46,7 +46,7 @@ def test_other_peers_stand_in_for_a_failing_and_a_frozen_one() -> None:
 
 
 @pytest.mark.parametrize("fault", ["failing", "unsynced"])
-def test_a_write_with_too_few_copies_says_how_many_and_still_spreads(fault: str) -> None:
+def test_write_with_too_few_copies_reports_count_and_still_replicates(fault: str) -> None:
     cluster = started(3)
     cluster.hosts["n002"].fail_disk(**{fault: True})
     answer, disks = write(cluster, "all")
@@ -56,7 +56,7 @@ def test_a_write_with_too_few_copies_says_how_many_and_still_spreads(fault: str)
 
 
 @pytest.mark.parametrize(("failing", "warned"), [(["n001"], False), (["n001", "n002"], True)])
-def test_a_hand_over_needs_one_peer_with_a_working_disk(failing: list[str], warned: bool) -> None:
+def test_handover_warns_unless_some_peer_has_working_disk(failing: list[str], warned: bool) -> None:
     cluster = started(3)
     for name in failing:
         cluster.hosts[name].fail_disk(failing=True)
@@ -68,7 +68,7 @@ def test_a_hand_over_needs_one_peer_with_a_working_disk(failing: list[str], warn
 
 
 @pytest.mark.parametrize("size", [2, 3, 8])
-def test_a_cluster_that_stops_as_a_whole_ends_at_once_and_without_a_warning(size: int) -> None:
+def test_stopping_all_nodes_together_logs_no_handover_warning(size: int) -> None:
     cluster = started(size)
     write(cluster, "all")
     for name in cluster.hosts:
@@ -78,7 +78,7 @@ def test_a_cluster_that_stops_as_a_whole_ends_at_once_and_without_a_warning(size
     assert not cluster.notices(NoticeKind.NOT_HANDED_OVER)
 
 
-def test_a_node_that_forgot_its_members_is_ready_before_it_confirms_all_alone() -> None:
+def test_node_with_discarded_member_list_is_ready_before_accepting_copies_all() -> None:
     subject = Subject(started=False)
     subject.handle(Started(incarnation=subject.wall, sync_status=SyncStatus(forgot_members=True)))
     seen = []

@@ -1,4 +1,4 @@
-"""A bootstrap peer that very many nodes dial sends them on to other members."""
+"""A bootstrap peer that is at its connection limit refers new nodes to other members."""
 
 from collections import Counter
 
@@ -26,7 +26,7 @@ def rush(seed=1, *, keyed=False, bootstraps=1, **options):
 
 
 @pytest.mark.parametrize("options", [{"keyed": True}, {"unreachable": ["n003", "n085", "n090"]}])
-def test_a_node_that_is_sent_on_gets_the_state_and_never_denies_it(options):
+def test_node_turned_away_by_full_peer_syncs_without_reporting_keys_missing(options):
     cluster, rest = rush(**options)
     cluster.write("n000", "key", b"1")
     cluster.run(1)
@@ -40,13 +40,14 @@ def test_a_node_that_is_sent_on_gets_the_state_and_never_denies_it(options):
         cluster.start(name, apart=0.01)
         all_have_it()
     cluster.wait_for(all_have_it, within=5)
-    # A few may be in the middle of their handshake, or have no address.
+    # Allow a few extra connections, from nodes that are still in their handshake or that have no
+    # public URL.
     assert cluster.links_of_each()["n000"] <= CROWDED_DEGREE + 10
     cluster.wait_for(cluster.complete, within=10, every=0.5)
     assert cluster.notices(NoticeKind.PEER_SUSPECTED) == []
 
 
-def test_a_node_that_is_sent_to_members_out_of_its_reach_founds_nothing_and_comes_back():
+def test_node_referred_to_unreachable_members_retries_instead_of_bootstrapping():
     cluster, [*rest, last] = rush(settings={"found_after": 1.0})
     cluster.write("n000", "key", b"1")
     cluster.partition([last], rest)
@@ -61,7 +62,7 @@ def test_a_node_that_is_sent_to_members_out_of_its_reach_founds_nothing_and_come
     assert cluster.wait_for(has_it, within=20, every=0.1) > 2
 
 
-def test_three_bootstrap_peers_found_a_cluster_amid_a_crowd():
+def test_three_bootstrap_peers_bootstrap_cluster_while_many_nodes_join():
     cluster = Cluster(1, SIZE, conditions=CALM, bootstraps=3)
     names = list(cluster.hosts)
     cluster.start(*names[1:], apart=0.005)
@@ -71,19 +72,19 @@ def test_three_bootstrap_peers_found_a_cluster_amid_a_crowd():
     cluster.wait_for(cluster.complete, within=10, every=0.5)
 
 
-def test_nodes_that_nobody_can_dial_do_not_make_a_crowd():
+def test_nodes_behind_nat_do_not_count_towards_connection_limit():
     cluster, rest = rush(unreachable=[f"n{at:03}" for at in range(1, SIZE)])
     cluster.start(*rest, apart=0.005)
     cluster.run(0.5)
     assert cluster.links_of_each()["n000"] == len(rest)
 
 
-def test_the_nodes_of_a_large_cluster_share_the_visits_to_their_bootstrap_peers():
+def test_large_cluster_limits_total_reconnects_to_bootstrap_peers():
     cluster = crowd(seconds=0)
     dials, network = Counter(), cluster.world.network
     cluster.run(10)
     dial = network.dial
     network.dial = lambda *words: (dials.update(map(str, words)), dial(*words))
     cluster.run(60)
-    # Each node alone would come three times in this minute.
+    # If the nodes didn't share this job, each would connect three times in this minute.
     assert 0 < dials[cluster.hosts["n000"].config.gossip_endpoint] < len(cluster.hosts)

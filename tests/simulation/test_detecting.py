@@ -7,7 +7,7 @@ from tests.simulation.detecting import KEPT, prove
 pytestmark = pytest.mark.full
 
 
-def test_no_living_node_is_removed_on_a_bad_network() -> None:
+def test_no_live_node_is_removed_despite_packet_loss_and_stalls() -> None:
     run = prove(3, "here", seconds=80, nodes=20)
     assert run.outcome == KEPT
     # A node that stalls does not answer, so others rightly suspect it.

@@ -1,4 +1,4 @@
-"""The simulated disk keeps the contract of the real stores, `tests/contracts/test_journal.py`."""
+"""The simulated disk behaves as `tests/contracts/test_journal.py` requires of the real stores."""
 
 import random
 
@@ -15,7 +15,7 @@ from gossip.sim.scheduler import Scheduler
 
 
 class Bench:
-    """A simulated journal on a disk, and its callbacks."""
+    """A simulated journal and disk that record which commits succeeded and which failed."""
 
     def __init__(self) -> None:
         self.scheduler = Scheduler()
@@ -56,7 +56,7 @@ def test_waiting_commits_share_the_next_fsync() -> None:
     assert bench.done == [(1,), (2, 3)]
 
 
-def test_a_failing_disk_refuses_commits_and_stores_learned_entries_later() -> None:
+def test_failing_disk_rejects_commits_and_retries_buffered_entries() -> None:
     bench = Bench()
     bench.disk.failing = True
     bench.commit(1)
@@ -68,7 +68,7 @@ def test_a_failing_disk_refuses_commits_and_stores_learned_entries_later() -> No
     assert list(bench.disk.entries) == ["learned"]
 
 
-def test_a_crash_loses_waiting_entries_and_answers_no_commit() -> None:
+def test_crash_loses_buffered_entries_and_leaves_commits_unanswered() -> None:
     bench = Bench()
     bench.journal.store_entry(Entry("learned", 1, b"1"))
     bench.commit(1)
@@ -89,7 +89,7 @@ def test_a_commit_interrupted_by_a_crash_may_or_may_not_be_stored() -> None:
     assert set(survived) == {True, False}
 
 
-def test_close_stores_all_waiting_entries_and_members() -> None:
+def test_close_flushes_pending_entries_and_members() -> None:
     bench = Bench()
     bench.commit(1)
     bench.journal.store_entry(Entry("learned", 1, b"1"))
@@ -118,7 +118,7 @@ def test_the_disk_keeps_the_entry_with_the_later_version() -> None:
     assert not disk.holds(Entry("key", 3, b"3"))
 
 
-def test_a_standing_is_reported_once_it_and_all_earlier_entries_are_stored() -> None:
+def test_sync_status_callback_runs_after_earlier_entries_are_stored() -> None:
     bench, sync_status = Bench(), SyncStatus(floor=7)
     reported: list[tuple[SyncStatus, list[str]]] = []
     bench.journal.store_entry(Entry("learned", 1, b"1"))
@@ -131,7 +131,7 @@ def test_a_standing_is_reported_once_it_and_all_earlier_entries_are_stored() -> 
     assert bench.disk.sync_status == sync_status
 
 
-def test_the_latest_standing_is_stored_once_the_store_works_again() -> None:
+def test_only_latest_sync_status_is_stored_after_disk_recovers() -> None:
     bench = Bench()
     reported: list[SyncStatus] = []
     bench.disk.failing = True
@@ -144,7 +144,7 @@ def test_the_latest_standing_is_stored_once_the_store_works_again() -> None:
     assert reported == [bench.disk.sync_status] == [SyncStatus(floor=2)]
 
 
-def test_a_commit_in_doubt_is_repeated_while_later_ones_are_refused() -> None:
+def test_commit_with_failed_fsync_is_retried_and_later_commits_fail() -> None:
     bench = Bench()
     bench.disk.unsynced = True
     bench.commit(1)
@@ -160,9 +160,7 @@ def test_a_commit_in_doubt_is_repeated_while_later_ones_are_refused() -> None:
 
 @pytest.mark.parametrize("value", [b"1234", b'"text"', None])
 @pytest.mark.parametrize("seed", range(4))
-def test_a_damaged_row_is_named_until_its_key_has_a_sound_row(
-    value: bytes | None, seed: int
-) -> None:
+def test_corrupt_key_is_listed_as_damaged_until_rewritten(value: bytes | None, seed: int) -> None:
     disk, sound, entry = Disk(), Entry("sound", 1, b"1"), Entry("key", 5, value)
     disk.upsert(sound)
     disk.upsert(entry)
@@ -173,7 +171,7 @@ def test_a_damaged_row_is_named_until_its_key_has_a_sound_row(
     assert (disk.load().entries, disk.damaged) == ((sound, entry), set())
 
 
-def test_a_backup_does_not_change_with_its_disk() -> None:
+def test_backup_is_unaffected_by_later_writes() -> None:
     disk = Disk(sync_status=SyncStatus(floor=1))
     backup = disk.copy()
     disk.upsert(Entry("key", 1, b"1"))

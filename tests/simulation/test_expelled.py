@@ -1,4 +1,6 @@
-"""A member that the members file no longer names."""
+"""How the cluster treats an expelled member, which is one that was removed from the
+members file.
+"""
 
 from hashlib import sha256
 
@@ -25,7 +27,7 @@ def feed(cluster: Cluster, name: str, event: Event) -> None:
 
 
 def admit(cluster: Cluster, *names: str) -> None:
-    """Give these hosts a members file that names them."""
+    """Give these hosts a members file that lists exactly these hosts."""
     members = frozenset((name, key_of(name).public) for name in names)
     rules = Rules(mode=Admission.REQUIRE, members=members)
     for host in map(cluster.hosts.__getitem__, names):
@@ -48,7 +50,7 @@ def expelled() -> Cluster:
 
 
 @pytest.mark.parametrize("after", [10.0, 100.0], ids=["suspected", "lost"])
-def test_forgetting_an_expelled_member_spreads(after: float) -> None:
+def test_forgetting_expelled_member_replicates_to_other_nodes(after: float) -> None:
     cluster = expelled()
     cluster.run(after)
     feed(cluster, STAYING[0], ForgetRequested(EXPELLED))
@@ -58,7 +60,7 @@ def test_forgetting_an_expelled_member_spreads(after: float) -> None:
     assert [host.node.status_of(EXPELLED) for host in cluster.up] == [None, None]
 
 
-def test_a_newcomer_neither_lists_an_expelled_member_nor_pulls_its_row_for_ever() -> None:
+def test_new_node_hides_expelled_member_and_member_tables_converge() -> None:
     cluster = expelled()
     cluster.run(100)
     cluster.start(NEWCOMER)

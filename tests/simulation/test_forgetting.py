@@ -1,4 +1,4 @@
-"""An operator forgets a member at one node."""
+"""When an operator tells one node to forget a member, the whole cluster forgets it."""
 
 import pytest
 
@@ -24,14 +24,14 @@ def absent_ones(cluster: Cluster) -> list[list[MemberView]]:
 
 
 @pytest.mark.parametrize("after", [5, 100], ids=["suspected", "lost"])
-def test_no_node_misses_it_again_and_it_may_return(after: float) -> None:
+def test_forgotten_member_stays_forgotten_after_restarts_but_can_rejoin(after: float) -> None:
     cluster = formed(5)
     cluster.kill("n004", dark=True)
     cluster.run(after)
     cluster.kill("n003")
     forget(cluster, "n001", "n004")
     cluster.run(100)
-    # This node was off, and has stored the member as silent.
+    # n003 was down when n004 was forgotten, so its disk still lists n004 as a failed member.
     cluster.restart("n003")
     cluster.run(15)
     assert reasons(cluster) == []
@@ -46,7 +46,7 @@ def test_no_node_misses_it_again_and_it_may_return(after: float) -> None:
     cluster.wait_for(cluster.complete, within=5)
 
 
-def test_a_member_that_left_long_ago_is_absent_until_it_is_forgotten() -> None:
+def test_departed_member_is_listed_as_absent_until_forgotten() -> None:
     cluster = formed(3)
     cluster.stop("n002")
     cluster.run(70)

@@ -64,7 +64,7 @@ class Script:
 
 
 class Stage:
-    """Two hosts with scripted nodes; each start has a script of its own."""
+    """Two hosts that run scripted nodes. Each start creates a new `Script`."""
 
     def __init__(self) -> None:
         self.world = World(1, Conditions())
@@ -125,7 +125,7 @@ def test_a_node_starts_with_the_contents_of_its_disk() -> None:
     ]
 
 
-def test_each_start_has_a_greater_incarnation_and_its_own_randomness() -> None:
+def test_each_start_has_higher_incarnation_and_different_random_seed() -> None:
     stage = Stage()
     scripts = []
     for _ in range(2):
@@ -168,7 +168,7 @@ def test_a_timer_fires_when_due_unless_a_later_one_replaced_it() -> None:
     assert script.instants[-1].monotonic == 2.0
 
 
-def test_several_more_effects_cause_one_later_resumed_event() -> None:
+def test_repeated_schedule_resume_effects_cause_one_resumed_event() -> None:
     stage = Stage()
     script = stage.start(stage.a)
     stage.make_it(
@@ -179,7 +179,7 @@ def test_several_more_effects_cause_one_later_resumed_event() -> None:
     assert len(given(script, events.Resumed)) == 1
 
 
-def test_a_node_gets_no_frame_before_its_remaining_work_is_done() -> None:
+def test_frames_are_held_back_until_node_has_resumed() -> None:
     stage = Stage()
     a, b = stage.connect()
     b.answers[events.FrameReceived] = [effects.ScheduleResume()]
@@ -192,7 +192,7 @@ def test_a_node_gets_no_frame_before_its_remaining_work_is_done() -> None:
     assert b.given[-6:] == expected
 
 
-def test_a_close_does_not_overtake_the_frames_that_wait() -> None:
+def test_close_event_is_delivered_after_held_back_frames() -> None:
     stage = Stage()
     a, b = stage.connect()
     b.answers[events.FrameReceived] = [effects.ScheduleResume()]
@@ -203,7 +203,7 @@ def test_a_close_does_not_overtake_the_frames_that_wait() -> None:
     assert b.given[-1] == events.LinkClosed(LinkId(1), 4430)
 
 
-def test_frames_and_closes_travel_between_nodes() -> None:
+def test_frames_and_close_codes_are_delivered_to_peer() -> None:
     stage = Stage()
     a, b = stage.connect()
     send = effects.Send((LinkId(1),), b"hello")
@@ -216,7 +216,7 @@ def test_frames_and_closes_travel_between_nodes() -> None:
     assert a.given[-1] == events.LinkClosed(LinkId(1), 4409)
 
 
-def test_links_are_numbered_upwards() -> None:
+def test_connections_get_increasing_link_ids() -> None:
     stage = Stage()
     a, _ = stage.connect()
     stage.make_it(a, events.Resumed(), effects.Dial("ws://b/ws", loopback_allowed=False))
@@ -242,7 +242,7 @@ def test_a_write_is_requested_committed_and_acknowledged() -> None:
     assert stage.world.ledger.acknowledged == {"key": entry}
 
 
-def test_a_killed_node_gets_no_events_and_takes_no_writes() -> None:
+def test_killed_node_receives_no_events_or_writes() -> None:
     stage = Stage()
     a, b = stage.connect()
     stage.make_it(a, events.Resumed(), timer(1, at=3.0), effects.ScheduleResume())
@@ -276,7 +276,7 @@ def test_a_stopping_process_with_an_open_link_ends_after_five_seconds() -> None:
     assert given(b, events.LinkClosed) == [events.LinkClosed(LinkId(1), None)]
 
 
-def test_a_node_is_asked_to_stop_only_when_it_has_handed_over() -> None:
+def test_stop_is_requested_only_after_handover_finishes() -> None:
     stage = Stage()
     a, _ = stage.connect()
     a.answers[events.HandOverRequested] = []
@@ -302,7 +302,7 @@ def test_stop_waits_briefly_for_pending_write_before_handover(answered: bool, de
     assert script.instants[script.given.index(events.HandOverRequested())].monotonic == delay
 
 
-def test_the_next_process_gets_the_standing_and_the_damaged_keys() -> None:
+def test_restarted_node_receives_stored_sync_status_and_damaged_keys() -> None:
     stage, sync_status = Stage(), SyncStatus(floor=7)
     script = stage.start(stage.a)
     stored = effects.StoreEntry(Entry("key", 1, b"1")), effects.StoreSyncStatus(sync_status)
@@ -317,7 +317,7 @@ def test_the_next_process_gets_the_standing_and_the_damaged_keys() -> None:
     ]
 
 
-def test_a_watcher_hears_what_the_node_stores_or_shows_unless_it_was_told() -> None:
+def test_watcher_notification_is_recorded_once_per_change() -> None:
     stage = Stage()
     script = stage.start(stage.a)
     assert stage.a.process is not None
@@ -336,7 +336,7 @@ def test_a_watcher_hears_what_the_node_stores_or_shows_unless_it_was_told() -> N
     assert heard == [b"1", None]
 
 
-def test_a_stop_stores_learned_entries_and_members_on_the_disk() -> None:
+def test_graceful_stop_flushes_buffered_entries_and_members() -> None:
     stage = Stage()
     script = stage.start(stage.a)
     script.answers[events.StopRequested] = [
@@ -348,7 +348,7 @@ def test_a_stop_stores_learned_entries_and_members_on_the_disk() -> None:
     assert (list(stage.a.disk.entries), list(stage.a.disk.peers)) == (["key"], ["b"])
 
 
-def test_a_fetch_is_answered_later_without_a_body() -> None:
+def test_simulated_http_fetch_completes_later_without_body() -> None:
     stage = Stage()
     script = stage.start(stage.a)
     url = "http://b/gossip/state"
@@ -358,7 +358,7 @@ def test_a_fetch_is_answered_later_without_a_body() -> None:
     assert given(script, events.Fetched) == [events.Fetched(url, None)]
 
 
-def test_a_killed_node_gets_no_answer_to_its_fetch() -> None:
+def test_killed_node_receives_no_http_fetch_result() -> None:
     stage = Stage()
     script = stage.start(stage.a)
     fetch = effects.Fetch("http://b/gossip/state", loopback_allowed=False, most=1)

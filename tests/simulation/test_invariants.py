@@ -34,60 +34,60 @@ def test_the_ledger_records_an_acknowledged_write() -> None:
     assert (ledger.answers, ledger.unanswered) == (1, 0)
 
 
-def test_a_later_entry_satisfies_the_promise_of_a_write() -> None:
+def test_ledger_accepts_newer_entry_in_place_of_acknowledged_write() -> None:
     ledger = Ledger()
     winner = Entry("key", 3, b"3")
     acknowledge(ledger, visible=winner, disk=disk_with(winner))
     assert ledger.missing({"key": winner}.get) == []
 
 
-def test_a_refusal_promises_nothing() -> None:
+def test_rejected_write_is_not_recorded_as_acknowledged() -> None:
     ledger = Ledger()
     request = ledger.ask("a", Request("key", b"2", None))
     ledger.answer("a", Reply(request, (), refused="journal"), lambda _: None, Disk())
     assert (ledger.acknowledged, ledger.refused["journal"]) == ({}, 1)
 
 
-def test_acknowledging_a_write_before_it_is_durable_breaks_the_promise() -> None:
+def test_ledger_rejects_acknowledgement_before_write_is_durable() -> None:
     with pytest.raises(InvariantBroken, match="durable"):
         acknowledge(Ledger(), disk=disk_with(OLD))
 
 
-def test_acknowledging_a_write_before_it_is_visible_breaks_the_promise() -> None:
+def test_ledger_rejects_acknowledgement_before_write_is_visible() -> None:
     with pytest.raises(InvariantBroken, match="visible"):
         acknowledge(Ledger(), visible=OLD)
 
 
-def test_an_answer_with_no_later_version_breaks_the_promise() -> None:
+def test_ledger_rejects_reply_whose_version_is_not_newer() -> None:
     with pytest.raises(InvariantBroken, match="below"):
         acknowledge(Ledger(), before=NEW)
 
 
-def test_an_answer_with_another_value_breaks_the_promise() -> None:
+def test_ledger_rejects_reply_with_different_value() -> None:
     with pytest.raises(InvariantBroken, match="another write"):
         acknowledge(Ledger(), value=b"3")
 
 
-def test_an_answer_by_another_host_breaks_the_promise() -> None:
+def test_ledger_rejects_reply_from_wrong_host() -> None:
     with pytest.raises(InvariantBroken, match="not asked"):
         acknowledge(Ledger(), host="b")
 
 
-def test_a_second_answer_breaks_the_promise() -> None:
+def test_ledger_rejects_duplicate_reply() -> None:
     ledger = Ledger()
     acknowledge(ledger)
     with pytest.raises(InvariantBroken, match="twice"):
         ledger.answer("a", Reply(RequestId(1), (NEW,)), lambda _: NEW, disk_with(NEW))
 
 
-def test_an_answer_without_entry_or_refusal_breaks_the_promise() -> None:
+def test_ledger_rejects_reply_with_neither_entry_nor_refusal() -> None:
     ledger = Ledger()
     request = ledger.ask("a", Request("key", b"2", None))
     with pytest.raises(InvariantBroken, match="neither"):
         ledger.answer("a", Reply(request, ()), lambda _: None, Disk())
 
 
-def test_an_answer_for_a_part_of_a_batch_breaks_the_promise() -> None:
+def test_ledger_rejects_reply_that_covers_only_part_of_batch() -> None:
     ledger = Ledger()
     request = ledger.ask("a", Request("key", b"2", None), Request("other", b"3", None))
     with pytest.raises(InvariantBroken, match="a part"):
@@ -122,20 +122,20 @@ def test_tombstone_is_optional_for_conditional_delete_or_after_warning(reason: s
     assert report_not_found(**{reason: True}).acknowledged == {}
 
 
-def test_missing_returns_acknowledged_entries_that_a_node_lacks() -> None:
+def test_ledger_missing_lists_acknowledged_entries_absent_from_node() -> None:
     ledger = Ledger()
     acknowledge(ledger)
     assert ledger.missing({"key": OLD}.get) == [NEW]
 
 
-def test_a_restarted_node_without_an_entry_of_its_disk_breaks_the_promise() -> None:
+def test_ledger_rejects_restart_that_loses_stored_entry() -> None:
     ledger = Ledger()
     ledger.check_restored("a", disk_with(NEW), {"key": NEW}.get)
     with pytest.raises(InvariantBroken, match="a restarted"):
         ledger.check_restored("a", disk_with(NEW), {"key": OLD}.get)
 
 
-def test_a_lost_disk_cancels_only_promises_for_entries_on_no_other_disk() -> None:
+def test_ledger_releases_only_writes_that_no_remaining_disk_has() -> None:
     ledger = Ledger()
     acknowledge(ledger)
     ledger.release([disk_with(), disk_with(NEW)])

@@ -1,4 +1,4 @@
-"""The judge finds each broken promise in a hand-made history, and excuses only what it must."""
+"""The consistency checker finds each kind of violation, and tolerates only the known limits."""
 
 from math import inf
 
@@ -26,7 +26,9 @@ QUOTA = 100
 
 
 class Tale:
-    """A history of the key `k`, told step by step. The nodes have been ready for a while."""
+    """A builder for a history of the key `k`. It starts with nodes that have been ready
+    for 100 s.
+    """
 
     def __init__(self, nodes: str = "ab") -> None:
         self.history = ClientHistory()
@@ -131,22 +133,20 @@ class Tale:
 
 
 def spread(nodes: str = "ab", ttl: float | None = None) -> Tale:
-    """All nodes have shown the value 1 for ten seconds."""
+    """Return a history in which all nodes returned the value 1 ten seconds ago."""
     return Tale(nodes).write("a", b"1", ttl).read(nodes, b"1").wait(10)
 
 
 class TestOrder:
-    def test_a_write_that_replaces_what_its_node_showed_is_right(self) -> None:
+    def test_ordinary_overwrite_has_no_findings(self) -> None:
         assert spread().write("b", b"2").read("ab", b"2").found() == set()
 
     @pytest.mark.parametrize("ahead", [-180.0, 180.0])
-    def test_a_write_must_not_lose_to_one_that_it_follows_whatever_the_clock(
-        self, ahead: float
-    ) -> None:
+    def test_overwrite_must_win_even_if_writer_clock_is_wrong(self, ahead: float) -> None:
         tale = spread().fault("b", FaultKind.CLOCK, amount=ahead).write("b", b"2")
         assert tale.read("ab", b"1").found() == {"lost"}
 
-    def test_following_is_transitive(self) -> None:
+    def test_write_order_is_transitive_across_nodes(self) -> None:
         tale = Tale("abc").write("a", b"1").read("b", b"1").write("b", b"2").read("c", b"2")
         assert "lost" in tale.write("c", b"3").read("c", b"1").read("abc", b"3").found()
 
@@ -154,15 +154,15 @@ class TestOrder:
     def test_either_of_two_concurrent_writes_may_win(self, winner: bytes) -> None:
         assert Tale().write("a", b"1").write("b", b"2").read("ab", winner).found() == set()
 
-    def test_with_right_clocks_the_later_of_two_writes_wins(self) -> None:
+    def test_later_write_must_win_if_clocks_are_correct(self) -> None:
         tale = Tale().write("a", b"1").wait(5).write("b", b"2")
         assert tale.read("ab", b"1").found() == {"lost"}
 
-    def test_a_version_from_the_future_may_beat_a_later_write_that_did_not_follow_it(self) -> None:
+    def test_write_from_fast_clock_may_beat_later_independent_write(self) -> None:
         tale = Tale().fault("a", FaultKind.CLOCK, 1, amount=180).write("a", b"1").wait(5)
         assert tale.write("b", b"2").read("ab", b"1").found() == set()
 
-    def test_a_write_must_not_lose_to_a_delete_that_its_node_showed(self) -> None:
+    def test_write_must_beat_delete_that_its_node_has_seen(self) -> None:
         tale = spread().fault("b", FaultKind.CLOCK, amount=-180).write("a", None).read("b", None)
         assert tale.write("b", b"2").read("ab", None).found() == {"lost"}
 
@@ -176,14 +176,14 @@ class TestOrder:
 
 
 class TestValues:
-    def test_a_value_that_nobody_wrote_is_invented(self) -> None:
+    def test_value_that_no_client_wrote_is_reported_as_invented(self) -> None:
         assert spread().read("b", b"3").read("b", b"1").found() == {"invented"}
 
     def test_a_refused_write_must_not_appear(self) -> None:
         tale = Tale()
         assert tale.answer(tale.ask("a", b"1"), "journal").read("ab", b"1").found() == {"refused"}
 
-    def test_a_refused_delete_explains_no_absent_key(self) -> None:
+    def test_rejected_delete_must_not_remove_key(self) -> None:
         tale = spread()
         assert tale.answer(tale.ask("a", None), "journal").read("ab", None).found() == {"lost"}
 
@@ -193,7 +193,7 @@ class TestValues:
         tale.ask("a", b"2")
         assert tale.read("ab", value).found() == set()
 
-    def test_a_node_must_not_hold_more_than_half_as_much_again_as_its_quota(self) -> None:
+    def test_data_above_150_percent_of_quota_is_reported(self) -> None:
         for size, found in (150, set()), (151, {"quota"}):
             assert Tale().write("a", b"x" * size).read("ab", b"x" * size).found() == found
 
@@ -266,13 +266,13 @@ class TestForgetting:
         assert Tale("a").write("a", b"1").restart("a").read("a", None).found() == {"lost"}
 
     @pytest.mark.parametrize(("shown_for", "found"), [(0.5, set()), (2.0, {"lost"})])
-    def test_a_killed_node_may_forget_only_what_it_learned_in_its_last_second(
+    def test_killed_node_may_lose_only_entries_received_in_last_second(
         self, shown_for: float, found: set[str]
     ) -> None:
         tale = Tale().write("a", b"1").read("b", b"1").wait(shown_for).restart("b")
         assert tale.read("b", None).read("ab", b"1").found() == found
 
-    def test_it_may_forget_what_it_learned_while_its_disk_failed(self) -> None:
+    def test_killed_node_may_lose_entries_received_while_disk_was_failing(self) -> None:
         tale = (
             Tale().fault("b", FaultKind.DISK).write("a", b"1").read("b", b"1").wait(20).restart("b")
         )
@@ -280,24 +280,24 @@ class TestForgetting:
 
     @pytest.mark.parametrize("disk", [FaultKind.WIPED, FaultKind.DAMAGED, FaultKind.RESTORED])
     @pytest.mark.parametrize(("shown_at", "found"), [("a", set()), ("ab", {"lost"})])
-    def test_a_write_is_lost_with_a_disk_only_if_no_other_node_had_it(
+    def test_disk_loss_excuses_lost_write_only_if_no_other_node_had_it(
         self, disk: FaultKind, shown_at: str, found: set[str]
     ) -> None:
         tale = spread().write("a", b"2").read(shown_at, b"2").wait(2).restart("a", disk, amount=5)
         assert tale.read("ab", b"1").found() == found
 
-    def test_a_damaged_row_answers_503_and_never_absent(self) -> None:
+    def test_corrupt_key_must_return_503_instead_of_not_found(self) -> None:
         def damaged() -> Tale:
             return spread("a").restart("a", FaultKind.DAMAGED).says("a", "damaged: 'k'")
 
         assert damaged().unsure("a").found() == set()
         assert damaged().read("a", None).found() == {"denied"}
 
-    def test_a_ready_node_answers_for_a_sound_row(self) -> None:
+    def test_ready_node_must_not_return_503_for_intact_key(self) -> None:
         assert spread().says("a").unsure("a").read("a", b"1").found() == {"unsure"}
 
     @pytest.mark.parametrize(("other", "found"), [(b"2", set()), (None, {"lost"})])
-    def test_a_node_that_shows_one_write_of_its_batch_shows_all(
+    def test_partially_applied_batch_is_reported_as_lost(
         self, other: bytes | None, found: set[str]
     ) -> None:
         tale = Tale("a")
@@ -309,7 +309,7 @@ class TestForgetting:
 
 class TestCopies:
     @pytest.mark.parametrize(("lost", "found"), [("a", {"copies"}), ("ab", set())])
-    def test_a_write_is_lost_only_with_as_many_disks_as_it_has_copies(
+    def test_write_with_two_copies_must_survive_loss_of_one_disk(
         self, lost: str, found: set[str]
     ) -> None:
         tale = Tale("abc").copy("a", b"1", 2, 2).wait(0.01)
@@ -321,7 +321,7 @@ class TestCopies:
         assert Tale().copy("a", b"1", 2, 1).read("ab", b"1").found() == {"copies"}
 
     @pytest.mark.parametrize(("active", "found"), [("b", set()), ("bc", {"lost"})])
-    def test_with_all_every_active_member_shows_it_at_once(
+    def test_write_with_copies_all_must_be_visible_on_every_active_member(
         self, active: str, found: set[str]
     ) -> None:
         tale = spread("abc").copy("a", b"2", "all", len(active) + 1, active).read("c", b"1")
@@ -329,13 +329,13 @@ class TestCopies:
 
     @pytest.mark.parametrize("fault", [FaultKind.DISK, FaultKind.CUT])
     @pytest.mark.parametrize("warns", [True, False])
-    def test_a_node_that_stops_hands_over_or_warns(self, fault: FaultKind, warns: bool) -> None:
+    def test_stopping_node_must_hand_over_data_or_warn(self, fault: FaultKind, warns: bool) -> None:
         tale = spread().fault("b", fault, 60).write("a", b"2").wait(1).fault("a", FaultKind.STOPPED)
         if warns:
             tale.wait(1).logs("a", NoticeKind.NOT_HANDED_OVER)
         assert tale.wait(6).read("b", b"1").found() == (set() if warns else {"dropped"})
 
-    def test_nobody_expects_a_hand_over_from_the_last_node_that_stops(self) -> None:
+    def test_last_node_to_stop_need_not_hand_over_data(self) -> None:
         tale = (
             spread()
             .fault("b", FaultKind.STOPPED)
@@ -351,31 +351,35 @@ class TestExpiry:
         ("age", "value", "found"),
         [(55, b"1", set()), (55, None, {"early"}), (65, None, set()), (65, b"1", {"late"})],
     )
-    def test_a_key_lasts_for_its_ttl(self, age: int, value: bytes | None, found: set[str]) -> None:
+    def test_key_must_expire_neither_early_nor_late(
+        self, age: int, value: bytes | None, found: set[str]
+    ) -> None:
         assert spread(ttl=60).wait(age - 10).read("ab", value).found() == found
 
     @pytest.mark.parametrize(("where", "found"), [("b", set()), ("a", {"early"})])
-    def test_a_fast_clock_hides_a_key_only_at_its_own_node(
+    def test_fast_clock_excuses_early_expiry_only_on_same_node(
         self, where: str, found: set[str]
     ) -> None:
         tale = spread(ttl=60).fault("b", FaultKind.CLOCK, 5, amount=180).read(where, None)
         assert tale.wait(10).read("ab", b"1").found() == found
 
     @pytest.mark.parametrize(("nodes", "found"), [("ab", set()), ("abc", {"early"})])
-    def test_a_slow_writer_shortens_a_ttl_only_without_a_right_majority(
+    def test_slow_writer_clock_excuses_early_expiry_only_without_correct_majority(
         self, nodes: str, found: set[str]
     ) -> None:
         tale = Tale(nodes).fault("a", FaultKind.CLOCK, 5, amount=-180).write("a", b"1", ttl=60)
         assert tale.wait(10).read(nodes, None).found() == found
 
-    def test_the_key_of_a_fast_writer_ends_by_its_stopwatch(self) -> None:
+    def test_key_written_with_fast_clock_must_still_expire_after_ttl(self) -> None:
         tale = (
             Tale().fault("a", FaultKind.CLOCK, amount=180).write("a", b"1", ttl=10).read("ab", b"1")
         )
         assert tale.wait(20).read("ab", b"1").found() == {"late"}
 
     @pytest.mark.parametrize(("age", "found"), [(65, set()), (80, {"late"})])
-    def test_without_that_writer_it_ends_a_minute_later(self, age: int, found: set[str]) -> None:
+    def test_key_may_expire_minute_late_if_writer_with_fast_clock_dies(
+        self, age: int, found: set[str]
+    ) -> None:
         tale = (
             Tale().fault("a", FaultKind.CLOCK, amount=180).write("a", b"1", ttl=10).read("ab", b"1")
         )
@@ -388,13 +392,13 @@ class TestLeases:
         tale = Tale().write("a", b"1", 60, if_absent=True).wait(age)
         assert tale.write("a", b"2", 60, if_absent=True).read("ab", b"2").found() == found
 
-    def test_only_one_of_two_rivals_that_ask_at_once_gets_it(self) -> None:
+    def test_only_one_of_two_concurrent_lease_requests_may_succeed(self) -> None:
         tale = Tale()
         first, second = (tale.ask("a", value, 60, if_absent=True) for value in (b"1", b"2"))
         assert tale.answer(first).answer(second).read("ab", b"2").found() == {"lease"}
 
     @pytest.mark.parametrize(("nodes", "found"), [("ab", set()), ("abc", {"lease"})])
-    def test_a_fast_node_that_must_hear_right_clocks_gives_no_held_lease_away(
+    def test_fast_clock_must_not_end_lease_early_if_most_clocks_are_correct(
         self, nodes: str, found: set[str]
     ) -> None:
         tale = spread(nodes, ttl=60).fault("b", FaultKind.CLOCK, amount=180)
@@ -410,15 +414,15 @@ class TestNewNodes:
         )
         assert tale.wait(1).says("b").read("b", b"1").found() == set()
 
-    def test_it_must_not_deny_a_key_that_its_cluster_has(self) -> None:
+    def test_ready_new_node_must_not_report_existing_key_as_missing(self) -> None:
         tale = spread().restart("b", FaultKind.WIPED).says("b").read("b", None)
         assert tale.read("b", b"1").found() == {"denied"}
 
-    def test_it_must_not_overwrite_such_a_key_as_absent(self) -> None:
+    def test_new_node_must_not_accept_if_absent_write_for_existing_key(self) -> None:
         tale = spread().restart("b", FaultKind.WIPED).write("b", b"2", if_absent=True)
         assert tale.read("ab", b"2").found() == {"denied"}
 
-    def test_it_may_deny_a_key_with_a_mark(self) -> None:
+    def test_new_node_may_report_key_as_missing_in_stale_response(self) -> None:
         tale = spread().restart("b", FaultKind.WIPED).says("b", ready=False, stale="provisional")
         assert tale.read("b", None, "provisional").says("b").read("b", b"1").found() == set()
 
@@ -430,13 +434,13 @@ class TestNewNodes:
             (FaultKind.WRONG_KEY, 60, {"denied"}),
         ],
     )
-    def test_it_founds_a_cluster_only_after_a_long_silence(
+    def test_new_node_may_bootstrap_only_after_peers_are_unreachable_for_minute(
         self, fault: FaultKind, after: float, found: set[str]
     ) -> None:
         tale = spread().fault("b", fault, 70).restart("b", FaultKind.WIPED).wait(after).says("b")
         assert tale.read("b", None).wait(70).read("b", b"1").found() == found
 
-    def test_it_waits_for_a_cluster_that_is_off(self) -> None:
+    def test_new_node_must_not_bootstrap_immediately_when_cluster_is_down(self) -> None:
         tale = (
             spread()
             .fault("a", FaultKind.KILLED)
@@ -447,18 +451,18 @@ class TestNewNodes:
         )
         assert tale.read("b", None).start("a").read("ab", b"1").found() == {"denied"}
 
-    def test_it_does_not_make_the_only_complete_node_unready(self) -> None:
+    def test_new_node_must_not_make_only_complete_node_unready(self) -> None:
         tale = spread().restart("b", FaultKind.WIPED)
         tale.says("b", ready=False, stale="behind").says("a", ready=False, stale="behind")
         assert tale.wait(5).says("a").says("b").read("ab", b"1").found() == {"unready"}
 
-    def test_a_ready_node_is_as_good_as_the_one_that_is_replaced_next(self) -> None:
+    def test_key_lost_during_rolling_replacement_is_reported(self) -> None:
         tale = spread().restart("b", FaultKind.WIPED).says("b").restart("a", FaultKind.WIPED)
         assert "denied" in tale.wait(5).says("a").read("ab", None).found()
 
 
 class TestWatchers:
-    def test_a_watcher_hears_an_expiry_when_readers_see_it(self) -> None:
+    def test_watcher_must_be_notified_promptly_of_expiry(self) -> None:
         def expired() -> Tale:
             tale = Tale("a").watch("a").write("a", b"1", 10).hear("a", b"1")
             return tale.wait(10).read("a", None).wait(1)
@@ -467,11 +471,13 @@ class TestWatchers:
         assert expired().wait(1).read("a", None).found() == {"unheard"}
 
     @pytest.mark.parametrize("heard", [(b"1", b"1", None), (b"1", None, None)])
-    def test_it_hears_each_change_once(self, heard: tuple[bytes | None, ...]) -> None:
+    def test_duplicate_watch_notification_is_reported(
+        self, heard: tuple[bytes | None, ...]
+    ) -> None:
         tale = Tale("a").watch("a").write("a", b"1", 1).wait(1).hear("a", *heard)
         assert tale.read("a", None).found() == {"twice"}
 
-    def test_two_deletes_are_two_changes(self) -> None:
+    def test_notifications_for_two_separate_deletes_are_not_duplicates(self) -> None:
         tale = Tale("a").watch("a").write("a", None).hear("a", None).write("a", None)
         assert tale.hear("a", None).read("a", None).found() == set()
 
@@ -486,7 +492,7 @@ class TestAgreement:
         assert spread().says("b", "catching-up", ready=False).found() == {"unready"}
 
     @pytest.mark.parametrize(("reasons", "found"), [((), {"healthy"}), (("differs: b",), set())])
-    def test_a_node_that_differs_for_long_must_say_so(
+    def test_node_whose_data_differs_for_minutes_must_report_unhealthy(
         self, reasons: tuple[str, ...], found: set[str]
     ) -> None:
         tale = Tale().write("a", b"1").read("a", b"1").read("b", None)
@@ -495,7 +501,7 @@ class TestAgreement:
         assert tale.read("b", b"1").found() == found
 
     @pytest.mark.parametrize(("stale", "found"), [(None, {"unmarked"}), ("minority", set())])
-    def test_a_node_that_is_cut_off_from_most_marks_its_answers(
+    def test_node_cut_off_from_majority_must_mark_responses_stale(
         self, stale: str | None, found: set[str]
     ) -> None:
         tale = Tale("abc").fault("c", FaultKind.CUT, 100).write("a", b"1").read("ab", b"1")
@@ -503,39 +509,39 @@ class TestAgreement:
             tale.read("c", None, stale).wait(10).says("c", "lost: a, b", stale=stale)
         assert tale.read("c", b"1").found() == found
 
-    def test_a_node_that_catches_up_is_not_ready(self) -> None:
+    def test_node_must_not_be_ready_while_catching_up(self) -> None:
         assert spread().says("b", "catching-up").says("b").found() == {"hasty"}
 
 
 def deleted_without_c(evicted: str = "") -> Tale:
-    """Node c returns with the value 1, after a and b have dropped its tombstone."""
+    """Return a history in which node c missed a delete whose tombstone a and b have discarded."""
     tale = spread("abc").fault("c", FaultKind.CUT, 1_000).write("a", None).read("ab", None)
     return tale.wait(900).drop("ab", evicted=evicted).wait(100).read("ab", None)
 
 
 class TestDroppedTombstones:
-    def test_the_node_that_returns_loses_the_key(self) -> None:
+    def test_returning_node_may_serve_deleted_key_until_it_syncs(self) -> None:
         assert deleted_without_c().read("c", b"1").read("abc", None).found() == set()
 
-    def test_it_must_not_keep_the_key_to_itself(self) -> None:
+    def test_returning_node_must_not_keep_deleted_key(self) -> None:
         assert deleted_without_c().read("c", b"1").found() == {"back", "apart"}
 
-    def test_it_must_not_lose_a_key_that_nobody_deleted(self) -> None:
+    def test_long_partition_must_not_lose_key_that_was_never_deleted(self) -> None:
         tale = Tale().fault("b", FaultKind.CUT, 10**6).write("b", b"1").wait(10**6)
         assert tale.read("ab", None).found() == {"lost"}
 
     @pytest.mark.parametrize(("evicted", "found"), [("", {"back"}), ("a", {"back"}), ("ab", set())])
-    def test_the_key_returns_only_if_no_node_has_the_hash(
+    def test_deleted_key_may_return_only_if_all_nodes_evicted_its_hash(
         self, evicted: str, found: set[str]
     ) -> None:
         tale = deleted_without_c(evicted).logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'")
         assert tale.read("abc", b"1").found() == found
 
-    def test_a_node_without_the_hash_may_show_the_key_until_the_delete_reaches_it(self) -> None:
+    def test_node_that_evicted_hash_may_serve_deleted_key_temporarily(self) -> None:
         tale = deleted_without_c("a").logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'").read("a", b"1")
         assert tale.read("abc", None).found() == set()
 
-    def test_the_rest_of_its_batch_does_not_prove_that_a_node_still_has_a_delete(self) -> None:
+    def test_evicted_delete_may_be_lost_while_rest_of_batch_survives(self) -> None:
         tale = spread().fault("b", FaultKind.CUT, 1_000)
         for key, value in ("k", None), ("other", b"2"):
             tale.history.add(WriteInvoked(tale.now, "a", key, value, batch=1))
@@ -545,19 +551,19 @@ class TestDroppedTombstones:
         assert tale.found() == set()
 
     @pytest.mark.parametrize("named", ["", "'other'"])
-    def test_a_log_must_name_the_key_that_returns(self, named: str) -> None:
+    def test_resurrected_key_must_be_mentioned_in_warning(self, named: str) -> None:
         tale = deleted_without_c("ab").logs("a", NoticeKind.OLD_KEYS_SPREAD, named)
         assert tale.read("abc", b"1").found() == {"silent"}
 
     @pytest.mark.parametrize(("after", "found"), [(0.5, set()), (2.0, {"silent"})])
-    def test_a_kill_takes_only_the_warnings_of_its_last_second(
+    def test_kill_excuses_missing_resurrection_warning_only_within_one_second(
         self, after: float, found: set[str]
     ) -> None:
         tale = deleted_without_c("ab").read("abc", b"1").wait(after).restart("a").restart("b")
         assert tale.read("abc", b"1").found() == found
 
     @pytest.mark.parametrize(("caught_up", "found"), [(True, {"silent"}), (False, set())])
-    def test_a_new_node_has_no_hash_and_warns_once_it_has_caught_up(
+    def test_new_node_must_warn_of_resurrected_key_only_after_catching_up(
         self, caught_up: bool, found: set[str]
     ) -> None:
         tale = spread("abc").fault("c", FaultKind.KILLED).write("a", None).read("ab", None)
@@ -568,7 +574,7 @@ class TestDroppedTombstones:
         assert tale.read("bc", b"1").found() == found
 
     @pytest.mark.parametrize(("nodes", "found"), [("ab", set()), ("a", {"lost"})])
-    def test_only_a_fast_majority_raises_the_floor_above_later_writes(
+    def test_later_write_may_lose_to_future_watermark_only_if_most_clocks_were_fast(
         self, nodes: str, found: set[str]
     ) -> None:
         tale = Tale("abc")
@@ -582,7 +588,7 @@ class TestRestarts:
     @pytest.mark.parametrize(
         ("after", "cut", "found"), [(1, False, {"lost"}), (1, True, set()), (10, False, set())]
     )
-    def test_a_ready_node_has_what_it_missed_if_a_peer_responded_in_time(
+    def test_restarted_node_must_sync_before_ready_if_peer_responds_in_time(
         self, after: float, cut: bool, found: set[str]
     ) -> None:
         tale = spread().fault("b", FaultKind.KILLED).copy("a", b"2", "all", 1).wait(60)
@@ -592,7 +598,7 @@ class TestRestarts:
         assert tale.says("b").read("b", b"1").read("ab", b"2").found() == found
 
 
-def test_a_history_tells_what_happened_to_a_key() -> None:
+def test_history_about_lists_events_for_one_key() -> None:
     lines = spread().read("a", b"1").restart("a").history.about("k")
     assert [line.split(maxsplit=1)[1] for line in lines[4:]] == [
         "a is asked for b'1', ttl None, copies 1",

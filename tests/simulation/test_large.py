@@ -1,4 +1,4 @@
-"""Clusters so large that each node links to some of the others only, in virtual time."""
+"""Simulated clusters that are large enough to form a partial mesh."""
 
 from statistics import median
 
@@ -14,7 +14,8 @@ from tests.simulation.clusters import CALM, SPARSE, crowd, parts, suspected_by_a
 @pytest.fixture(scope="module")
 def settled() -> Cluster:
     """A large cluster for tests that neither stop nor cut off any of its nodes."""
-    # Nodes close no young links, so after 20 seconds some still have far too many by chance.
+    # Nodes don't close recently opened connections, so after the default 20 seconds some would
+    # still have far too many.
     return crowd(seconds=40)
 
 
@@ -68,14 +69,15 @@ def test_a_cluster_recovers_when_half_of_its_nodes_are_killed_at_once() -> None:
     for name in list(cluster.hosts)[::2]:
         cluster.kill(name)
     cluster.wait_for(lambda: len(parts(cluster)) == 1, within=5, every=0.1)
-    # Some dead nodes had links to dead nodes only. Random dials find them, in about a minute.
+    # Some killed nodes had only killed peers, so no survivor saw their connections break. Random
+    # connection attempts find them in about a minute.
     cluster.wait_for(cluster.complete, within=240, every=1.0)
     cluster.run(10)
     assert min(cluster.links_of_each().values()) >= SPARSE_DEGREE - 1
 
 
 @pytest.mark.full
-def test_a_cluster_that_shrinks_to_eight_nodes_becomes_fully_linked() -> None:
+def test_cluster_that_shrinks_to_eight_nodes_becomes_full_mesh() -> None:
     cluster = crowd()
     for name in list(cluster.hosts)[8:]:
         cluster.kill(name)
@@ -85,7 +87,7 @@ def test_a_cluster_that_shrinks_to_eight_nodes_becomes_fully_linked() -> None:
 
 @pytest.mark.full
 def test_the_last_three_nodes_of_a_cluster_link_to_each_other() -> None:
-    """Two of them are the bootstrap peers, which had no link to each other."""
+    """Two of the three are bootstrap peers, which start out without a connection between them."""
     cluster = crowd()
     cluster.wait_for(lambda: ("n000", "n001") not in cluster.links(), within=600, every=1)
     for name in list(cluster.hosts)[3:]:
@@ -93,15 +95,15 @@ def test_the_last_three_nodes_of_a_cluster_link_to_each_other() -> None:
     cluster.wait_for(lambda: len(cluster.links()) == 3, within=5, every=0.5)
 
 
-def test_all_nodes_suspect_a_dark_host_within_ten_seconds() -> None:
+def test_all_nodes_suspect_powered_off_host_within_ten_seconds() -> None:
     cluster = crowd()
     cluster.kill("n007", dark=True)
-    # The median is four seconds; ten is the limit for every list.
+    # Detection typically takes four seconds, but every node must manage it within ten.
     cluster.wait_for(lambda: suspected_by_all(cluster, "n007"), within=10, every=0.1)
 
 
 @pytest.mark.full
-def test_all_nodes_suspect_a_killed_process_within_a_second_and_soon_list_its_successor() -> None:
+def test_killed_node_is_suspected_within_second_and_active_soon_after_restart() -> None:
     cluster = crowd()
     cluster.kill("n007")
     cluster.wait_for(lambda: suspected_by_all(cluster, "n007"), within=1, every=0.05)
@@ -111,7 +113,7 @@ def test_all_nodes_suspect_a_killed_process_within_a_second_and_soon_list_its_su
 
 
 @pytest.mark.full
-def test_a_stopped_node_is_inactive_at_once_and_soon_listed_again() -> None:
+def test_stopped_node_is_inactive_immediately_and_active_soon_after_restart() -> None:
     cluster = crowd()
     cluster.stop("n007")
     cluster.wait_for(
@@ -125,7 +127,7 @@ def test_a_stopped_node_is_inactive_at_once_and_soon_listed_again() -> None:
 
 
 @pytest.mark.full
-def test_an_undialable_node_lists_all_others_and_is_never_suspected() -> None:
+def test_node_behind_nat_lists_all_members_and_is_never_suspected() -> None:
     cluster = Cluster(1, 40, conditions=CALM, settings=SPARSE, bootstraps=2, unreachable={"n007"})
     cluster.start(apart=0.1)
     cluster.run(120)
@@ -137,7 +139,7 @@ def test_an_undialable_node_lists_all_others_and_is_never_suspected() -> None:
 
 
 @pytest.mark.full
-def test_a_cluster_with_many_undialable_nodes_is_connected() -> None:
+def test_cluster_with_most_nodes_behind_nat_stays_connected() -> None:
     hidden = {f"n{number:03}" for number in range(12, 40)}
     cluster = Cluster(1, 40, conditions=CALM, settings=SPARSE, bootstraps=2, unreachable=hidden)
     cluster.start(apart=0.1)
@@ -172,8 +174,8 @@ def test_a_cluster_stays_connected_without_bootstrap_peers_after_a_total_outage(
     cluster.run(120)
     assert cluster.complete()
     assert min(cluster.links_of_each().values()) >= 4
-    # A node accepts every link, and closes the surplus with its next ticks. The bootstrap peers
-    # get a new one almost every second, because all nodes visit them again.
+    # A node accepts every connection, and closes the extra ones shortly afterwards. The bootstrap
+    # peers receive a new one almost every second, because all nodes reconnect to them.
     most = SPARSE_DEGREE + SLACK
     cluster.wait_for(lambda: max(cluster.links_of_each().values()) <= most, within=30, every=0.5)
     for name in list(cluster.hosts)[:2]:
@@ -188,7 +190,8 @@ def test_two_nodes_cut_off_from_each_other_cause_few_suspicions() -> None:
     cluster.partition(["n004"], ["n009"])
     cluster.run(150)
     suspected = cluster.notices(NoticeKind.PEER_SUSPECTED)
-    # Each may suspect the other twice: when their link breaks, and after a random dial.
+    # Each of the two nodes may suspect the other twice: when their connection breaks, and after a
+    # random connection attempt.
     assert len(suspected) <= 4 * 39
     assert cluster.complete()
 
@@ -205,8 +208,8 @@ def test_the_writes_of_an_isolated_node_reach_all_others_within_eight_seconds() 
 
 
 @pytest.mark.full
-def test_when_half_of_the_hosts_go_dark_the_others_suspect_them_within_seconds() -> None:
-    # The order of the probes is random: with one seed in four this takes up to 15 s.
+def test_power_failure_of_half_of_cluster_is_detected_within_seconds() -> None:
+    # Use the median because the probe order is random. One seed in four takes up to 15 s.
     assert median(_until_half_are_suspected(seed) for seed in range(9)) < 9
 
 

@@ -1,4 +1,4 @@
-"""A tenth of the nodes lie about the others: as strangers without the key, and as members."""
+"""A tenth of the nodes send false membership entries, with or without the cluster key."""
 
 from collections.abc import Iterator
 from itertools import cycle
@@ -33,10 +33,12 @@ EVERY = 30.0
 
 
 class Liar(Node):
-    """A node that tells all its peers that others are silent, are dead, have left or have moved."""
+    """A node that falsely tells its peers that other members are suspected, dead, gone or moved."""
 
     rows: ClassVar[dict[str, Entry]] = {}
-    """The rows of the honest nodes, which any node may have received. Empty: no lies."""
+    """The membership entries of the honest nodes, from which lies are built. While this is empty,
+    no node lies.
+    """
 
     def __init__(self, config: Config, rng: Random) -> None:
         super().__init__(config, rng)
@@ -50,7 +52,7 @@ class Liar(Node):
         match event:
             case LinkOpened(link):
                 self._open.add(link)
-                # A stranger is disconnected soon, so it has to lie at once.
+                # A node with the wrong key is soon disconnected, so it must lie immediately.
                 self._due = 0.0 if self._config.admission == STRANGE else self._due
             case LinkClosed(link):
                 self._open.discard(link)
@@ -95,7 +97,7 @@ class Measured(Cluster):
     """A cluster that counts the bytes that its honest nodes send."""
 
     def __init__(self, liars: Rules) -> None:
-        """`liars` are the admission rules of the liars, with the key that they have."""
+        """`liars` is the admission rules of the lying nodes, including their cluster key."""
 
         def make_node(config: Config, rng: Random) -> Node:
             if config.node_id in HONEST:
@@ -129,12 +131,12 @@ class Measured(Cluster):
 
 @pytest.fixture(autouse=True)
 def honest(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let no node lie before a test sets the rows."""
+    """Reset `Liar.rows`, so that no node lies until the test is ready."""
     monkeypatch.setattr(Liar, "rows", {})
 
 
 def lied_to(liars: Rules) -> tuple[Cluster, float]:
-    """Return a cluster after minutes of lies, and by what factor its honest nodes sent more."""
+    """Run a period of lies. Return the cluster, and the factor by which honest traffic grew."""
     cluster = Measured(liars)
     cluster.start(apart=0.05)
     cluster.run(30)
@@ -149,7 +151,7 @@ def lied_to(liars: Rules) -> tuple[Cluster, float]:
     return cluster, after / before
 
 
-def test_the_lies_of_strangers_have_no_effect() -> None:
+def test_false_membership_entries_from_nodes_without_key_have_no_effect() -> None:
     cluster, more = lied_to(STRANGE)
     assert more < 1.1
     assert {name: cluster.statuses(name).keys() | {name} for name in HONEST} == dict.fromkeys(
@@ -159,7 +161,7 @@ def test_the_lies_of_strangers_have_no_effect() -> None:
     assert cluster.get("n000", "made up") is None
 
 
-def test_the_lies_of_members_are_refuted_within_five_seconds() -> None:
+def test_false_suspicions_from_members_are_refuted_within_five_seconds() -> None:
     cluster, more = lied_to(MEMBER)
     assert more < 2.5
     assert cluster.complete()

@@ -1,4 +1,4 @@
-"""What keeps suspicions rare in a cluster whose network loses four packets in ten."""
+"""Longer probe timeouts keep suspicions rare on a network that loses 40% of its packets."""
 
 import pytest
 
@@ -10,11 +10,11 @@ from gossip.sim.conditions import Conditions
 pytestmark = pytest.mark.full
 
 LOSSY = Conditions(latency=0.05, jitter=0.0, loss=0.4, resend=0.2)
-"""TCP sends a lost packet again after 0.2 s, after 0.4 s more, and so on; later packets wait."""
+"""Heavy loss. TCP retransmits after 0.2 s, then after 0.4 s and so on, delaying later packets."""
 
 
 def suspicions() -> int:
-    """Return the number of suspicions, over all lists of ten nodes, in half a minute at rest."""
+    """Return the total number of suspicions in an idle ten-node cluster over 30 seconds."""
     cluster = Cluster(1, 10, conditions=LOSSY, keep_notices=(NoticeKind.PEER_SUSPECTED,))
     cluster.start(apart=0.02)
     cluster.run(30)
@@ -24,7 +24,7 @@ def suspicions() -> int:
     return len(cluster.world.notices) - before
 
 
-def test_nodes_that_wait_longer_after_a_late_answer_suspect_fewer_members(
+def test_longer_probe_timeout_after_late_ack_halves_false_suspicions(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     usual = suspicions()

@@ -1,4 +1,4 @@
-"""The rules of the judge of members, and a few seeds of `make prove-members`."""
+"""Tests of the membership checker's rules, and a few seeds of `make prove-members`."""
 
 from math import inf
 
@@ -14,7 +14,7 @@ NAMES = "abc"
 
 
 def judging(*faults: InjectedFault, deadlines: Deadlines | None = None) -> MemberJudge:
-    """A judge of three nodes that have told their watchers of each other."""
+    """Return a checker for three nodes that have all reported each other as active."""
     history = ClientHistory()
     judge = MemberJudge(history, deadlines or Deadlines())
     for name in NAMES:
@@ -61,7 +61,7 @@ def test_only_a_recent_fault_between_two_nodes_excuses_a_suspicion(
 
 
 @pytest.mark.parametrize(("at", "found"), [(49, []), (50, ["unlisted"])])
-def test_all_must_list_each_other_half_a_minute_after_the_last_fault(
+def test_member_lists_must_be_complete_30_seconds_after_last_fault(
     at: float, found: list[str]
 ) -> None:
     judge = judging(cut("a", "bc"))
@@ -78,20 +78,22 @@ def test_all_must_list_each_other_half_a_minute_after_the_last_fault(
         ("lost: bb since noon", []),
     ],
 )
-def test_no_health_reason_may_name_one_that_runs(reason: str, found: list[str]) -> None:
+def test_health_reason_must_not_mention_running_node(reason: str, found: list[str]) -> None:
     judge = judging()
     judge.reported(1, [report("a", None, reason), report("b"), report("c")])
     assert list(judge.findings) == found
 
 
 @pytest.mark.parametrize(("at", "found"), [(39, []), (40, ["ghost"])])
-def test_a_node_that_is_down_must_leave_the_lists(at: float, found: list[str]) -> None:
+def test_killed_node_must_not_be_listed_as_active_after_30_seconds(
+    at: float, found: list[str]
+) -> None:
     judge = judging(InjectedFault(10, "c", FaultKind.KILLED))
     judge.reported(at, [report("a"), report("b")])
     assert list(judge.findings) == found
 
 
-def test_a_node_that_was_replaced_may_be_suspected_and_must_not_be_listed() -> None:
+def test_replaced_node_id_may_be_suspected_and_must_not_stay_active() -> None:
     judge = judging()
     judge.started("c", "d")
     judge.noticed(1, "b", Notice(NoticeKind.PEER_SUSPECTED, "c"))
@@ -100,19 +102,21 @@ def test_a_node_that_was_replaced_may_be_suspected_and_must_not_be_listed() -> N
 
 
 @pytest.mark.parametrize(("at", "found"), [(24, []), (25, ["unisolated"])])
-def test_a_node_that_reaches_nobody_must_list_nobody(at: float, found: list[str]) -> None:
+def test_isolated_node_must_list_no_active_members_after_15_seconds(
+    at: float, found: list[str]
+) -> None:
     judge = judging(cut("a", "bc", until=inf))
     judge.reported(at, [report(name) for name in NAMES])
     assert list(judge.findings) == found
 
 
-def test_no_fault_excuses_the_refusal_of_a_member() -> None:
+def test_rejected_member_is_reported_even_during_fault() -> None:
     judge = judging(InjectedFault(10, "b", FaultKind.STARVED, 20))
     judge.noticed(15, "a", Notice(NoticeKind.NOT_ADMITTED, "b"))
     assert list(judge.findings) == ["refused"]
 
 
-def test_the_notices_must_add_up_to_the_list() -> None:
+def test_member_list_must_match_notices() -> None:
     judge = judging()
     judge.noticed(1, "a", Notice(NoticeKind.PEER_LEFT, "b"))
     judge.reported(1, [report(name) for name in NAMES])
@@ -123,13 +127,13 @@ def test_the_notices_must_add_up_to_the_list() -> None:
 @pytest.mark.parametrize(
     "fault", [each for each in FAULTS if each not in {*SHORTAGES, "two-sites"}]
 )
-def test_a_cluster_beyond_the_full_mesh_says_nothing_false(fault: str) -> None:
+def test_partial_mesh_passes_membership_checks_under_each_fault(fault: str) -> None:
     assert prove(19, "", fault=fault, nodes=72, profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [1, 4, 20])
-def test_two_sites_that_one_pair_of_nodes_connects_say_nothing_false(seed: int) -> None:
+def test_two_sites_joined_by_one_connection_pass_membership_checks(seed: int) -> None:
     assert prove(seed, "", fault="two-sites", profile="default").outcome == RIGHT
 
 
@@ -144,28 +148,28 @@ def test_low_hop_limit_between_two_sites_causes_only_temporary_suspicions() -> N
 @pytest.mark.full
 @pytest.mark.parametrize("fault", SHORTAGES)
 @pytest.mark.parametrize("keyed", [False, True])
-def test_overload_ends_when_its_cause_ends(fault: str, keyed: bool) -> None:
+def test_cpu_load_returns_to_normal_after_cpu_shortage(fault: str, keyed: bool) -> None:
     assert prove(1, "", fault=fault, nodes=40, keyed=keyed, profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [17, 24, 63, 101])
-def test_a_split_that_heals_during_probes_causes_no_false_suspicion(seed: int) -> None:
+def test_partition_that_heals_during_probes_causes_no_false_suspicion(seed: int) -> None:
     assert prove(seed, "", fault="half-for-seconds", profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
-def test_a_member_that_returns_while_a_dial_to_it_times_out_is_not_called_unreachable() -> None:
+def test_member_returning_during_connect_timeout_is_not_reported_unreachable() -> None:
     assert prove(55, "", fault="replacements", profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
-def test_a_former_peer_behind_nat_gets_time_to_refute_when_its_witness_starves() -> None:
+def test_former_peer_behind_nat_is_not_suspected_when_witness_lacks_cpu() -> None:
     assert prove(168, "", fault="one-starved-under-writes", profile="default").outcome == RIGHT
 
 
 @pytest.mark.full
-def test_a_node_whose_peers_are_all_on_the_other_side_finds_its_own() -> None:
+def test_node_partitioned_from_all_its_peers_causes_no_false_suspicion() -> None:
     trial = Trial(1, 72)
     trial.form()
     trial.cluster.run(10)
@@ -177,10 +181,12 @@ def test_a_node_whose_peers_are_all_on_the_other_side_finds_its_own() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize(("size", "crashes"), [(72, 0), (66, 2)], ids=["sparse", "mesh-fills"])
-def test_a_split_that_takes_only_one_peer_from_a_node_causes_no_false_suspicion(
+def test_partition_that_separates_node_from_one_peer_causes_no_false_suspicion(
     size: int, crashes: int
 ) -> None:
-    """All helpers of its probe respond, and the split heals while its verdict is fresh."""
+    """All helpers of n007's indirect probe respond, and the partition heals just after n007
+    suspects the peer.
+    """
     trial = Trial(1, size)
     trial.form()
     cluster = trial.cluster
@@ -195,7 +201,7 @@ def test_a_split_that_takes_only_one_peer_from_a_node_causes_no_false_suspicion(
     cluster.run(0.2)
     side = with_its_peers()
     cluster.partition(side - {max(side)}, reset=False)
-    # Its own probe fails, unless the verdict of another node comes first.
+    # n007 suspects the peer when its probe fails, or when another node's suspicion arrives.
     node = cluster.hosts["n007"].node
     cluster.wait_for(lambda: node.status_of(max(side)) == "suspected", within=20, every=0.005)
     cluster.heal()
@@ -204,12 +210,12 @@ def test_a_split_that_takes_only_one_peer_from_a_node_causes_no_false_suspicion(
 
 
 @pytest.mark.full
-def test_a_node_of_a_large_full_mesh_notices_soon_that_it_hears_nobody() -> None:
-    """It has more peers than a probe has helpers."""
+def test_node_in_large_full_mesh_detects_own_isolation_promptly() -> None:
+    """The isolated node has more peers than an indirect probe can ask for help."""
     assert prove(1, "", fault="one-for-minutes", nodes=40, profile="default").outcome == RIGHT
 
 
-def test_two_nodes_that_are_cut_off_together_soon_mark_their_answers() -> None:
+def test_two_nodes_partitioned_from_large_cluster_report_minority() -> None:
     cluster = crowd(60, seconds=3)
     pair = max(cluster.links())
     cluster.partition(pair)

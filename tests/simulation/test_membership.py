@@ -35,7 +35,7 @@ def test_each_pair_of_nodes_keeps_exactly_one_link() -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_two_nodes_that_dial_each_other_keep_one_link(seed: int) -> None:
+def test_simultaneous_connects_leave_one_connection(seed: int) -> None:
     cluster = Cluster(seed, 2, bootstraps=2)
     cluster.start()
     cluster.run(0.02)
@@ -45,12 +45,13 @@ def test_two_nodes_that_dial_each_other_keep_one_link(seed: int) -> None:
     assert cluster.notices(*DETECTED) == []
 
 
-def test_a_node_that_dials_itself_drops_the_link_and_rarely_dials_again() -> None:
+def test_node_that_connects_to_itself_disconnects_and_rarely_retries() -> None:
     cluster = Cluster(1, 2, settings={"bootstrap": (url_of("n000"),)})
     cluster.start()
     cluster.wait_for(cluster.complete, within=5)
     host = cluster.hosts["n000"]
-    # While it searches for the state, it tries whether other nodes are behind the URL.
+    # Count from the end of the initial sync. Until then, the node keeps trying its own URL in case
+    # other nodes share it.
     cluster.wait_for(lambda: not host.node.catching_up, within=5)
     searching = host.node.overview(host.clock()).stats.dials
     cluster.run(30)
@@ -69,13 +70,13 @@ def test_a_bootstrap_peer_that_starts_late_is_found_within_five_seconds() -> Non
     assert cluster.wait_for(cluster.complete, within=5.1) <= 5.1
 
 
-def test_all_nodes_suspect_a_killed_process_by_its_broken_links() -> None:
+def test_killed_process_is_suspected_within_half_second() -> None:
     cluster = formed(5)
     cluster.kill("n004")
     assert cluster.wait_for(lambda: suspected_by_all(cluster, "n004"), within=0.5) <= 0.5
 
 
-def test_the_half_open_links_of_a_dark_host_are_closed_after_three_heartbeats() -> None:
+def test_half_open_connections_to_powered_off_host_close_after_timeout() -> None:
     cluster = formed(3)
     cluster.kill("n002", dark=True)
     cluster.wait_for(lambda: suspected_by_all(cluster, "n002"), within=4)
@@ -85,7 +86,7 @@ def test_the_half_open_links_of_a_dark_host_are_closed_after_three_heartbeats() 
     cluster.wait_for(lambda: cluster.links() == {("n000", "n001"): 1}, within=22)
 
 
-def test_a_stopped_node_leaves_all_lists_without_any_suspicion() -> None:
+def test_stopped_node_is_removed_from_member_lists_without_suspicion() -> None:
     cluster = formed(5)
     cluster.stop("n004")
     cluster.wait_for(
@@ -100,11 +101,11 @@ def test_a_stopped_node_leaves_all_lists_without_any_suspicion() -> None:
 
 
 @pytest.mark.parametrize("written", [True, False])
-def test_two_nodes_recover_from_a_lost_answer_to_a_join(written: bool) -> None:
+def test_two_nodes_recover_from_lost_join_response(written: bool) -> None:
     steady = Conditions(latency=0.01, jitter=0.0)
     cluster = Cluster(1, 2, conditions=steady)
     cluster.start()
-    # The dial ends at 0.02 s. The `join` arrives at 0.03 s and is answered then.
+    # The connection opens at 0.02 s, and the `join` is answered at 0.03 s. Drop that answer.
     cluster.run(0.025)
     cluster.world.network.conditions = Conditions(latency=0.01, jitter=0.0, loss=1.0)
     cluster.run(0.01)
@@ -125,7 +126,7 @@ def test_an_idle_cluster_with_frame_loss_removes_no_member() -> None:
     assert cluster.notices(NoticeKind.PEER_REMOVED) == []
 
 
-def test_an_undialable_node_is_suspected_soon_after_its_links_broke() -> None:
+def test_node_behind_nat_is_suspected_seconds_after_connections_break() -> None:
     cluster = Cluster(1, 3, unreachable={"n002"})
     cluster.start()
     cluster.wait_for(lambda: cluster.complete() and meshed(cluster), within=15)
@@ -136,7 +137,7 @@ def test_an_undialable_node_is_suspected_soon_after_its_links_broke() -> None:
     assert set(cluster.statuses("n000").values()) == {"active", "suspected"}
 
 
-def test_undialable_nodes_list_each_other_while_another_node_links_to_both() -> None:
+def test_nodes_behind_nat_list_each_other_through_shared_peer() -> None:
     cluster = Cluster(1, 5, unreachable={"n003", "n004"})
     cluster.start()
     cluster.wait_for(cluster.complete, within=15)
@@ -156,7 +157,7 @@ def test_two_nodes_cut_off_from_each_other_stay_members_while_others_reach_both(
     cluster.run(300)
     assert cluster.complete()
     assert cluster.notices(NoticeKind.PEER_REMOVED) == []
-    # Each node suspected the other, and a refutation corrected that once.
+    # Each of the two nodes suspected the other, and one refutation corrected that.
     assert len(cluster.notices(NoticeKind.PEER_SUSPECTED)) <= 4
     assert sum(_refutations(cluster, host.name) for host in cluster.up) <= 4
     cluster.kill("n004")
@@ -166,7 +167,7 @@ def test_two_nodes_cut_off_from_each_other_stay_members_while_others_reach_both(
     assert unlisted_by_all(cluster, "n004")
 
 
-def test_an_isolated_node_refutes_its_suspicion_with_an_incarnation_that_all_learn() -> None:
+def test_healed_node_refutes_suspicion_and_new_incarnation_reaches_all_nodes() -> None:
     cluster = formed(5)
     cluster.partition(["n004"])
     others = [name for name in cluster.hosts if name != "n004"]
@@ -209,7 +210,7 @@ def test_a_restarted_peer_does_not_bring_a_dead_member_back() -> None:
     assert cluster.complete()
 
 
-def test_an_undialable_node_is_not_suspected_after_a_short_break() -> None:
+def test_node_behind_nat_is_not_suspected_after_brief_disconnect() -> None:
     cluster = Cluster(1, 3, unreachable={"n001", "n002"})
     cluster.start()
     cluster.wait_for(cluster.complete, within=15)
@@ -218,11 +219,11 @@ def test_an_undialable_node_is_not_suspected_after_a_short_break() -> None:
     cluster.heal()
     cluster.run(60)
     assert cluster.complete()
-    # Only the node without a link suspects anybody, because it hears nobody until its dial ends.
+    # Only n001 may suspect others, because it has no peers until it has reconnected.
     assert {noticed.host for noticed in cluster.notices(*DETECTED)} <= {"n001"}
 
 
-def test_an_isolated_undialable_node_is_listed_again_after_healing() -> None:
+def test_isolated_node_behind_nat_is_listed_again_after_healing() -> None:
     cluster = Cluster(1, 3, unreachable={"n001", "n002"})
     cluster.start()
     cluster.wait_for(cluster.complete, within=15)
@@ -232,7 +233,7 @@ def test_an_isolated_undialable_node_is_listed_again_after_healing() -> None:
     cluster.wait_for(cluster.complete, within=60, every=0.5)
 
 
-def test_an_undialable_node_dials_a_member_that_left_and_returned() -> None:
+def test_node_behind_nat_reconnects_to_member_that_left_and_returned() -> None:
     cluster = Cluster(1, 3, unreachable={"n002"})
     cluster.start()
     cluster.wait_for(lambda: cluster.complete() and meshed(cluster), within=15)
@@ -269,13 +270,13 @@ def known_as(
     ("size", "end", "within"),
     [(3, "stop", 5), (3, "kill", 12), (3, "dark", 45), (20, "stop", 5), (20, "kill", 12)],
 )
-def test_a_second_node_with_the_same_id_leaves_no_trace_once_it_ends(
+def test_member_lists_recover_after_node_with_duplicate_id_stops(
     size: int, end: str, within: float
 ) -> None:
-    """The second node starts and ends while the first one runs.
+    """The second node starts and stops while the first one is running.
 
-    How soon the first node learns of it depends on which of the two its peers were linked to: at
-    once, or with its own next heartbeat. Peers give up a dark host after three heartbeats.
+    Depending on which of the two its peers were connected to, the first node finds out immediately
+    or with its next heartbeat. Peers give up on a powered-off host after three heartbeats.
     """
     cluster = Cluster(2, size)
     cluster.start(apart=0.1)
@@ -288,13 +289,14 @@ def test_a_second_node_with_the_same_id_leaves_no_trace_once_it_ends(
     alone = {(url_of("n001"), "active")}
     cluster.wait_for(lambda: known_as(cluster, "n001") == alone, within=within)
     cluster.wait_for(cluster.complete, within=5)
-    # A node that lost its links reports the taken id. In larger clusters both may, but no third.
+    # A node that lost its connections reports that its ID is taken. In a larger cluster both nodes
+    # with that ID may do so, but no other node may.
     notified = {noticed.host for noticed in cluster.notices(NoticeKind.ID_TAKEN)}
     assert {"n001"} <= notified <= {"n001", twin}
 
 
 @pytest.mark.full
-def test_nodes_without_a_link_to_either_learn_which_node_keeps_a_shared_id() -> None:
+def test_non_peers_learn_original_address_after_node_with_duplicate_id_stops() -> None:
     cluster = Cluster(4, 60, settings=SPARSE)
     cluster.start(apart=0.1)
     cluster.wait_for(cluster.complete, within=60, every=0.5)
@@ -314,7 +316,7 @@ def test_nodes_without_a_link_to_either_learn_which_node_keeps_a_shared_id() -> 
 
 
 @pytest.mark.parametrize("end", ["stop", "kill"])
-def test_an_undialable_node_is_not_suspected_when_its_only_peer_has_a_twin(end: str) -> None:
+def test_node_behind_nat_is_not_suspected_when_only_peer_has_duplicate_id(end: str) -> None:
     hidden = "n003"
     cluster = Cluster(1, 4, unreachable=[hidden])
     entrance = (url_of("n001"),)

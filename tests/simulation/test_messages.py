@@ -1,4 +1,4 @@
-"""Messages in whole clusters, judged by what listeners saw."""
+"""Application messages in simulated clusters, checked against what the listeners received."""
 
 from collections.abc import Iterator
 from random import Random
@@ -23,12 +23,12 @@ from tests.support.meeting import rules
 
 @pytest.fixture(scope="module", params=[5, 20, pytest.param(100, marks=pytest.mark.full)])
 def cluster(request: pytest.FixtureRequest) -> Cluster:
-    """A cluster that each test leaves whole."""
+    """A shared cluster. Each test must leave all of its nodes running and connected."""
     return crowd(request.param, seconds=15)
 
 
 def chatter(talk: Talk, senders: list[str], rounds: int, apart: float) -> None:
-    """Let each sender send to all and to the last host, so many times."""
+    """In each round, make every sender broadcast a message and send one to the last host."""
     for _ in range(rounds):
         for sender in senders:
             talk.send(sender)
@@ -41,35 +41,36 @@ def settle(cluster: Cluster) -> None:
     cluster.run(7)
 
 
-def test_a_sound_network_loses_nothing(cluster: Cluster) -> None:
+def test_no_messages_are_lost_on_healthy_network(cluster: Cluster) -> None:
     talk = Talk(cluster)
-    # Frames follow each other more closely than the delays of two paths differ.
+    # Send faster than the latencies of different paths vary, so that frames can overtake.
     chatter(talk, ["n002", "n003"], rounds=3, apart=0.002)
     cluster.run(0.3)
     before = cluster.world.network.traffic.frames
     for name in cluster.hosts:
         talk.send(name, "n002")
     cluster.run(0.2)
-    # Replies take the way back; a flood takes a dozen frames for each node.
+    # Messages to n002 should follow the routes that its broadcasts established. Flooding one would
+    # take a dozen frames per node.
     assert cluster.world.network.traffic.frames - before < 50 * len(cluster.hosts)
     cluster.run(3)
     assert (talk.judge(), talk.gaps()) == (0, 0)
 
 
-def test_a_cut_gives_gaps_although_no_message_follows(cluster: Cluster) -> None:
+def test_gap_is_reported_after_partition_even_if_sender_stays_idle(cluster: Cluster) -> None:
     talk = Talk(cluster)
     cluster.partition(["n002"])
     chatter(talk, ["n002", "n003"], rounds=1, apart=0.5)
-    # The cut outlasts the trailers.
+    # Keep the partition until the last empty frame, which follows after 16 s, is lost too.
     cluster.run(18)
     cluster.heal()
     settle(cluster)
     assert talk.judge() > 0
 
 
-def test_crashes_give_gaps(cluster: Cluster) -> None:
+def test_messages_lost_in_crashes_are_reported_as_gaps(cluster: Cluster) -> None:
     talk = Talk(cluster)
-    # No node has had a message of n001, and none gets this one.
+    # Lose the first message that n001 ever sends, so that no node knows of its sequence.
     cluster.partition(["n001"])
     talk.send("n001")
     for name in "n001", "n002":
@@ -83,7 +84,7 @@ def test_crashes_give_gaps(cluster: Cluster) -> None:
     assert talk.judge() > 0
 
 
-def test_messages_for_one_member_stop_flooding_once_it_has_shown_the_way() -> None:
+def test_direct_messages_stop_flooding_once_route_is_known() -> None:
     talk = Talk(cluster := crowd(40, seconds=3))
     links = cluster.links()
     far = next(name for name in reversed(cluster.hosts) if ("n020", name) not in links)
@@ -98,7 +99,9 @@ def test_messages_for_one_member_stop_flooding_once_it_has_shown_the_way() -> No
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_frames_that_are_lost_doubled_and_overtaken(seed: int) -> None:
+def test_messages_stay_ordered_and_unique_despite_loss_duplication_and_reordering(
+    seed: int,
+) -> None:
     cluster = formed(5, seed=seed)
     cluster.partition(["n001"], ["n004"], reset=True)
     talk = Talk(cluster)
@@ -109,10 +112,10 @@ def test_frames_that_are_lost_doubled_and_overtaken(seed: int) -> None:
     assert talk.judge() > 0
 
 
-def test_messages_go_round_a_link_that_is_cut_in_silence() -> None:
+def test_messages_are_rerouted_around_silently_broken_connection() -> None:
     talk = Talk(formed(5))
     talk.cluster.partition(["n001"], ["n004"])
-    # A probe must first miss the link, and the gap takes up to three seconds more.
+    # A probe must first detect the dead connection. Reporting the gap takes up to 3 s more.
     chatter(talk, ["n001"], rounds=24, apart=0.5)
     assert talk.judge() > 0
     talk = Talk(talk.cluster)
@@ -120,13 +123,13 @@ def test_messages_go_round_a_link_that_is_cut_in_silence() -> None:
     assert talk.judge() == 0
 
 
-def test_one_node_connects_many_that_nobody_can_dial() -> None:
+def test_one_public_node_relays_messages_between_nodes_behind_nat() -> None:
     talk = Talk(crowd(16, unreachable=[f"n{each:03}" for each in range(1, 16)], seconds=3))
     chatter(talk, ["n002"], rounds=2, apart=0.5)
     assert (talk.judge(), talk.gaps()) == (0, 0)
 
 
-def test_a_newcomer_gets_the_next_message_at_once_and_no_gap() -> None:
+def test_new_node_receives_next_message_immediately_without_gap() -> None:
     cluster = Cluster(1, 3)
     cluster.start("n000", "n001", apart=1)
     talk = Talk(cluster)
@@ -142,7 +145,7 @@ def test_a_newcomer_gets_the_next_message_at_once_and_no_gap() -> None:
     assert talk.gaps() == 0
 
 
-def test_a_sender_that_restarts_in_order_causes_no_gap() -> None:
+def test_graceful_sender_restart_causes_no_gap() -> None:
     talk = Talk(cluster := formed(3))
     talk.send("n001")
     cluster.stop("n001")
@@ -154,7 +157,7 @@ def test_a_sender_that_restarts_in_order_causes_no_gap() -> None:
     assert (talk.judge(), talk.gaps()) == (0, 0)
 
 
-def test_a_sender_with_a_wrong_clock_is_forwarded() -> None:
+def test_messages_from_sender_with_wrong_clock_are_forwarded() -> None:
     talk = Talk(cluster := formed(5))
     cluster.partition(["n001"], ["n004"], reset=True)
     cluster.run(20)
@@ -164,14 +167,14 @@ def test_a_sender_with_a_wrong_clock_is_forwarded() -> None:
 
 
 class Earlier(Node):
-    """A node of a release without messages."""
+    """A node that behaves like an older release, which doesn't support application messages."""
 
     def __init__(self, config: Config, rng: Random) -> None:
         super().__init__(config, rng)
         self._context.me = msgspec.structs.replace(self._context.me, capabilities=(NATIVE,))
 
 
-def test_an_earlier_release_between_two_nodes_gets_nothing_and_a_gap_follows() -> None:
+def test_older_release_does_not_relay_messages_and_recipient_reports_gap() -> None:
     def make_node(config: Config, rng: Random) -> Node:
         return (Earlier if config.node_id == "n000" else Node)(config, rng)
 
@@ -188,7 +191,7 @@ def test_an_earlier_release_between_two_nodes_gets_nothing_and_a_gap_follows() -
 
 
 class Liar(Node):
-    """A member that answers each frame of messages with forgeries and replays."""
+    """A member that responds to each application message by sending forged and replayed frames."""
 
     def __init__(self, config: Config, rng: Random) -> None:
         super().__init__(msgspec.structs.replace(config, node_key=key_of("liar")), rng)
@@ -214,7 +217,7 @@ class Liar(Node):
             yield replace(post, to="" if post.to else "n004")
 
 
-def test_no_member_speaks_as_another_under_require() -> None:
+def test_forged_and_replayed_messages_are_rejected_when_admission_is_required() -> None:
     def make_node(config: Config, rng: Random) -> Node:
         return (Liar if config.node_id == "n002" else Node)(config, rng)
 
@@ -229,7 +232,8 @@ def test_no_member_speaks_as_another_under_require() -> None:
     assert (talk.judge(), talk.gaps()) == (0, 0)
     assert cluster.hosts["n004"].node.stats.refused["post-origin"] > 0
 
-    # The next process has forgotten the stream, and gets all old frames again.
+    # After a restart, n003 has forgotten the sequence numbers, and the liar replays all the old
+    # frames to it.
     cluster.kill("n003")
     cluster.run(3)
     cluster.restart("n003")
@@ -243,7 +247,7 @@ def test_no_member_speaks_as_another_under_require() -> None:
 
 
 @pytest.mark.parametrize(("topics", "trailers"), [(["_reply/1"], 0), (["t", "_reply/1"], 3)])
-def test_only_a_stream_that_somebody_listens_to_has_trailers(topics, trailers) -> None:
+def test_empty_follow_up_frames_are_omitted_if_only_replies_were_sent(topics, trailers) -> None:
     cluster, posts = formed(2), []
     cluster.world.network.arrived = lambda _end, frame: posts.append(b'"x":"post"' in frame)
     for topic in topics:
@@ -252,7 +256,7 @@ def test_only_a_stream_that_somebody_listens_to_has_trailers(topics, trailers) -
     assert sum(posts) == len(topics) + trailers
 
 
-def test_the_way_to_an_addressee_is_told_on_few_links() -> None:
+def test_route_announcement_uses_fewer_frames_than_flooding() -> None:
     cluster, posts = crowd(), []
     to = next(name for name in list(cluster.hosts)[6:] if ("n005", name) not in cluster.links())
     cluster.world.network.arrived = lambda _end, frame: (

@@ -56,7 +56,7 @@ def test_after_healing_all_nodes_learn_the_addresses_that_changed_during_a_parti
 
 
 @pytest.mark.parametrize("ending", ["killed", "stopped"])
-def test_a_node_that_returns_without_an_address_is_never_listed_at_its_old_one(ending: str) -> None:
+def test_node_restarted_without_public_url_is_not_listed_at_old_address(ending: str) -> None:
     cluster = crowd()
     name = "n020"
     if ending == "killed":
@@ -72,7 +72,7 @@ def test_a_node_that_returns_without_an_address_is_never_listed_at_its_old_one(e
         assert (wrong(cluster, (name,)), tables(cluster)) == (set(), 1)
 
 
-def test_no_undialable_member_is_removed_after_a_short_partition() -> None:
+def test_members_behind_nat_are_not_removed_after_short_partition() -> None:
     hidden = tuple(f"n{number:03}" for number in range(10, 20))
     cluster = Cluster(1, SIZE, conditions=CALM, bootstraps=2, unreachable=hidden)
     cluster.start(apart=0.05)

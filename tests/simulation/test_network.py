@@ -13,7 +13,7 @@ TEN = [b"%d" % number for number in range(10)]
 
 @dataclass
 class Program:
-    """An owner of connections that records its events."""
+    """A fake `SocketOwner` that records the calls that it receives."""
 
     name: str
     alive: bool = True
@@ -66,14 +66,14 @@ class Wires:
             self.network.send(end, frame)
 
 
-def test_a_dial_opens_both_ends() -> None:
+def test_successful_connect_opens_both_ends() -> None:
     wires = Wires()
     near, far = wires.connect()
     assert (near.peer, far.peer) == (far, near)
     assert (near.dialed, far.dialed) == (True, False)
 
 
-def test_a_host_without_a_listener_refuses() -> None:
+def test_host_without_listener_refuses_connections() -> None:
     wires = Wires()
     wires.network.vanish(wires.b, dark=False)
     wires.network.dial(wires.a, "ws://b/ws")
@@ -81,14 +81,14 @@ def test_a_host_without_a_listener_refuses() -> None:
     assert wires.a.failures == [True]
 
 
-def test_an_unknown_name_does_not_count_as_refused() -> None:
+def test_connecting_to_unknown_host_fails_without_being_refused() -> None:
     wires = Wires()
     wires.network.dial(wires.a, "ws://nobody/ws")
     wires.run()
     assert wires.a.failures == [False]
 
 
-def test_a_dial_to_a_dark_or_partitioned_host_times_out() -> None:
+def test_connecting_to_powered_off_or_partitioned_host_times_out() -> None:
     dark, cut = Wires(), Wires()
     dark.network.vanish(dark.b, dark=True)
     cut.network.partition(["a"], ["b"], reset=False)
@@ -119,7 +119,7 @@ def test_frames_travel_for_at_least_the_latency() -> None:
     assert wires.b.frames == TEN
 
 
-def test_resent_packets_delay_connections_and_make_some_dials_time_out() -> None:
+def test_retransmissions_delay_connection_attempts_and_make_some_time_out() -> None:
     conditions = Conditions(latency=0.05, jitter=0.0, loss=0.2, resend=0.2)
     wires, dials = Wires(conditions), 1_000
     for _ in range(dials):
@@ -128,10 +128,11 @@ def test_resent_packets_delay_connections_and_make_some_dials_time_out() -> None
     for _ in range(52):
         wires.run(0.1)
         opened.append(len(wires.a.held))
-    # A dial needs two packets of TCP, which are sent again after 1 s, and two of HTTP. All four
-    # pass at once in 41 of 100 cases.
+    # Connecting takes two TCP packets, which are retransmitted after 1 s, and two HTTP packets. In
+    # 41% of attempts, none of the four is lost.
     assert 0.35 < opened[1] / dials < 0.47
-    # Those of TCP pass at once in 64 of 100 cases, and those of HTTP within most of a second.
+    # In 64% of attempts neither TCP packet is lost. The HTTP packets are retransmitted sooner, so
+    # these attempts usually succeed within a second.
     assert 0.58 < opened[9] / dials < 0.68
     assert 0.01 < len(wires.a.failures) / dials < 0.04
     assert len(wires.a.failures) + opened[-1] == dials
@@ -147,7 +148,7 @@ def test_every_frame_is_lost_at_full_loss() -> None:
     assert wires.network.traffic.lost == 10
 
 
-def test_arrived_is_called_for_each_frame_that_reaches_an_open_end() -> None:
+def test_arrived_callback_runs_only_for_frames_that_reach_open_connection() -> None:
     wires = Wires()
     near, far = wires.connect()
     arrivals: list[tuple[End, bytes]] = []
@@ -178,7 +179,7 @@ def test_reordered_frames_all_arrive_in_another_order() -> None:
     assert sorted(wires.b.frames) == TEN
 
 
-def test_no_frame_arrives_before_the_dialer_knows_of_the_connection() -> None:
+def test_no_frame_is_delivered_before_initiator_sees_connection_open() -> None:
     wires = Wires(Conditions(latency=0.1, jitter=0.0, reordering=1.0, reordering_delay=0.0))
     wires.network.dial(wires.a, "ws://b/ws")
     while not wires.b.held:
@@ -222,7 +223,7 @@ def test_a_killed_process_resets_its_connections() -> None:
     assert (wires.b.codes, wires.b.frames) == ([], [])
 
 
-def test_a_dark_host_leaves_half_open_connections() -> None:
+def test_powered_off_host_leaves_half_open_connections() -> None:
     wires = Wires()
     near, _ = wires.connect()
     wires.network.vanish(wires.b, dark=True)
@@ -241,7 +242,7 @@ def test_a_restarted_host_answers_old_connections_with_a_reset() -> None:
     assert wires.a.codes == [None]
 
 
-def test_a_dialer_that_dies_during_a_dial_resets_the_connection() -> None:
+def test_connection_is_reset_if_initiator_dies_while_connecting() -> None:
     wires = Wires()
     wires.network.dial(wires.a, "ws://b/ws")
     wires.network.vanish(wires.a, dark=False)
@@ -272,7 +273,7 @@ def test_a_partition_with_reset_closes_the_connections_that_cross_it() -> None:
     assert wires.a.codes == wires.b.codes == [None]
 
 
-def test_frames_on_a_slow_line_wait_for_each_other_but_not_for_the_other_direction() -> None:
+def test_bandwidth_limit_queues_frames_separately_in_each_direction() -> None:
     wires = Wires(Conditions(bandwidth=1_000))
     near, far = wires.connect()
     wires.send(near, [bytes(2_000), bytes(1_000)])

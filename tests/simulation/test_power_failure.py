@@ -1,4 +1,4 @@
-"""Whole clusters that start again, and do not find all their members at once."""
+"""Clusters that restart after a power failure, and can't reach all of their members at first."""
 
 import pytest
 
@@ -14,7 +14,7 @@ YEAR = 365 * DAY
 
 
 def dark(seed: int = 1) -> Cluster:
-    """Two racks without power. Their bootstrap peer has just left."""
+    """Return a cluster whose two racks lost power just after its bootstrap peer left."""
     cluster = Cluster(seed, 5, settings={"lost_for": LOST_FOR})
     cluster.start("n000", *ONE, *OTHER)
     cluster.wait_for(cluster.complete, within=10)
@@ -27,7 +27,7 @@ def dark(seed: int = 1) -> Cluster:
 
 
 def lost(cluster: Cluster, name: str) -> set[str]:
-    """The members that the health of this node names as lost."""
+    """Return the members that this node's health check reports as lost."""
     host = cluster.hosts[name]
     said = [each for each in host.node.overview(host.clock()).reasons if each.startswith("lost")]
     return {other for other in cluster.hosts if other in "".join(said)}
@@ -40,7 +40,7 @@ def cycle(cluster: Cluster, *names: str) -> None:
 
 
 def dials(cluster: Cluster, seconds: float) -> int:
-    """Let time pass, and count the dials of all running nodes meanwhile."""
+    """Run for `seconds`, and return the number of connection attempts by all running nodes."""
     counters = [host.node.overview(host.clock()).stats for host in cluster.up]
     before = sum(stats.dials for stats in counters)
     cluster.run(seconds)
@@ -56,7 +56,7 @@ def assert_they_meet(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("late", mostly_full([30.0, LOST_FOR - 60]))
 @pytest.mark.parametrize("seed", range(3))
-def test_two_racks_meet_although_their_line_returns_late(seed: int, late: float) -> None:
+def test_racks_reconnect_when_network_returns_long_after_power(seed: int, late: float) -> None:
     cluster = dark(seed)
     cluster.partition(ONE)
     cluster.start(*ONE, *OTHER)
@@ -67,7 +67,7 @@ def test_two_racks_meet_although_their_line_returns_late(seed: int, late: float)
 
 
 @pytest.mark.parametrize("apart", [1.0, 12.0, 100.0])
-def test_the_search_goes_on_after_further_restarts(apart: float) -> None:
+def test_search_for_lost_members_continues_after_more_restarts(apart: float) -> None:
     cluster = dark()
     cluster.partition(ONE)
     cluster.start(*ONE, *OTHER)
@@ -81,7 +81,9 @@ def test_the_search_goes_on_after_further_restarts(apart: float) -> None:
 
 @pytest.mark.parametrize("skews", [(-YEAR, 0), (YEAR, YEAR), (0, YEAR)])
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_wrong_clock_does_not_end_the_search(skews: tuple[int, int], restarts: bool) -> None:
+def test_wrong_clock_does_not_end_search_for_lost_members(
+    skews: tuple[int, int], restarts: bool
+) -> None:
     cluster = dark()
     cluster.partition(ONE)
     for step, skew in enumerate(skews):
@@ -90,13 +92,14 @@ def test_a_wrong_clock_does_not_end_the_search(skews: tuple[int, int], restarts:
         if restarts or not step:
             cycle(cluster, *ONE, *OTHER)
         cluster.run(60)
-    # By the clock of such a start the others are overdue: it dials them, but does not list them.
+    # If the clock jumped forward before a restart, the other members seem to have expired. The node
+    # still tries to connect to them, but doesn't report them as lost.
     overdue = restarts and skews[0] < skews[1]
     assert lost(cluster, ONE[0]) == (set() if overdue else set(OTHER))
     assert_they_meet(cluster)
 
 
-def test_a_peer_with_a_new_disk_is_no_witness_and_joins_the_search() -> None:
+def test_peer_with_empty_disk_learns_lost_members_instead_of_erasing_them() -> None:
     cluster = dark()
     cluster.partition(ONE)
     cluster.start(ONE[0], *OTHER)
@@ -107,7 +110,7 @@ def test_a_peer_with_a_new_disk_is_no_witness_and_joins_the_search() -> None:
     assert lost(cluster, ONE[0]) == lost(cluster, ONE[1]) == set(OTHER)
 
 
-def test_the_search_ends_when_that_for_a_lost_member_would() -> None:
+def test_search_for_stored_members_ends_after_lost_for_despite_restart() -> None:
     cluster = dark()
     cluster.start(*ONE)
     cluster.run(LOST_FOR / 2)
@@ -118,7 +121,7 @@ def test_the_search_ends_when_that_for_a_lost_member_would() -> None:
 
 
 @pytest.mark.parametrize("after", [2.0, 60.0])
-def test_a_missing_member_is_forgotten_for_all_nodes_at_once(after: float) -> None:
+def test_forgetting_lost_member_takes_effect_on_all_nodes_immediately(after: float) -> None:
     cluster = dark()
     cluster.start(*ONE, OTHER[0])
     cluster.run(after)
@@ -134,7 +137,7 @@ def test_a_missing_member_is_forgotten_for_all_nodes_at_once(after: float) -> No
 
 @pytest.mark.parametrize("away", [10.0, 100.0, LOST_FOR + 200])
 @pytest.mark.full
-def test_a_member_that_left_while_this_node_was_off_is_not_sought(away: float) -> None:
+def test_member_that_left_while_node_was_down_is_not_reported_lost(away: float) -> None:
     cluster = dark()
     cluster.start(*ONE, *OTHER)
     cluster.wait_for(cluster.complete, within=90)
@@ -152,14 +155,14 @@ def test_a_member_that_left_while_this_node_was_off_is_not_sought(away: float) -
 
 
 def pass_time(cluster: Cluster, milliseconds: int) -> None:
-    """Move all clocks, as if the machines had been off for so long."""
+    """Advance all wall clocks, as if the machines had been off for that long."""
     for host in cluster.hosts.values():
         host.skew += milliseconds
 
 
 @pytest.mark.parametrize("suspected", [False, True], ids=["at-once", "switch-first"])
 @pytest.mark.parametrize("off", [7 * DAY, YEAR, -YEAR], ids=["week", "ahead", "behind"])
-def test_nodes_that_start_minutes_apart_and_before_their_switch_meet(
+def test_nodes_that_start_minutes_apart_without_network_reconnect_later(
     off: int, suspected: bool
 ) -> None:
     cluster = dark()
@@ -179,7 +182,7 @@ def test_nodes_that_start_minutes_apart_and_before_their_switch_meet(
 
 
 @pytest.mark.parametrize("saw_it", [False, True], ids=["while-off", "while-running"])
-def test_a_survivor_that_restarts_every_other_day_forgets_its_partner(saw_it: bool) -> None:
+def test_lost_member_expires_even_if_survivor_restarts_every_two_days(saw_it: bool) -> None:
     cluster = Cluster(1, 2)
     cluster.start("n000", "n001")
     cluster.wait_for(cluster.complete, within=10)

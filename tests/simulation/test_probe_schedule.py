@@ -1,4 +1,4 @@
-"""The probes of a cluster leave no member out."""
+"""Every member is probed often enough for a stall to be detected quickly."""
 
 from functools import partial
 
@@ -17,7 +17,7 @@ def suspected_by_the_others(cluster: Cluster, name: str) -> bool:
 
 
 @pytest.mark.parametrize("size", [2, 5, 20])
-def test_all_suspect_a_frozen_node_after_two_periods_at_most(size: int) -> None:
+def test_stalled_node_is_suspected_by_all_within_two_probe_intervals(size: int) -> None:
     cluster = formed(size, conditions=Conditions(latency=0.001, jitter=0.001))
     for name in list(cluster.hosts)[:5]:
         cluster.stall(name, 4)

@@ -1,4 +1,4 @@
-"""The quota of the state among several nodes, and health while nodes differ."""
+"""The storage quota in a cluster, and the health reports of nodes whose data differs."""
 
 import pytest
 from msgspec.structs import replace
@@ -14,7 +14,7 @@ from tests.simulation.observations import denied, reasons, value, words
 
 LARGE = b'"%b"' % (b"x" * 8_560)
 QUOTA = 100_000
-"""Room for ten values of `LARGE`."""
+"""A quota that fits ten `LARGE` values."""
 KEYS = [f"key {number}" for number in range(30)]
 
 
@@ -24,7 +24,7 @@ def write_all(cluster: Cluster, name: str, keys: list[str], written: bytes | Non
     cluster.run(1)
 
 
-def test_writes_at_the_same_moment_do_not_pass_the_quota_together() -> None:
+def test_concurrent_writes_cannot_exceed_quota_together() -> None:
     cluster = Cluster(1, 1, settings={"max_state_bytes": QUOTA})
     cluster.start()
     write_all(cluster, "n000", KEYS)
@@ -32,7 +32,7 @@ def test_writes_at_the_same_moment_do_not_pass_the_quota_together() -> None:
     assert cluster.world.ledger.refused == {"quota": 20}
 
 
-def test_health_warns_before_a_write_is_refused() -> None:
+def test_health_warns_when_quota_is_nearly_full_before_writes_fail() -> None:
     cluster = Cluster(1, 1, settings={"max_state_bytes": QUOTA})
     cluster.start()
     write_all(cluster, "n000", KEYS[:8])
@@ -42,7 +42,7 @@ def test_health_warns_before_a_write_is_refused() -> None:
 
 
 def uneven(size: int = 2) -> Cluster:
-    """`n000` has `KEYS`, and `n001` has room for half of them."""
+    """Return a cluster in which `n000` has all of `KEYS`, and `n001` has room for only half."""
     cluster = Cluster(1, size)
     small = cluster.hosts["n001"]
     small.config = replace(small.config, max_state_bytes=QUOTA)
@@ -51,7 +51,7 @@ def uneven(size: int = 2) -> Cluster:
     return cluster
 
 
-def test_peers_fill_a_node_to_half_above_its_quota_and_it_fetches_again_with_room() -> None:
+def test_node_accepts_peer_entries_up_to_150_percent_and_syncs_rest_after_deletes() -> None:
     cluster = uneven()
     small = cluster.hosts["n001"]
     cluster.run(2 * LONG)
@@ -66,7 +66,7 @@ def test_peers_fill_a_node_to_half_above_its_quota_and_it_fetches_again_with_roo
     assert [value(small, key) for key in lacking[10:]] == [LARGE] * 5
 
 
-def test_a_node_that_has_everything_again_is_not_behind_although_it_is_full() -> None:
+def test_full_node_stops_reporting_behind_once_it_has_all_keys() -> None:
     cluster = uneven()
     small = cluster.hosts["n001"]
     write_all(cluster, "n000", KEYS[12:], None)
@@ -74,7 +74,7 @@ def test_a_node_that_has_everything_again_is_not_behind_although_it_is_full() ->
     assert (denied(small, KEYS), words(small)) == (KEYS[12:], ["quota"])
 
 
-def test_a_node_that_lacks_room_completes_no_newcomer() -> None:
+def test_new_node_cannot_finish_initial_sync_from_peer_over_quota() -> None:
     cluster = uneven(3)
     new = cluster.hosts["n002"]
     new.config = replace(new.config, bootstrap=(cluster.hosts["n001"].config.gossip_endpoint,))
@@ -84,7 +84,7 @@ def test_a_node_that_lacks_room_completes_no_newcomer() -> None:
     assert (new.node.catching_up, denied(new, KEYS)) == (True, [])
 
 
-def test_a_new_node_that_lacks_room_is_not_ready_at_once() -> None:
+def test_new_node_with_too_small_quota_reports_catching_up_and_quota() -> None:
     cluster = Cluster(1, 2)
     small = cluster.hosts["n001"]
     small.config = replace(small.config, max_state_bytes=QUOTA)
@@ -95,7 +95,7 @@ def test_a_new_node_that_lacks_room_is_not_ready_at_once() -> None:
     assert (denied(small, KEYS), words(small)) == ([], ["catching-up", "quota"])
 
 
-def test_the_default_leaves_room_above_an_upgraded_state_but_does_not_grow_with_restarts() -> None:
+def test_default_quota_fits_pre_upgrade_data_but_does_not_grow_on_restart() -> None:
     cluster = Cluster(1, 1, settings={"max_state_bytes": QUOTA})
     host = cluster.hosts["n000"]
     host.disk.sync_status = SyncStatus()
@@ -108,7 +108,7 @@ def test_the_default_leaves_room_above_an_upgraded_state_but_does_not_grow_with_
         host.kill(dark=False)
 
 
-def test_health_names_a_lasting_difference_even_while_clients_write() -> None:
+def test_health_reports_persistent_difference_despite_ongoing_writes() -> None:
     cluster = Cluster(1, 2)
     cluster.hosts["n000"].disk.upsert(Entry("refused", EPOCH + 2 * MOST_AHEAD, None))
     cluster.start(apart=5.0)
@@ -118,7 +118,7 @@ def test_health_names_a_lasting_difference_even_while_clients_write() -> None:
     assert words(cluster.up[1]) == ["differs"]
 
 
-def test_writes_that_are_always_under_way_are_no_difference() -> None:
+def test_continuous_writes_do_not_trigger_differs_warning() -> None:
     cluster = Cluster(1, 3, conditions=Conditions(latency=0.2))
     cluster.start(apart=5.0)
     for step in range(int(LONG * 15)):
@@ -127,7 +127,7 @@ def test_writes_that_are_always_under_way_are_no_difference() -> None:
     assert [words(host) for host in cluster.up] == [[]] * 3
 
 
-def test_deleting_the_keys_that_filled_the_quota_makes_room_and_drops_no_tombstone() -> None:
+def test_deletes_free_quota_while_tombstones_stay_for_grace_period() -> None:
     grace = 600.0
     settings = {"max_state_bytes": QUOTA, "tombstone_grace": grace, "tombstone_look": 10.0}
     cluster = Cluster(1, 2, settings=settings)
@@ -152,7 +152,7 @@ def test_deleting_the_keys_that_filled_the_quota_makes_room_and_drops_no_tombsto
 
 
 @pytest.mark.parametrize("founds", [False, True])
-def test_a_new_node_that_lacks_room_never_becomes_ready(founds: bool) -> None:
+def test_new_node_with_too_small_quota_never_becomes_ready(founds: bool) -> None:
     cluster = Cluster(1, 2)
     cluster.start("n000")
     write_all(cluster, "n000", KEYS)
@@ -166,7 +166,7 @@ def test_a_new_node_that_lacks_room_never_becomes_ready(founds: bool) -> None:
         assert not small.node.ready
 
 
-def test_a_complete_node_that_lacks_room_stays_ready() -> None:
+def test_synced_node_stays_ready_when_quota_is_exceeded() -> None:
     cluster = uneven()
     cluster.run(LONG)
     node = cluster.hosts["n001"].node
@@ -175,7 +175,7 @@ def test_a_complete_node_that_lacks_room_stays_ready() -> None:
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("size", [2, 3])
-def test_a_full_node_knows_that_it_lacks_keys_after_their_holder_has_gone(size, seed) -> None:
+def test_full_node_stays_behind_after_peer_with_missing_keys_leaves(size, seed) -> None:
     cluster = Cluster(seed, size)
     _, small, *_ = hosts = list(cluster.hosts.values())
     for host in hosts[1:]:
@@ -192,7 +192,7 @@ def test_a_full_node_knows_that_it_lacks_keys_after_their_holder_has_gone(size, 
     cluster.wait_for(lambda: small.node.stale is None, within=200, every=1)
 
 
-def test_a_young_node_without_room_stays_ready_when_it_meets_a_far_fuller_peer() -> None:
+def test_recently_joined_full_node_stays_ready_when_peer_has_far_more_data() -> None:
     cluster = uneven()
     write_all(cluster, "n000", [f"more {number}" for number in range(30)])
     cluster.kill("n001")

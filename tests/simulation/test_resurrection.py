@@ -1,4 +1,4 @@
-"""A node returns after the others have dropped tombstones that it never saw."""
+"""Deleted keys stay deleted when a node returns after the others have discarded the tombstones."""
 
 import pytest
 from msgspec.structs import replace
@@ -29,7 +29,7 @@ def together(size: int, running: int | None = None) -> Cluster:
 
 
 def forget_deletes(cluster: Cluster, *, at: str = "n000", wait: bool = True) -> None:
-    """Delete `access`, and so many keys after it that its tombstone is dropped."""
+    """Delete `access`, and then enough other keys that its tombstone will be discarded."""
     cluster.run(0.5)
     for key in "access", *(f"other {number}" for number in range(30)):
         cluster.write(at, key, None)
@@ -54,7 +54,7 @@ def returned(how: str = "stopped", away: tuple[str, ...] = ("n002",)) -> Cluster
         if how != "cut off":
             cluster.restart(name)
     if len(away) > 1:
-        # They meet each other first.
+        # Let the returning nodes connect to each other before they reach the rest.
         cluster.partition(away, reset=True)
         cluster.run(90)
     cluster.heal()
@@ -63,28 +63,28 @@ def returned(how: str = "stopped", away: tuple[str, ...] = ("n002",)) -> Cluster
 
 
 def old_keys(cluster: Cluster) -> set[str]:
-    """The keys that any log names as old."""
+    """Return the keys that any node mentioned in an `old_keys_spread` warning."""
     lines = (each.notice.detail for each in cluster.notices(NoticeKind.OLD_KEYS_SPREAD))
     return {key for line in lines for key in line.partition(":")[0].split(", ")}
 
 
 def shown(cluster: Cluster, key: str) -> set[tuple[bytes | None, tuple[str, ...]]]:
-    """What the nodes show for a key, each with the words of its health."""
+    """Return the distinct pairs of this key's value and the health problems, over all nodes."""
     return {(value(host, key), tuple(words(host))) for host in cluster.up}
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed", "cut off", "restored"])
-def test_a_node_that_missed_a_dropped_delete_gets_it(how: str) -> None:
+def test_returning_node_applies_delete_whose_tombstone_was_discarded(how: str) -> None:
     cluster = returned(how)
     assert (shown(cluster, "access"), shown(cluster, "stays")) == ({(None, ())}, {(b"1", ())})
     assert old_keys(cluster) == set()
 
 
-def test_two_nodes_that_were_away_together_both_get_the_delete() -> None:
+def test_two_nodes_that_return_together_both_apply_missed_delete() -> None:
     assert shown(returned(away=("n002", "n003")), "access") == {(None, ())}
 
 
-def test_a_first_node_that_was_cut_off_until_it_forgot_its_members_revives_nothing() -> None:
+def test_first_node_does_not_resurrect_key_after_forgetting_all_members() -> None:
     cluster = Cluster(1, 3, settings=SETTINGS | {"lost_for": 100.0})
     cluster.start(apart=1.0)
     cluster.write("n000", "access", b"1")
@@ -97,7 +97,7 @@ def test_a_first_node_that_was_cut_off_until_it_forgot_its_members_revives_nothi
     assert shown(cluster, "access") == {(None, ())}
 
 
-def test_hashes_outlast_a_crash_of_all_nodes() -> None:
+def test_tombstone_hashes_survive_crash_of_all_nodes() -> None:
     cluster = together(3)
     cluster.kill("n002")
     forget_deletes(cluster)
@@ -109,7 +109,7 @@ def test_hashes_outlast_a_crash_of_all_nodes() -> None:
     assert shown(cluster, "access") == {(None, ())}
 
 
-def test_a_node_that_was_cut_off_spreads_its_old_writes_and_the_log_names_them() -> None:
+def test_old_writes_from_partitioned_node_replicate_with_warning() -> None:
     cluster = together(3)
     cluster.partition(["n002"], reset=True)
     cluster.write("n002", "own", b"1")
@@ -120,7 +120,7 @@ def test_a_node_that_was_cut_off_spreads_its_old_writes_and_the_log_names_them()
     assert old_keys(cluster) == {"'own'"}
 
 
-def test_a_key_returns_with_a_warning_once_no_disk_has_its_hash() -> None:
+def test_deleted_key_returns_with_warning_if_all_tombstone_hashes_are_lost() -> None:
     cluster = together(3)
     cluster.kill("n002")
     forget_deletes(cluster)
@@ -136,7 +136,7 @@ def test_a_key_returns_with_a_warning_once_no_disk_has_its_hash() -> None:
     assert (shown(cluster, "access"), old_keys(cluster)) == ({(b"1", ())}, {"'access'"})
 
 
-def test_a_newcomer_takes_old_keys_without_a_warning() -> None:
+def test_new_node_syncs_old_keys_without_warning() -> None:
     cluster = together(3, running=2)
     forget_deletes(cluster)
     cluster.start("n002")
@@ -162,7 +162,7 @@ def test_a_cluster_that_was_off_for_a_week_keeps_all_keys() -> None:
     assert [(denied(host, kept), words(host)) for host in cluster.up] == [([], [])] * 3
 
 
-def test_a_node_that_stood_still_beyond_the_grace_revives_nothing() -> None:
+def test_node_stalled_beyond_grace_period_does_not_resurrect_key() -> None:
     cluster = together(3)
     cluster.stall("n002", 2 * GRACE)
     cluster.partition(["n002"])
@@ -180,7 +180,7 @@ def test_no_deleted_key_returns_through_an_empty_node(founds: bool) -> None:
     cluster.kill("n001")
     cluster.start("n002")
     forget_deletes(cluster)
-    # The third node loses its disk, and meets only the one that was away.
+    # n002 loses its disk, and can then reach only n001, which missed the deletes.
     cluster.kill("n002")
     new.config = replace(new.config, bootstrap=() if founds else (url_of("n001"),))
     away.config = replace(away.config, bootstrap=(url_of("n000"), url_of("n002")))
@@ -199,7 +199,7 @@ def test_a_delete_at_a_node_that_is_cut_off_reaches_all_nodes() -> None:
     cluster.partition(["n003"], reset=True)
     cluster.write("n003", "stays", None)
     forget_deletes(cluster)
-    # This node is away when the late delete arrives, and for half of a grace.
+    # n002 is down when the late delete arrives, and stays down for half of the grace period.
     cluster.kill("n002")
     cluster.heal()
     cluster.run(GRACE / 2)
@@ -208,7 +208,7 @@ def test_a_delete_at_a_node_that_is_cut_off_reaches_all_nodes() -> None:
     assert [value(host, "stays") for host in cluster.up] == [None] * 4
 
 
-def test_a_lone_node_drops_its_deletes_and_a_partner_that_returns_still_gets_them() -> None:
+def test_returning_peer_applies_deletes_whose_tombstones_lone_node_discarded() -> None:
     cluster = together(2)
     cluster.kill("n001")
     forget_deletes(cluster)
@@ -230,7 +230,7 @@ def test_a_node_with_a_slow_clock_can_write_a_key_whose_tombstone_it_never_saw()
     assert cluster.visible("access", b"2")
 
 
-def test_both_sides_of_a_partition_drop_deletes_that_the_other_still_gets() -> None:
+def test_deletes_on_both_sides_of_partition_apply_after_tombstones_are_discarded() -> None:
     cluster = together(3)
     cluster.partition(["n002"], reset=True)
     forget_deletes(cluster, wait=False)
@@ -246,7 +246,7 @@ def test_both_sides_of_a_partition_drop_deletes_that_the_other_still_gets() -> N
 
 
 @pytest.mark.parametrize("lifetime", [None, 20_000])
-def test_the_dropped_delete_of_an_owned_key_works_without_its_owner(lifetime: int | None) -> None:
+def test_discarded_tombstone_of_owned_key_applies_while_owner_is_down(lifetime: int | None) -> None:
     admission = {"admission": rules(Admission.REQUIRE, KEY)}
     cluster = Cluster(1, 3, settings=SETTINGS | admission)
     for host in cluster.hosts.values():

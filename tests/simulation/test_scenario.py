@@ -53,7 +53,7 @@ EVERYTHING = Scenario(
 )
 
 
-def test_a_scenario_prints_itself_as_python() -> None:
+def test_scenario_repr_evaluates_to_equal_scenario() -> None:
     assert eval(repr(EVERYTHING), vars(module)) == EVERYTHING
 
 
@@ -68,12 +68,12 @@ def test_a_scenario_carries_out_all_its_operations() -> None:
 
 
 @pytest.mark.parametrize(("others", "reached"), [(None, False), (("n001",), True)])
-def test_a_partition_cuts_hosts_off_from_given_others_or_from_all(
+def test_partition_separates_hosts_from_given_hosts_or_from_all_by_default(
     others: tuple[str, ...] | None, reached: bool
 ) -> None:
     cluster = formed(3)
     Partition(("n000",), others=others).apply(cluster)
-    # Otherwise a round could bring the write by way of n002.
+    # Also separate n001 from n002, or anti-entropy could deliver the write through n002.
     cluster.partition(["n001"], ["n002"])
     Write("n000", "key", b"1").apply(cluster)
     Run(0.5).apply(cluster)
@@ -81,7 +81,7 @@ def test_a_partition_cuts_hosts_off_from_given_others_or_from_all(
     assert cluster.get("n001", "key") is None
 
 
-def test_a_scenario_that_does_not_settle_fails_with_seed_and_differences() -> None:
+def test_settle_timeout_error_includes_seed_and_differing_keys() -> None:
     alone = Scenario(
         seed=1,
         size=2,

@@ -1,7 +1,7 @@
 from gossip.sim.scheduler import Scheduler
 
 
-def test_actions_run_by_time_and_then_in_the_order_of_the_calls() -> None:
+def test_actions_run_in_time_order_with_ties_in_scheduling_order() -> None:
     scheduler, ran = Scheduler(), list[str]()
     scheduler.at(2.0, ran.append, "later")
     scheduler.at(1.0, ran.append, "first")
@@ -10,7 +10,7 @@ def test_actions_run_by_time_and_then_in_the_order_of_the_calls() -> None:
     assert ran == ["first", "second", "later"]
 
 
-def test_an_action_that_is_due_later_waits() -> None:
+def test_run_until_leaves_later_actions_pending() -> None:
     scheduler, ran = Scheduler(), list[str]()
     scheduler.after(1.001, ran.append, "later")
     scheduler.run_until(1.0)

@@ -1,4 +1,4 @@
-"""What a suspicion timeout, a hop limit and a heartbeat interval promise once they are set."""
+"""The effects of explicitly setting the suspicion timeout, hop limit and heartbeat interval."""
 
 from itertools import pairwise
 from typing import Any
@@ -25,7 +25,7 @@ def suspicions(cluster: Cluster) -> int:
     return len(cluster.notices(NoticeKind.PEER_SUSPECTED))
 
 
-def test_by_default_a_short_pause_makes_a_member_suspected() -> None:
+def test_short_pause_causes_suspicion_with_default_settings() -> None:
     cluster = four({})
     cluster.stall(LAST, 25)
     cluster.wait_for(lambda: suspected_by_all_others(cluster), within=2.5)
@@ -39,8 +39,10 @@ def suspected_by_all_others(cluster: Cluster) -> bool:
 
 @pytest.mark.parametrize("unreachable", [(), (LAST,)], ids=["dialable", "behind NAT"])
 @pytest.mark.parametrize("fault", ["pause", "cut", "cut with resets"])
-def test_a_shorter_silence_makes_nobody_suspected(fault: str, unreachable: tuple[str]) -> None:
-    # Whether a dial comes in time after the fault is a matter of chance.
+def test_outage_shorter_than_suspicion_timeout_causes_no_suspicion(
+    fault: str, unreachable: tuple[str]
+) -> None:
+    # Use more seeds behind NAT, where reconnecting in time after the fault depends on chance.
     for seed in range(1, 31 if unreachable and fault != "pause" else 4):
         cluster = four(PATIENT, seed, unreachable=unreachable)
         if fault == "pause":
@@ -63,13 +65,13 @@ def test_a_silent_member_is_suspected_at_the_timeout(fault: str, timeout: float)
         cluster.partition([LAST], reset=True)
     else:
         cluster.kill(LAST, dark=not hidden)
-    # The last frame came up to a few probes before the fault.
+    # The timeout counts from the last frame, which may have arrived a few probes before the fault.
     cluster.run(timeout - 4)
     assert not suspicions(cluster)
     cluster.wait_for(lambda: suspected_by_all_others(cluster), within=5.5, every=0.1)
 
 
-def test_a_refused_connection_shows_a_crash_at_once() -> None:
+def test_refused_connection_causes_suspicion_without_waiting_for_timeout() -> None:
     cluster = four(PATIENT)
     cluster.kill(LAST)
     cluster.wait_for(lambda: suspected_by_all(cluster, LAST), within=0.5)
@@ -77,7 +79,8 @@ def test_a_refused_connection_shows_a_crash_at_once() -> None:
 
 def test_crashed_member_is_dialed_about_once_a_second_during_suspicion_timeout() -> None:
     cluster = four(PATIENT)
-    # Without its name, each dial fails immediately but isn't refused, as with a stopped container.
+    # Remove the host name, so that connection attempts fail immediately without being refused, as
+    # with a stopped container.
     del cluster.world.network._names[url_of(LAST)]
     cluster.kill(LAST)
     cluster.run(5)
@@ -106,14 +109,14 @@ def test_scenario_settings_of_release_0_8_are_still_accepted() -> None:
     assert min(view.heartbeat_count for view in cluster.hosts[LAST].node.members()) >= 5
 
 
-def test_members_that_helpers_reach_are_not_suspected_while_their_link_lasts() -> None:
+def test_member_reachable_by_indirect_probe_is_not_suspected_before_timeout() -> None:
     cluster = four(PATIENT)
     cluster.partition([LAST], ["n001"])
     cluster.run(25)
     assert not suspicions(cluster)
 
 
-def test_the_verdict_of_a_hasty_node_does_not_count_while_the_link_lasts() -> None:
+def test_node_with_long_timeout_ignores_earlier_suspicion_from_other_nodes() -> None:
     cluster = Cluster(1, 4)
     patient = cluster.hosts["n000"]
     patient.config = Cluster(1, 4, settings=PATIENT).hosts["n000"].config
@@ -127,11 +130,11 @@ def test_the_verdict_of_a_hasty_node_does_not_count_while_the_link_lasts() -> No
 
 
 @pytest.mark.parametrize("most", [1, 2])
-def test_a_write_stops_after_the_most_hops_and_repair_does_the_rest(most: int) -> None:
+def test_push_stops_at_hop_limit_and_anti_entropy_delivers_rest(most: int) -> None:
     cluster = Cluster(1, 4, settings={"max_ttl": most, "max_ttl_is_set": True})
     cluster.start(apart=0.1)
     cluster.run(10)
-    # What is left is a chain, from n000 to n003.
+    # Reduce the connections to a chain from n000 to n003.
     cluster.partition(["n000"], ["n002", "n003"], reset=True)
     cluster.partition(["n001"], ["n003"], reset=True)
     cluster.run(60)
@@ -142,7 +145,7 @@ def test_a_write_stops_after_the_most_hops_and_repair_does_the_rest(most: int) -
     cluster.wait_for(cluster.equal, within=30, every=0.5)
 
 
-def test_a_node_with_a_heartbeat_interval_counts_every_peer_and_is_counted() -> None:
+def test_short_heartbeat_interval_updates_heartbeat_counts_in_both_directions() -> None:
     rare = {"interval": 3600.0}
     often = rare | {"heartbeat_interval": 0.5}
     cluster = Cluster(1, 3, settings=rare)

@@ -17,7 +17,7 @@ def behind_one_name(seed: int, size: int) -> Cluster:
 
 
 @pytest.mark.parametrize("size", [2, 4, 10])
-def test_nodes_that_know_only_their_common_name_form_one_cluster(size: int) -> None:
+def test_nodes_with_only_shared_dns_name_as_bootstrap_peer_form_one_cluster(size: int) -> None:
     for seed in range(5):
         cluster = behind_one_name(seed, size)
         cluster.start()
@@ -25,7 +25,7 @@ def test_nodes_that_know_only_their_common_name_form_one_cluster(size: int) -> N
 
 
 @pytest.mark.full
-def test_nodes_dial_their_common_name_rarely_once_they_are_connected() -> None:
+def test_connected_nodes_rarely_reconnect_to_shared_dns_name() -> None:
     cluster = behind_one_name(1, 4)
     cluster.start()
     cluster.wait_for(cluster.complete, within=30, every=0.1)

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.full
 def test_ten_nodes_lose_no_write_and_notice_every_failure(seed: int) -> None:
     run = measure(msgspec.structs.replace(plan(seed), quiet=10.0, writes=3, kills=2), "here")
     assert (run.outcome, run.nodes, run.loss) == (KEPT, *CASES[seed - 1])
-    # A node dials again if a link seems dead, so there may be two links for a while.
+    # A node reconnects if a connection seems dead, so two nodes may briefly have two connections.
     assert 9 <= run.links_most <= 12
     assert run.write_p50 is not None
     assert run.dark_most is not None
@@ -24,7 +24,7 @@ def test_ten_nodes_lose_no_write_and_notice_every_failure(seed: int) -> None:
     assert run.peak_mb > 10
 
 
-def test_the_outcome_of_a_run_names_its_faults() -> None:
+def test_run_outcome_lists_failed_checks() -> None:
     nothing = Conditions(loss=1.0)
     run = measure(StudyPlan(nodes=3, conditions=nothing, quiet=1.0, writes=2, kills=0), "here")
     assert run.outcome == "not formed, 2 writes not everywhere"

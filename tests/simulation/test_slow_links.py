@@ -1,4 +1,4 @@
-"""Lines that are slow or full: the data arrives, and nobody is taken for silent."""
+"""On slow or saturated connections, the data still arrives and no member is falsely suspected."""
 
 import json
 from random import Random
@@ -21,7 +21,9 @@ LARGEST = 131_072
 
 
 class Earlier(Node):
-    """A node that ignores the room of a page and announces no frame, as earlier releases do."""
+    """A node that, like older releases, ignores page size limits and doesn't announce
+    big frames.
+    """
 
     def __init__(self, config: Config, rng: Random) -> None:
         super().__init__(config, rng)
@@ -44,7 +46,7 @@ def text(size: int) -> bytes:
 
 
 def near(size: int, count: int, value: int, *, seed: int = 1, earlier: bool = False) -> Cluster:
-    """Return `size` nodes with `count` values. One more host has not started yet."""
+    """Return `size` running nodes with `count` values of `value` bytes, plus one unstarted host."""
 
     def make(config: Config, rng: Random) -> Node:
         return (Earlier if earlier and config.node_id != f"n{size:03}" else Node)(config, rng)
@@ -60,7 +62,7 @@ def near(size: int, count: int, value: int, *, seed: int = 1, earlier: bool = Fa
 
 
 def arrive(cluster: Cluster, line: Conditions) -> str:
-    """Start the last host, and from now on let all connections be like this line."""
+    """Apply the network conditions `line` to all connections, and start the last host."""
     cluster.world.network.conditions = line
     name = list(cluster.hosts)[-1]
     cluster.start(name)
@@ -72,7 +74,7 @@ def opened(cluster: Cluster) -> int:
 
 
 def assert_calm_until_equal(cluster: Cluster, *, within: float) -> None:
-    """After the first seconds, in which nodes dial each other, no link is opened any more."""
+    """Wait for the data to converge, with no suspicions and no reconnects after the first 4 s."""
     cluster.run(4)
     before = opened(cluster)
     cluster.wait_for(cluster.equal, within=within, every=1)
@@ -85,7 +87,7 @@ def assert_calm_until_equal(cluster: Cluster, *, within: float) -> None:
 @pytest.mark.parametrize(("count", "value"), [(600, 1_000), (5, LARGEST)])
 @pytest.mark.parametrize("size", [1, 2])
 @pytest.mark.parametrize("seed", mostly_full(range(3)))
-def test_a_newcomer_behind_a_thin_line_fetches_the_state_once(
+def test_new_node_on_slow_connection_downloads_data_only_once(
     seed: int, size: int, count: int, value: int, earlier: bool
 ) -> None:
     cluster = near(size, count, value, seed=seed, earlier=earlier)
@@ -96,13 +98,13 @@ def test_a_newcomer_behind_a_thin_line_fetches_the_state_once(
 
 
 @pytest.mark.parametrize(("count", "value"), [(200, 1_000), (2, LARGEST)])
-def test_the_slowest_line_is_enough(count: int, value: int) -> None:
+def test_initial_sync_succeeds_at_4400_bytes_per_second(count: int, value: int) -> None:
     cluster = near(1, count, value)
     arrive(cluster, msgspec.structs.replace(THIN, bandwidth=4_400))
     assert_calm_until_equal(cluster, within=100)
 
 
-def test_a_write_does_not_wait_long_behind_the_pages_of_a_newcomer() -> None:
+def test_new_write_is_not_delayed_long_by_initial_sync_on_slow_connection() -> None:
     cluster = near(1, 1_000, 1_000)
     arrive(cluster, THIN)
     cluster.run(3)
@@ -113,7 +115,9 @@ def test_a_write_does_not_wait_long_behind_the_pages_of_a_newcomer() -> None:
 
 @pytest.mark.parametrize(("count", "value"), [(1, LARGEST), (5, LARGEST), (600, 1_000)])
 @pytest.mark.parametrize("size", [1, 2])
-def test_writes_that_fill_the_line_raise_no_alarm(size: int, count: int, value: int) -> None:
+def test_writes_that_saturate_connection_cause_no_suspicion_or_reconnect(
+    size: int, count: int, value: int
+) -> None:
     cluster = near(size, 0, 0)
     arrive(cluster, THIN)
     cluster.run(10)
@@ -128,7 +132,7 @@ def test_writes_that_fill_the_line_raise_no_alarm(size: int, count: int, value: 
 @pytest.mark.parametrize("line", [Conditions(bandwidth=2e6), THIN], ids=["fast", "thin"])
 @pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
 @pytest.mark.full
-def test_a_source_that_fails_in_a_pull_is_suspected_and_another_takes_over(
+def test_failed_sync_source_is_suspected_and_sync_continues_from_other_peer(
     line: Conditions, earlier: bool
 ) -> None:
     cluster = near(2, 1_000, 1_000, earlier=earlier)
@@ -142,14 +146,15 @@ def test_a_source_that_fails_in_a_pull_is_suspected_and_another_takes_over(
 
 @pytest.mark.parametrize("earlier", [False, True], ids=["this release", "earlier release"])
 @pytest.mark.full
-def test_a_source_that_only_we_cannot_hear_holds_up_a_fast_pull_for_seconds(earlier: bool) -> None:
+def test_partition_from_sync_source_delays_fast_sync_only_by_seconds(earlier: bool) -> None:
     def seconds(seed: int) -> float:
         cluster = near(2, 1_000, 1_000, seed=seed, earlier=earlier)
         name = arrive(cluster, Conditions(bandwidth=2e6))
         cluster.wait_for(lambda: any(cluster.hosts[name].node.entries()), within=20)
         cluster.partition([name], ["n000"])
         began = cluster.now
-        # Now and then a short response has waited behind a page, and the link counts as slow.
+        # Sometimes a short response waits behind a page. The connection then counts as slow, so the
+        # sync takes longer to switch peers.
         cluster.wait_for(cluster.equal, within=40, every=0.5)
         return cluster.now - began
 

@@ -7,7 +7,7 @@ from tests.simulation.splitting import WITHIN, Trial
 pytestmark = pytest.mark.full
 
 
-def test_halves_that_removed_each_other_reunite_without_bootstrap_peers() -> None:
+def test_partitioned_halves_reunite_without_bootstrap_peers_after_removing_each_other() -> None:
     trial = Trial(1, 36)
     trial.part(120)
     one, other = trial.halves

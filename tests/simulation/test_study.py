@@ -32,7 +32,7 @@ def small() -> Study:
 
 
 @pytest.mark.full
-def test_the_same_plan_gives_the_same_study(small: Study) -> None:
+def test_same_plan_gives_identical_results(small: Study) -> None:
     assert study(SMALL, quiet) == small
 
 
@@ -40,28 +40,28 @@ def test_in_a_small_cluster_each_write_reaches_all_nodes_in_one_hop(small: Study
     assert small.formed is not None
     assert small.links == [7] * 8
     assert small.hops == {0: 3, 1: 21}
-    # Each node gets a write once, or twice if a round saw the difference in the meantime.
+    # Each node except the writer receives a write once, or twice if anti-entropy also sends it.
     assert 7 / 8 <= small.copies < 1
     assert small.everywhere == pytest.approx([0.055] * 3)
     assert len(small.coverage) == 3 * 8
     assert (small.missed, small.suspected, small.removed) == (0, 0, 0)
 
 
-def test_a_cluster_notices_a_killed_process_sooner_than_a_dark_host(small: Study) -> None:
+def test_killed_process_is_detected_sooner_than_power_failure(small: Study) -> None:
     assert (len(small.noticed), len(small.hosts_noticed)) == (7, 6)
     assert max(small.noticed) < 1 < min(small.hosts_noticed)
 
 
-def test_a_dead_node_leaves_all_lists_after_the_cleanup_timeout(small: Study) -> None:
-    # Six nodes are left, and each had both dead nodes on its list. Some seconds pass until a node
-    # is suspected, and it is removed at a whole twelfth of the timeout.
+def test_dead_node_is_removed_from_member_lists_after_cleanup_timeout(small: Study) -> None:
+    # Each of the six survivors removes both dead nodes. Suspecting a node takes a few seconds, and
+    # the removal time is rounded up to a multiple of a twelfth of the timeout.
     assert len(small.gone) == 12
     assert 60 < min(small.gone) <= max(small.gone) < 70
     hasty = msgspec.structs.replace(SMALL, settings={"cleanup_timeout": 30.0})
     assert 30 < max(study(hasty, quiet).gone) < 38
 
 
-def test_reached_is_the_median_time_until_a_share_of_nodes_has_a_write() -> None:
+def test_reached_returns_median_time_for_write_to_reach_fraction_of_nodes() -> None:
     spread = Study(nodes=4, arrivals=[[0.0, 0.1, 0.2, 0.3], [0.0, 0.3, 0.4, 0.5], [0.0, 0.2]])
     assert [spread.reached(share) for share in (0.25, 0.5, 0.51, 1.0)] == [0.0, 0.2, 0.4, 0.5]
     spread.arrivals[0].pop()
@@ -72,20 +72,20 @@ def test_reached_is_the_median_time_until_a_share_of_nodes_has_a_write() -> None
     ("sent", "settled"),
     [([9, 9], 20.0), ([90, 60, 40, 33], 40.0), ([50, 10, 9, 9], 30.0), ([0, 0], 20.0)],
 )
-def test_a_cluster_is_at_rest_when_its_traffic_stops_falling(
+def test_cluster_counts_as_settled_when_traffic_stops_falling(
     sent: list[int], settled: float
 ) -> None:
     assert settle(iter(sent)).settled == settled
 
 
-def test_a_study_stops_waiting_for_a_cluster_that_does_not_come_to_rest() -> None:
+def test_study_stops_waiting_if_traffic_never_settles() -> None:
     study = settle(10**100 >> number for number in count())
     assert study.settled is None
     assert "was not at rest yet" in "\n".join(lines(SMALL, study))
 
 
 def settle(sent: Iterator[int]) -> Study:
-    """Wait for rest in a cluster that sends these numbers of bytes, each in ten seconds."""
+    """Run `_settle` with fake traffic. `sent` yields the bytes of each ten-second window."""
     run = _Run(SMALL, quiet)
 
     def sent_in(seconds: float) -> tuple[int, int]:
@@ -98,7 +98,7 @@ def settle(sent: Iterator[int]) -> Study:
     return run._study
 
 
-def test_the_traffic_at_rest_includes_the_headers_of_frames(small: Study) -> None:
+def test_idle_traffic_includes_frame_headers(small: Study) -> None:
     assert 1 < small.frames < 10
     assert small.bytes > 60 * small.frames
 
@@ -143,7 +143,7 @@ def test_lost_frames_do_not_count_as_copies() -> None:
     assert run._study.copies == 0
 
 
-def test_crashes_at_rest_do_not_count_as_false_suspicions() -> None:
+def test_churn_crashes_do_not_count_as_false_suspicions() -> None:
     churned = study(CHURNED, quiet)
     assert churned.crashes == 4
     assert (churned.suspected, churned.removed) == (0, 0)
@@ -152,7 +152,7 @@ def test_crashes_at_rest_do_not_count_as_false_suspicions() -> None:
 
 
 @pytest.mark.full
-def test_only_traffic_during_the_time_at_rest_is_counted() -> None:
+def test_idle_traffic_counts_only_measurement_period() -> None:
     still = msgspec.structs.replace(CHURNED, quiet=10.0, churn=0.0)
     # With this churn the first node would crash only after 30 s.
     seldom = msgspec.structs.replace(still, churn=1.0)
@@ -206,7 +206,7 @@ def test_a_network_that_loses_everything_forms_no_cluster() -> None:
     assert "at  50% of the nodes never in the median" in text
 
 
-def test_the_report_describes_all_figures_in_words(small: Study) -> None:
+def test_text_report_includes_measured_figures(small: Study) -> None:
     text = "\n".join(lines(SMALL, small))
     assert text.startswith(
         "8 nodes, 50 to 50 ms from one to another, 0% of the frames lost, seed 1"
@@ -222,7 +222,7 @@ def test_the_report_describes_all_figures_in_words(small: Study) -> None:
     )
 
 
-def test_the_picture_is_an_svg_with_three_rising_curves(small: Study) -> None:
+def test_chart_is_svg_with_three_rising_curves(small: Study) -> None:
     root = ET.fromstring(picture(SMALL, small))  # our own
     curves = root.findall(f"{SVG}polyline")
     assert len(curves) == 3
@@ -231,7 +231,7 @@ def test_the_picture_is_an_svg_with_three_rising_curves(small: Study) -> None:
         assert ends == sorted(ends, reverse=True)
 
 
-def test_a_curve_ends_at_the_share_of_nodes_that_ever_noticed() -> None:
+def test_chart_curve_ends_at_fraction_of_nodes_that_were_reached() -> None:
     partly = Study(
         nodes=4,
         arrivals=[[0.1, 0.2, 0.3, 0.4], [0.1, 0.2]],
@@ -248,7 +248,7 @@ def test_a_curve_ends_at_the_share_of_nodes_that_ever_noticed() -> None:
     assert shares == pytest.approx([6 / 8, 1 / 2, 2 / 8], abs=0.001)
 
 
-def test_the_report_names_failures_that_no_list_ever_showed() -> None:
+def test_report_includes_failures_that_were_never_detected() -> None:
     blind = Study(nodes=4, links=[1], missed=1, hosts_missed=6)
     report = "\n".join(lines(StudyPlan(nodes=4), blind))
     assert "a crashed process is suspected: never\n" in report
@@ -263,7 +263,7 @@ def test_the_report_names_failures_that_no_list_ever_showed() -> None:
 
 
 @pytest.mark.parametrize(("loss", "expected"), [(0.005, "0.5%"), (0.05, "5%"), (0.0, "0%")])
-def test_a_small_loss_is_not_rounded_away(loss: float, expected: str) -> None:
+def test_report_does_not_round_small_loss_rate_to_zero(loss: float, expected: str) -> None:
     plan = StudyPlan(nodes=4, conditions=Conditions(loss=loss))
     nothing = Study(nodes=4, links=[1])
     assert f" {expected} of the frames lost" in next(lines(plan, nothing))
@@ -300,10 +300,10 @@ def test_the_command_prints_figures_and_writes_a_picture(tmp_path: Path) -> None
         ("picture", Path("/nowhere/x.svg"), "/nowhere/x.svg: cannot be written"),
     ],
 )
-def test_the_command_refuses_an_impossible_option_in_one_line(
+def test_command_rejects_invalid_option_with_one_line_error(
     monkeypatch: pytest.MonkeyPatch, option: str, value: object, expected: str
 ) -> None:
-    """The command refuses it before the simulation starts."""
+    """The command rejects the option before the simulation starts."""
     monkeypatch.delattr(simulategossip, "study")
     options = {"nodes": 5, "writes": 0, "kills": 0, "quiet_seconds": 1} | {option: value}
     options["suspicion_timeout"] = 30_000
@@ -312,7 +312,7 @@ def test_the_command_refuses_an_impossible_option_in_one_line(
     assert str(refusal.value) == expected
 
 
-def test_the_options_of_the_command_have_the_units_of_the_variables(
+def test_command_options_use_same_units_as_environment_variables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     plans: list[StudyPlan] = []

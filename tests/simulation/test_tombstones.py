@@ -16,8 +16,8 @@ SETTINGS = {
 def deleted(size: int = 5) -> Cluster:
     """Return a cluster in which thirty of forty keys were deleted a second ago."""
     cluster = Cluster(1, size, settings=SETTINGS)
-    # Start the nodes apart. If they dropped tombstones at fixed times after their start, the times
-    # would differ.
+    # Stagger the starts, so that the test would fail if each node discarded tombstones at fixed
+    # times after its own start.
     cluster.start(apart=3.3)
     cluster.wait_for(cluster.complete, within=15)
     for number in range(40):
@@ -46,7 +46,7 @@ def test_all_nodes_drop_the_same_tombstones() -> None:
     assert {len(host.disk.entries) for host in cluster.up} == {total}
 
 
-def test_a_node_that_missed_many_deletes_revives_no_key() -> None:
+def test_node_that_missed_many_deletes_resurrects_no_keys() -> None:
     cluster = Cluster(1, 4, settings=SETTINGS)
     cluster.start(apart=0.1)
     cluster.wait_for(cluster.complete, within=15)
@@ -76,7 +76,7 @@ def test_a_new_node_drops_the_same_tombstones_as_the_others() -> None:
 
 @pytest.mark.full
 def test_all_nodes_drop_the_tombstones_of_expired_keys_at_the_same_time() -> None:
-    # A tombstone of an expired key has a version long past and a late time stamp.
+    # The tombstone of an expired key has an old version but a recent timestamp.
     cluster = deleted()
     cluster.run(3 * GRACE)
     for number in range(20):
@@ -91,7 +91,7 @@ def test_all_nodes_drop_the_tombstones_of_expired_keys_at_the_same_time() -> Non
     assert cluster.equal()
 
 
-def test_nodes_that_drop_tombstones_during_a_partition_end_equal() -> None:
+def test_nodes_that_discard_tombstones_during_partition_converge() -> None:
     cluster = deleted()
     cluster.partition(["n000", "n001"])
     for number in range(30, 34):

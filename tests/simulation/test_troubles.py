@@ -1,4 +1,4 @@
-"""A share of the seeds of `make prove-state`, and proof that the judge fails for a faulty node."""
+"""Runs some seeds of `make prove-state`, and shows that the checker catches faulty nodes."""
 
 import pytest
 from msgspec.structs import replace
@@ -19,13 +19,13 @@ SEEDS = range(1, 31)
 
 
 @pytest.mark.parametrize("seed", mostly_full(SEEDS, quick=4))
-def test_the_clients_of_a_troubled_cluster_see_no_broken_promise(seed: int) -> None:
+def test_random_fault_scenario_passes_consistency_checker(seed: int) -> None:
     ledger = troubles(seed).run().world.ledger
-    # A cluster that refuses everything would pass, too.
+    # Require some acknowledged writes, because a cluster that rejects them all would also pass.
     assert ledger.answers - ledger.refused.total() > 20
 
 
-def test_these_seeds_have_every_size_story_and_operation() -> None:
+def test_tested_seeds_cover_every_cluster_size_story_and_operation() -> None:
     scenarios = [troubles(seed) for seed in SEEDS]
     assert {each.size for each in scenarios} == set(SIZES) == {1, 2, 3, 5, 12}
     assert len(SEEDS) >= len(STORIES)
@@ -33,17 +33,17 @@ def test_these_seeds_have_every_size_story_and_operation() -> None:
     assert set(scenario.Operation.__subclasses__()) - used == {scenario.Converge, scenario.Settle}
 
 
-def test_these_seeds_have_every_number_of_hashes() -> None:
+def test_tested_seeds_cover_every_tombstone_hash_limit() -> None:
     limits = filter(None, (troubles(seed).settings.get("limits") for seed in SEEDS))
     assert {each.tombstone_hashes for each in limits} == set(HASHES)
 
 
-def test_the_same_seed_takes_the_same_course() -> None:
+def test_same_seed_produces_same_trace() -> None:
     assert troubles(1).run().world.trace.digest == troubles(1).run().world.trace.digest
 
 
 class Hasty(Node):
-    """A node that takes itself for complete."""
+    """A faulty node that always claims to have all the data."""
 
     def unsure(self, key: str | None = None) -> str | None:
         return None
@@ -54,7 +54,7 @@ class Hasty(Node):
 
 
 class Boastful(Node):
-    """A node that says that a peer has stored its writes, and asks none."""
+    """A faulty node that claims two copies of each write, without asking a peer to store it."""
 
     def handle(self, event, now):
         if isinstance(event, WriteRequested):
@@ -64,7 +64,7 @@ class Boastful(Node):
 
 
 class Amnesic(Node):
-    """A node that does not load its hashes."""
+    """A faulty node that doesn't load its tombstone hashes at startup."""
 
     def handle(self, event, now):
         if isinstance(event, Restored):
@@ -73,7 +73,7 @@ class Amnesic(Node):
 
 
 class Silent(Node):
-    """A node that names no old key."""
+    """A faulty node that never logs the warning about old keys."""
 
     def handle(self, event, now):
         return [
@@ -84,7 +84,7 @@ class Silent(Node):
 
 
 class Impatient(Node):
-    """A node that is ready before it has compared its state with a peer's."""
+    """A faulty node that reports ready after a restart before it has synced with a peer."""
 
     @property
     def ready(self) -> bool:
@@ -92,7 +92,7 @@ class Impatient(Node):
 
 
 def return_after_a_delete(make_node: MakeNode, hashes: int) -> Cluster:
-    """A node returns with a key whose tombstone its peer has dropped before a restart."""
+    """Restart a node that missed a delete, after its peer discarded the tombstone and restarted."""
     limits = Limits(tombstones=0, tombstone_hashes=hashes)
     settings = {"tombstone_grace": 10.0, "tombstone_look": 5.0, "limits": limits}
     cluster = Cluster(1, 2, bootstraps=2, settings=settings, make_node=make_node)
@@ -114,7 +114,7 @@ def return_after_a_delete(make_node: MakeNode, hashes: int) -> Cluster:
 @pytest.mark.parametrize(
     ("faulty", "hashes", "kind"), [(Amnesic, 1, "back"), (Silent, 0, "silent")]
 )
-def test_the_judge_fails_if_a_key_returns_despite_a_hash_or_without_a_warning(
+def test_checker_detects_key_resurrected_despite_hash_or_without_warning(
     faulty: MakeNode, hashes: int, kind: str
 ) -> None:
     return_after_a_delete(Node, hashes).judge()
@@ -123,7 +123,7 @@ def test_the_judge_fails_if_a_key_returns_despite_a_hash_or_without_a_warning(
 
 
 def return_after_writes(make_node: MakeNode) -> Cluster:
-    """A node returns, and needs several round trips to fetch what it missed."""
+    """Restart a node that needs several round trips to download the writes that it missed."""
     cluster = Cluster(1, 2, bootstraps=2, conditions=Conditions(latency=0.4), make_node=make_node)
     scenario.Establish().apply(cluster)
     cluster.clients.begin()
@@ -139,13 +139,13 @@ def return_after_writes(make_node: MakeNode) -> Cluster:
     return cluster
 
 
-def test_the_judge_fails_if_a_restarted_node_is_ready_with_its_old_state() -> None:
+def test_checker_detects_restarted_node_that_is_ready_before_syncing() -> None:
     return_after_writes(Node).judge()
     with pytest.raises(InvariantBroken, match=r"lost: 'ballast/\d+' at n001"):
         return_after_writes(Impatient).judge()
 
 
-def test_the_judge_fails_if_a_copy_is_only_in_memory() -> None:
+def test_checker_detects_copy_that_was_confirmed_but_not_stored() -> None:
     cluster = Cluster(1, 2, bootstraps=2, make_node=Boastful)
     cluster.clients.begin()
     cluster.start()
@@ -161,7 +161,7 @@ def test_the_judge_fails_if_a_copy_is_only_in_memory() -> None:
         cluster.judge()
 
 
-def test_the_judge_fails_if_a_new_node_says_what_is_absent() -> None:
+def test_checker_detects_new_node_reporting_existing_key_as_missing() -> None:
     cluster = Cluster(1, 2, make_node=Hasty)
     cluster.clients.begin()
     cluster.start()

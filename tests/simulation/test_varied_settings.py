@@ -58,7 +58,7 @@ def test_mixed_profile_varies_between_nodes_except_for_cleanup_timeout(seed: int
     assert one.config.cleanup_timeout == other.config.cleanup_timeout
 
 
-def test_state_seeds_use_every_profile() -> None:
+def test_prove_state_seeds_use_every_settings_profile() -> None:
     # These seeds all have more than one node, so each profile gives a different scenario.
     used = {
         profile
@@ -106,7 +106,7 @@ def test_final_wait_grows_only_with_slow_rounds() -> None:
 
 
 def permanent_partition(_rng: Random, names: list[str]) -> Iterator[scenario.Operation]:
-    """A story that must fail, because the nodes can't agree in the end."""
+    """A fault sequence that must fail, because its partition never heals."""
     yield scenario.Partition((names[0],))
 
 

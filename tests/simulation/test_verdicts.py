@@ -1,4 +1,4 @@
-"""A peer with a stale member list, or one that lies, cannot spoil the lists of other nodes."""
+"""Outdated or false membership entries from one peer don't corrupt other nodes' member lists."""
 
 import pytest
 
@@ -16,19 +16,19 @@ NAMED, SENDER = "n020", "n007"
 
 
 def listing(cluster: Cluster) -> set[str]:
-    """Return the nodes, except the teller, that list `NAMED` with any status."""
+    """Return the nodes, except `SENDER`, that list `NAMED` with any status other than `lost`."""
     return {host.name for host in cluster.up if NAMED in cluster.statuses(host.name)} - {SENDER}
 
 
 def row_of(cluster: Cluster, name: str) -> Entry:
-    """Return the row of a member as another node has it."""
+    """Return the membership entry that n001 has for this member."""
     row = cluster.hosts["n001"].node._table.broadcaster.state.get(name)  # type: ignore[attr-defined]
     assert isinstance(row, Entry)
     return row
 
 
 def send_row(cluster: Cluster, row: Entry) -> None:
-    """Send this row from `SENDER` to all its peers."""
+    """Deliver this membership entry to all peers of `SENDER`, as if `SENDER` had sent it."""
     (frame,) = rows([encode_entry(row)], 5, cluster.hosts[SENDER].config.limits)
     for host in cluster.up:
         for link in host.node._context.links.best():  # type: ignore[attr-defined]
@@ -36,7 +36,7 @@ def send_row(cluster: Cluster, row: Entry) -> None:
                 host.process.feed(FrameReceived(link.id, frame))
 
 
-def test_a_stalled_node_with_an_old_list_revives_no_dead_member() -> None:
+def test_stalled_node_with_outdated_member_list_does_not_revive_dead_member() -> None:
     cluster = crowd()
     cluster.stall(SENDER, 130)
     cluster.kill(NAMED)
@@ -49,7 +49,7 @@ def test_a_stalled_node_with_an_old_list_revives_no_dead_member() -> None:
     assert cluster.complete()
 
 
-def test_an_old_record_that_is_repeated_revives_no_dead_member() -> None:
+def test_replayed_old_membership_entry_does_not_revive_dead_member() -> None:
     cluster = crowd()
     old = row_of(cluster, NAMED)
     cluster.kill(NAMED)
@@ -62,10 +62,11 @@ def test_an_old_record_that_is_repeated_revives_no_dead_member() -> None:
     cluster.wait_for(cluster.complete, within=5, every=0.1)
 
 
-def test_a_falsely_accused_member_refutes_the_claim_and_stays() -> None:
+def test_member_falsely_reported_suspected_or_dead_refutes_and_stays_active() -> None:
     cluster = crowd()
     for verdict in Verdict.SUSPECTED, Verdict.DEAD:
-        # Only a verdict of death removes the member, until it refutes that.
+        # The false suspicions must not remove the member. Only a claim that it is dead does so,
+        # until the member refutes it.
         assert cluster.notices(NoticeKind.PEER_REMOVED) == []
         for _ in range(15):
             row = row_of(cluster, NAMED)

@@ -1,4 +1,4 @@
-"""Members that we know only through others, and what happens when those others go."""
+"""Failure detection for members that a node can reach only through another member, a witness."""
 
 from collections.abc import Collection
 
@@ -20,7 +20,7 @@ def at_rest(size: int = 6, hidden: Collection[str] = (), **options) -> Cluster:
 
 
 def two_sites(size: int = 6) -> Cluster:
-    """Only the first node of each half reaches the other half."""
+    """Return a cluster of two sites that are connected only through the first node of each."""
     cluster = at_rest(size)
     names = list(cluster.hosts)
     east, west = names[: size // 2], names[size // 2 :]
@@ -32,7 +32,7 @@ def two_sites(size: int = 6) -> Cluster:
 
 
 def site_behind_nat() -> Cluster:
-    """Two nodes behind NAT reach only the public node of their site."""
+    """Return a cluster in which two nodes behind NAT can't reach the other site directly."""
     cluster = at_rest(hidden=WEST[1:])
     cluster.partition(EAST, WEST[1:], reset=True)
     cluster.run(120)
@@ -56,7 +56,7 @@ def incarnations(cluster: Cluster) -> dict[str, int]:
     return {host.name: host.node.overview(host.clock()).me.incarnation for host in cluster.up}
 
 
-def test_the_far_site_is_suspected_when_the_only_link_fails_and_returns_with_it() -> None:
+def test_remote_site_is_suspected_while_only_connection_is_down_then_recovers() -> None:
     cluster = two_sites()
     cluster.partition(EAST, WEST)
     the_east_gives_up_the_west(cluster)
@@ -64,7 +64,7 @@ def test_the_far_site_is_suspected_when_the_only_link_fails_and_returns_with_it(
     cluster.wait_for(cluster.complete, within=30, every=1.0)
 
 
-def test_the_far_site_is_suspected_when_its_gateway_stops() -> None:
+def test_remote_site_is_suspected_when_its_gateway_stops() -> None:
     cluster = two_sites()
     cluster.stop(WEST[0])
     the_east_gives_up_the_west(cluster)
@@ -83,8 +83,10 @@ def test_members_behind_nat_are_suspected_when_their_site_loses_its_power(
 
 
 @pytest.mark.parametrize("size", [6, pytest.param(30, marks=pytest.mark.full)])
-def test_two_sites_at_rest_show_no_suspicion(size: int) -> None:
-    """Small ones rest beyond the half hour after which each member must prove itself."""
+def test_two_idle_sites_cause_no_suspicions(size: int) -> None:
+    """The small cluster idles for over 30 minutes, the time within which each unreachable member
+    must publish a new descriptor.
+    """
     cluster = two_sites(size)
     begun = cluster.now
     cluster.run(1_900 if size == 6 else 60)
@@ -102,7 +104,7 @@ def test_a_rolling_restart_of_two_sites_shows_no_suspicion() -> None:
     assert suspected_since(cluster, begun) == set()
 
 
-def test_a_failure_costs_only_one_record_of_each_member_that_named_the_failed_node() -> None:
+def test_witness_failure_causes_one_new_descriptor_per_dependent_member() -> None:
     hidden = [name_of(index) for index in range(5, 20)]
     cluster = at_rest(20, hidden)
     before, begun = incarnations(cluster), cluster.now
@@ -116,7 +118,7 @@ def test_a_failure_costs_only_one_record_of_each_member_that_named_the_failed_no
 
 
 @pytest.mark.full
-def test_members_behind_nat_keep_their_witnesses_while_a_sparse_cluster_exchanges_links() -> None:
+def test_members_behind_nat_keep_witnesses_while_partial_mesh_rotates_connections() -> None:
     cluster = at_rest(40, [name_of(index) for index in range(30, 40)], settings=SPARSE)
     before = incarnations(cluster)
     cluster.run(300)

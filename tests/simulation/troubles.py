@@ -1,8 +1,9 @@
-"""A seeded scenario of all that may happen to the state, for the judge of the clients' history.
+"""Generates random fault scenarios for the consistency checker.
 
-Each seed has a storm, in which a few kinds of faults overlap at random, and one story: a sequence
-of faults that chance would hardly produce. Clients read, watch and write at all nodes throughout.
-The seed also chooses the settings of the nodes, as `varied_settings` describes.
+Each scenario has a *storm*, in which a few kinds of faults overlap at random. It also has one
+*story*, which is a scripted sequence of faults that would rarely happen by chance. Clients read,
+watch and write on all nodes throughout. The seed also chooses the settings of the nodes, as
+`varied_settings` describes.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -47,22 +48,22 @@ from gossip.sim.scenario import (
 from tests.simulation.varied_settings import choose_settings
 
 SIZES = (1, 2, 3, 5, 3, 2, 3, 5, 2, 12, 3, 1, 2, 3, 5, 3, 2, 3, 5, 2, 5, 3)
-"""By seed. Twelve nodes are rare because one such seed takes as long as ten others."""
+"""The cluster sizes that seeds cycle through. Twelve is rare because it takes ten times as long."""
 PROFILE_TURNS = ("default", "specification", "random", "mixed", "default", "extreme", "mixed")
-"""The profile of settings for each seed in turn. Extreme values take about three times as long."""
+"""The settings profiles that seeds cycle through. `extreme` takes about three times as long."""
 HOUR = 3_600_000
 DAY = 24 * HOUR
 STEPS = (
     *(sign * step for sign in (1, -1) for step in (15_000, 180_000, 6 * HOUR, 2 * DAY, 365 * DAY)),
     1_000 - EPOCH,
 )
-"""Milliseconds by which a clock is wrong; the last one puts it back to 1970."""
+"""The clock errors to choose from, in milliseconds. The last one sets the clock back to 1970."""
 STORM = 120.0
 CALM = 60.0
 """Seconds from the last fault until all nodes must agree, if they have default settings."""
 GRACE = 90.0
 SHORT_GRACE = 15.0
-"""Seconds. Many faults of a storm last longer."""
+"""A tombstone grace period, in seconds, that is shorter than many of the random faults."""
 HASHES = (0, 3, 20, Limits().tombstone_hashes, Limits().tombstone_hashes)
 QUOTA = 150_000
 BAD_LINES = (
@@ -82,10 +83,11 @@ def troubles(
     story: Story | None = None,
     profile: str | None = None,
 ) -> Scenario:
-    """Return the scenario of this seed.
+    """Return the scenario for this seed.
 
-    The seed chooses the faults, the story and the profile of settings, unless they are given. The
-    numbers of sizes, stories and turns have no common divisor, so every combination occurs.
+    The seed chooses the faults, the story and the settings profile, unless they are given. The
+    lengths of `SIZES`, `STORIES` and `PROFILE_TURNS` have no common divisor, so every combination
+    occurs.
     """
     rng = Random(f"troubles {seed}")
     names = [name_of(index) for index in range(SIZES[seed % len(SIZES)])]
@@ -101,7 +103,8 @@ def troubles(
     storm, story_part = _storm(rng, names, faults), story(rng, names)
     parts: list[Iterable[Operation]] = [storm, story_part]
     if story in FORGETFUL and rng.random() < 0.5:
-        # The storm then hits nodes that have only hashes.
+        # Run the story first, so that the random faults hit nodes that have already replaced their
+        # tombstones with hashes.
         parts = [story_part, [Run(10.0), Load(1.0)], storm]
     configure = choose_settings(profile or PROFILE_TURNS[seed % len(PROFILE_TURNS)], seed, names)
     delay = max((repair_delay(each.config) for each in configure), default=0.0)
@@ -150,7 +153,7 @@ def _storm(rng: Random, names: list[str], faults: Sequence[str]) -> Iterator[Ope
 
 
 def _spans(rng: Random, apart: float, longest: float) -> Iterator[tuple[float, float]]:
-    """Yield times of the storm that do not overlap, `apart` seconds apart on average."""
+    """Yield the start and end of non-overlapping periods, `apart` seconds apart on average."""
     end = 0.0
     while (begin := round(end + rng.expovariate(1 / apart) + 0.01, 3)) < STORM - 10:
         end = round(min(begin + rng.uniform(7, longest), STORM), 3)
@@ -195,7 +198,7 @@ def _stalls(rng: Random, names: list[str]) -> Timed:
 
 
 def _ends(rng: Random, names: list[str], faults: Sequence[str]) -> Timed:
-    """End processes, and meanwhile do to their disks what `faults` names."""
+    """Stop or kill nodes and restart them, with the disk faults that `faults` includes."""
     for name in names:
         started = 0.0
         for begin, end in _spans(rng, 30 * len(names), 70):
@@ -212,7 +215,7 @@ def _ends(rng: Random, names: list[str], faults: Sequence[str]) -> Timed:
 
 
 def _with_ends(_rng: Random, _names: list[str]) -> Timed:
-    """Yield nothing: all faults that end a process share one plan, that of `_ends`."""
+    """Yield nothing. `_ends` schedules these faults together, because all of them stop a node."""
     yield from ()
 
 
@@ -227,16 +230,16 @@ FAULTS: dict[str, Callable[[Random, list[str]], Timed]] = {
 }
 
 
-# The stories
+# Stories: scripted sequences of faults
 
 
 def nothing(_rng: Random, _names: list[str]) -> Iterator[Operation]:
-    """The storm is all."""
+    """Add no scripted faults, so that the scenario has only the random ones."""
     yield from ()
 
 
 def replacement(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """Empty nodes replace all others, each as soon as the one before is ready."""
+    """Replace each node with an empty one, as soon as the previous replacement is ready."""
     yield Fill(rng.choice(names), keys=20, size=2_000)
     yield Run(45.0)
     first, *others = rng.sample(names, len(names))
@@ -248,7 +251,7 @@ def replacement(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 def slow_newcomer(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """An empty node fetches 400 kB at 128 kbit/s."""
+    """Replace a node with an empty one, which has to download 400 kB at 128 kbit/s."""
     yield Fill(rng.choice(names), keys=20, size=20_000)
     yield Run(35.0)
     yield SetConditions(Conditions(latency=0.05, bandwidth=16_000))
@@ -257,7 +260,7 @@ def slow_newcomer(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 def blackout(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """The only bootstrap peer is retired, all lose power, and a line returns after the nodes."""
+    """Retire the only bootstrap peer, cut all power, and restart the nodes in a partition."""
     yield Run(45.0)
     if len(names) > 2:
         yield from (Stop(names[0]), Run(10.0))
@@ -270,7 +273,7 @@ def blackout(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 def restart_of_all(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """All nodes end at once. The first to return has lost its volume."""
+    """Stop all nodes at once. The first node to restart has lost its disk."""
     first, *others = rng.sample(names, len(names))
     yield Run(35.0)
     yield from map(rng.choice([Stop, Kill, partial(Kill, dark=True)]), names)
@@ -283,7 +286,7 @@ def restart_of_all(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 def wrong_key(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """One or two empty nodes with a wrong cluster key replace others, until somebody notices."""
+    """Replace one or two nodes with empty ones that have a wrong cluster key, then fix the key."""
     refused = rng.sample(names, min(rng.choice([1, 2]), len(names) - 1))
     yield Run(35.0)
     for name in refused:
@@ -296,13 +299,16 @@ def wrong_key(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 def absence(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """A node is off, paused, cut off or in a backup while keys are deleted and that is forgotten.
+    """Make a node miss some deletes for longer than their tombstones are kept.
 
-    If it is cut off, it deletes keys too. An empty node may be the first that it meets.
+    The node is killed, paused, partitioned or restored from a backup. If it is partitioned, it may
+    be the one that deletes the keys. When it returns, the first peer that it connects to may be an
+    empty node.
     """
     away, *others = rng.sample(names, len(names))
     way = rng.choice(["off", "paused", "cut", "backup"])
-    # A paused process still gets what was sent before its links were closed.
+    # Wait longer before deleting if the node is paused. Otherwise, it would still receive the
+    # deletes that were sent before its connections closed.
     before, after = 40.0 if way == "paused" else 1.0, GRACE + 40
     yield from (Run(35.0), Fill(rng.choice(names), keys=15, size=10), Run(5.0))
     yield {
@@ -325,7 +331,11 @@ def absence(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 def lone_node(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """One node goes on alone beyond the grace. Empty ones join it, and restart as they catch up."""
+    """Run one node alone for longer than the tombstone grace period, then bring the others back.
+
+    Up to two of them return over a slow network, usually with empty disks, and may restart while
+    they catch up.
+    """
     lone, *others = rng.sample(names, len(names))
     yield from (Run(35.0), Fill(lone, keys=15, size=10), Run(5.0))
     yield from map(rng.choice([Stop, Kill]), others)
@@ -341,7 +351,7 @@ def lone_node(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 def full_disks(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """A node stops for good while the disks of its peers fail, or just before their power does."""
+    """Stop a node and wipe its disk. Its peers, whose disks may be failing, then lose power."""
     leaving, *others = rng.sample(names, len(names))
     failing = rng.choice([others, others, others[1:], []])
     yield Run(35.0)
@@ -353,7 +363,7 @@ def full_disks(rng: Random, names: list[str]) -> Iterator[Operation]:
 
 
 def lost_disks(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """The power fails just after a batch with copies, and all but one of so many disks are lost."""
+    """Cut the power just after a batch that asks for n copies, and wipe n - 1 of the disks."""
     for number in range(2):
         writer, *others = rng.sample(names, len(names))
         copies = rng.randint(min(2, len(names)), min(len(names), 4))
@@ -374,7 +384,7 @@ def _power_failure(names: list[str], lost: list[str]) -> Iterator[Operation]:
 
 
 def runaway(rng: Random, names: list[str]) -> Iterator[Operation]:
-    """Writers fill the quota at several nodes that are apart, so that the sum fits nowhere."""
+    """Fill the quota on several partitioned nodes, so that the merged data fits on none."""
     filled = rng.sample(names, min(len(names), 3))
     yield Run(20.0)
     yield from (Partition((name,)) for name in filled)

@@ -22,7 +22,7 @@ from tests.support import system
 from tests.support.marks import quick_subjects
 from tests.support.postgres import Postgres, postgres
 from tests.support.process import NodeProcess
-from tests.support.valkey import Valkey, valkey
+from tests.support.valkey import PROGRAM, Valkey, valkey
 
 # Every run has the same examples, so a failure can be repeated. How long an example takes says more
 # of the machine than of the code.
@@ -60,6 +60,11 @@ def pytest_configure(config: pytest.Config) -> None:
     unnamed = config.args_source is config.ArgsSource.TESTPATHS
     if unnamed and config.getini("testpaths") != ["tests"]:
         config.option.markexpr = config.option.markexpr or "not full"
+
+
+def pytest_report_header() -> str:
+    """Show which Redis server the tests use, because that depends on what is installed."""
+    return f"redis server: {PROGRAM}"
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

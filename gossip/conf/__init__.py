@@ -1,14 +1,16 @@
-"""The settings of one node, read from the environment once and checked before anything starts.
+"""Reads a node's settings from environment variables, and validates them before the node starts.
+
+Start with `settings`, and then `loading`.
 
 | module | content |
 |---|---|
 | `settings` | `NodeSettings`, which declares each variable once |
 | `fields`, `parsers`, `variables` | how a variable is declared, parsed and listed for `--help` |
-| `loading` | reads the variables, refuses contradictions and warns of likely mistakes |
-| `data_dir` | the default data directory, and the mark of one from development |
+| `loading` | reads the variables, rejects contradictions and warns about likely mistakes |
+| `data_dir` | chooses the data directory, and keeps development data out of clusters |
 | `databases`, `backends`, `secret` | Django's database, caches, channel layer and secret key |
 | `followed_files` | files that are reloaded when they change |
-| `tokens`, `admission_files` | those files: scoped API tokens; cluster keys and members |
+| `tokens`, `admission_files` | the reloadable files of API tokens, cluster keys and members |
 | `cluster_key`, `redis_url` | the text formats of a cluster key and of a Redis URL |
 | `memory_limit` | the memory limit of the process, for the default quota |
 """

@@ -1,13 +1,13 @@
-"""The operator's admission files: one lists the cluster's keys, the other its members.
+"""Reads the two files that control who may join: the cluster keys file and the members file.
 
-Each line has one item; empty lines and comments (`#`) do not count. No message quotes a line: a
-cluster key may be in the wrong file.
+Each line holds one item. Empty lines and comments (`#`) are ignored. Error messages never quote a
+line, because someone may have put a cluster key in the wrong file.
 
-If the last line of a file is a comment without a line break, `>>` makes the next item a part of
-that comment. We never take an item from a comment, but we report one that is joined to its text.
+If a file ends with a comment and no line break, an item that is appended with `>>` becomes part of
+that comment. We never use an item from a comment, but we report one that looks like this mistake.
 
-The files may change while the node runs. If a changed file cannot be used, its last usable content
-stays in force, so that a typo or a missing volume shuts nobody out.
+The files may change while the node runs. If a changed file is invalid or missing, the node keeps
+using the last valid content, so that a typo or an unmounted volume doesn't lock members out.
 """
 
 import re
@@ -31,30 +31,34 @@ T = TypeVar("T")
 Members: TypeAlias = frozenset[tuple[str, str]]
 
 KEYS: Final = 16
-"""Maximum keys in a file: replacing one needs two, and every handshake carries their names."""
+"""The maximum number of cluster keys. A rotation needs only two, and every handshake includes the
+names of all keys.
+"""
 MEMBERS: Final = 2 * Limits().members
-"""Maximum members in a file: an id is listed twice while its key changes."""
+"""The maximum number of member lines. A node is listed twice while its key pair is replaced."""
 
 _KEY_LINE: Final = re.compile(r"(\S+)(\s+#.*)?")
-# An id may contain spaces and `#`, but not begin with them. The bounds keep matching fast.
+# A node ID may contain spaces and `#`, but can't begin with them. The length limits keep matching
+# fast.
 _MEMBER_LINE: Final = re.compile(r"(.{1,256}?)\s{1,256}(?:0x)?([0-9a-fA-F]{64})(\s+#.*)?")
-# Finds two lines that became one: `>>` joins them if the file has no final newline.
+# Detects two member lines that `>>` has joined because the file had no final newline.
 _KEY_WITHIN: Final = re.compile(r"\s(?:0x)?[0-9a-fA-F]{64}")
 _KEY: Final = re.compile(rf"{PREFIX}[\w-]{{48}}(?!\S)")
-# Only an id of this form shows where the text before it ends.
+# Matches a member inside a comment. Only generated node IDs (`0x…`) are recognized, because with
+# any other ID we can't tell where the comment's own text ends.
 _MEMBER: Final = re.compile(r"0x[0-9a-f]{64}\s{1,256}(?:0x)?[0-9a-fA-F]{64}(?!\S)")
 
 
 @dataclass(frozen=True)
 class _Content(Generic[T]):
-    """What a usable file lists, and what it seems to have lost in a comment."""
+    """The items of a valid file, and a warning if an item seems to be in a comment by mistake."""
 
     items: T
     warning: str
 
 
 class AdmissionFiles:
-    """The admission rules, from the settings and the current content of the files."""
+    """Builds the rules for who may join from the settings and the current content of the files."""
 
     def __init__(self, settings: NodeSettings) -> None:
         """Read the files. Raises `ConfigurationError` if one is set but cannot be used."""
@@ -66,7 +70,7 @@ class AdmissionFiles:
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """Why a changed file or a line of a file is not used, one line each, for health."""
+        """One health warning for each file that has an invalid change or an ignored item."""
         files = {"GOSSIP_CLUSTER_KEYS_FILE": self._keys, "GOSSIP_MEMBERS_FILE": self._members}
         return tuple(
             Problem.ADMISSION_FILES.reason(file.problem or f"{name}: {file.content.warning}")
@@ -77,8 +81,8 @@ class AdmissionFiles:
     def poll(self) -> Rules | None:
         """Return new rules if a file has changed. Call it every few seconds, from a thread.
 
-        A changed file applies once two polls in a row find it the same: the first may come in the
-        middle of a write.
+        A change is applied only when two consecutive polls find the file in the same state, because
+        the first poll may happen while the file is being written.
         """
         changed = [file.poll() for file in (self._keys, self._members) if file]
         if not any(changed):
@@ -87,7 +91,7 @@ class AdmissionFiles:
         return self.rules
 
     def latest(self) -> Rules:
-        """Return the rules of the files as they are now, for a node that is about to begin."""
+        """Poll twice to apply any pending change immediately, and return the resulting rules."""
         self.poll()
         self.poll()
         return self.rules
@@ -206,13 +210,14 @@ def _joined_to_comment(text: str, item: re.Pattern[str], noun: str) -> str:
 
 
 def _is_id(text: str) -> bool:
-    # Invisible characters, copied from a web page or an editor, would make it another id.
+    # Reject invisible characters. They can be copied from a web page or an editor unnoticed, and
+    # would result in a different ID.
     is_plain = text.isprintable() and not _KEY_WITHIN.search(text)
     return is_plain and len(text.encode()) <= Limits().node_id
 
 
 def _lines(text: str) -> Iterator[tuple[int, str]]:
-    """Yield the lines that count, with their numbers."""
+    """Yield the number and the stripped text of each line, skipping empty lines and comments."""
     for number, line in enumerate(text.splitlines(), 1):
         # Concatenated files may have a byte-order mark in the middle.
         bare = line.strip().removeprefix("\ufeff").strip()

@@ -1,7 +1,7 @@
 """`DATABASES`, `CACHES` and `CHANNEL_LAYERS` for the settings of a standalone project.
 
-A node without Redis does not import its client. Passwords are under keys that
-Django's error reports hide, and in no address.
+The Redis client is imported only if the node uses Redis. Passwords never appear in addresses. They
+are stored under option names that Django's error reports hide.
 """
 
 from collections.abc import Mapping
@@ -19,10 +19,11 @@ from gossip.core.errors import ConfigurationError
 NODE_CACHE: Final = "node"
 """The alias of the cache that holds the worker's snapshot of the cluster."""
 SERVER_TIMEOUT: Final = 1.0
-"""Seconds to open a connection to Redis, and for the response to one command."""
+"""The timeout in seconds for connecting to Redis, and for the response to each command."""
 SENTINEL_TIMEOUT: Final = 0.4
-"""Seconds to connect to a Sentinel, and again for its response. It is short enough to try three of
-them within one call."""
+"""The timeout in seconds for connecting to a Sentinel, and for its response. It is short so that
+one call has time to try three Sentinels.
+"""
 
 _IN_MEMORY: Final = "django.core.cache.backends.locmem.LocMemCache"
 
@@ -34,10 +35,13 @@ def separate(
     *,
     node_url: str | None = None,
 ) -> tuple[NodeSettings, dict[str, dict[str, Any]]]:
-    """Return `GOSSIP` and `DATABASES` in which the node has the database `gossip`, as in a site.
+    """Move the node's tables to a separate database with the alias `gossip`, as in a site.
 
-    `default` stays where it is, unless that is the node's SQLite file: then it becomes `file`.
-    `node_url` names a PostgreSQL database for the node. Raises `ConfigurationError`.
+    Returns new values for the `GOSSIP` and `DATABASES` settings. The `default` database keeps its
+    location, unless that is the node's SQLite file. In that case, `default` moves to `file`.
+
+    Pass `node_url` to keep the node's tables in a PostgreSQL database. Raises `ConfigurationError`
+    if that URL is invalid or the PostgreSQL driver is missing.
     """
     ours = sqlite_in(node.data_dir)
     default = databases["default"] | {"OPTIONS": usual_options(databases["default"])}
@@ -50,9 +54,10 @@ def separate(
         try:
             separated[ALIAS] = settings_of(parser.parse(node_url), node.data_dir)
         except InvalidValue:
-            # The text has a password.
+            # Don't show the URL or the original exception, because the URL may contain a password.
             raise ConfigurationError(f"`node_url` must be {parser.allowed}") from None
-    # The choice is not in `DATABASES`, where a later edit could undo it unnoticed.
+    # Record the alias in the node's settings instead of inferring it from `DATABASES`, where a
+    # later edit could silently undo the separation.
     return replace(node, database_alias=ALIAS), separated
 
 
@@ -66,15 +71,15 @@ def caches_of(settings: NodeSettings) -> dict[str, dict[str, Any]]:
 
 
 def node_cache_of(settings: NodeSettings) -> dict[str, Any]:
-    """Return the entry of `CACHES` for the worker's snapshot."""
+    """Return the `CACHES` entry that holds the worker's snapshot of the cluster."""
     if settings.redis_url is None:
         return {"BACKEND": _IN_MEMORY, "LOCATION": NODE_CACHE}
     url = parse_redis_url(settings.redis_url)
     return {
         "BACKEND": "gossip.host.redis.cache.NodeRedisCache",
-        # A list, because Django splits a text at commas, which a path may contain.
+        # Use a list, because Django splits a string at commas, and a socket path may contain one.
         "LOCATION": [url.service or _address(url)],
-        # Beside the keys of the lease, so that one rule of an ACL covers both.
+        # Use the same prefix as the lease's keys, so that one Redis ACL rule covers both.
         "KEY_PREFIX": f"{{{settings.redis_prefix}}}:cache",
         "OPTIONS": {
             "serializer": "gossip.host.redis.cache.JsonSerializer",
@@ -90,7 +95,8 @@ def channel_layer_of(settings: NodeSettings) -> dict[str, Any]:
         return {"BACKEND": "channels.layers.InMemoryChannelLayer"}
     url = parse_redis_url(settings.redis_url)
     return {
-        # Unlike the other layer of channels-redis, it stores nothing: a full Redis still delivers.
+        # Unlike `RedisChannelLayer`, this layer stores nothing in Redis, so messages are still
+        # delivered when Redis is out of memory.
         "BACKEND": "channels_redis.pubsub.RedisPubSubChannelLayer",
         "CONFIG": {
             "hosts": [_layer_host(url) | _pool_options(url)],
@@ -119,10 +125,10 @@ def sentinel_options(url: RedisUrl) -> dict[str, Any]:
 def _layer_host(url: RedisUrl) -> dict[str, Any]:
     if url.path is not None:
         return {"address": _address(url)}
-    # Imported here, because other nodes need no client of Redis.
+    # Imported here, so that nodes without Redis don't load the Redis client.
     from gossip.conf.redis_connections import connection_class
 
-    # No `address`: in redis-py 6, its scheme `rediss` would override the class.
+    # Don't pass `address`. In redis-py 6, a `rediss://` address would override `connection_class`.
     host, port = url.hosts[0]
     where = {"master_name": url.service} if url.service else {"host": host, "port": port}
     return {**where, "connection_class": connection_class(url)}
@@ -150,8 +156,8 @@ def _timeout_options(seconds: float) -> dict[str, Any]:
     return {
         "socket_connect_timeout": seconds,
         "socket_timeout": seconds,
-        # Without this, a client tries several times, with pauses.
+        # Disable retries. By default, redis-py retries several times and sleeps in between.
         "retry": None,
-        # We need nothing of version 3, which costs each connection two round trips.
+        # Use RESP2. We need no RESP3 feature, and RESP3 costs two round trips per connection.
         "protocol": 2,
     }

@@ -1,7 +1,7 @@
 """A cluster key as text: `gossipkey_` and 48 characters of URL-safe Base64.
 
-They encode 32 random bytes and their CRC-32. The checksum reveals copying mistakes, and lets a
-secret scanner recognise a real key offline.
+The characters encode 32 random bytes and their CRC-32. The checksum reveals copying mistakes, and
+lets a secret scanner recognize a real key offline.
 """
 
 import re
@@ -19,7 +19,7 @@ _MOST_OF_A_KEY = re.compile(rf"{PREFIX}[A-Za-z0-9_-]{{40}}")
 
 
 def new_key() -> ClusterKey:
-    """Make a key."""
+    """Generate a random cluster key."""
     return ClusterKey(secrets.token_bytes(SECRET))
 
 

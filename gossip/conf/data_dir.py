@@ -1,13 +1,14 @@
-"""Chooses and creates the data directory, and keeps a laptop's store out of clusters.
+"""Chooses and creates the data directory, and keeps development data out of clusters.
 
-The default is `data/<PORT>`, so two nodes in one checkout need only two ports. But Django's users
-expect a server to have the database that `migrate` and the shell have, whatever its port. So a
-`runserver` that is no node of its own, and a standalone `daphne` without a port, borrow the
-directory of `manage.py`.
+The default directory is `data/<PORT>`, so two nodes in one checkout need only different ports.
+However, Django users expect a server to use the same database as `migrate` and `shell`, whatever
+its port. So a `runserver` that isn't a separate node, and a standalone `daphne` without a port, use
+the same directory as the other `manage.py` commands.
 
-The default directory lies within the project, so a deployment may copy it. The values that a
-developer has tried would then replace those of the cluster. To prevent that, a default directory
-that was created in development has a mark.
+The default directory is inside the project, so a deployment may copy it to production. A
+developer's test values would then replace the cluster's values. To prevent that, a default
+directory that is created in development gets a marker file, which stops its node from joining a
+cluster.
 """
 # ruff: noqa: PTH110  # `Path.exists` would raise for the directory of another user
 
@@ -32,7 +33,7 @@ from gossip.stores.location import ELSEWHERE_FILE, KEY_FILE, SQLITE_FILE, extern
 from gossip.utils.log import get_logger
 
 MARK: Final = "development"
-"""The file that marks a data directory from development."""
+"""The name of the marker file in a data directory that was created in development."""
 _MARK_TEXT: Final = (
     b"This store is from development, and joins no cluster while this file exists.\n"
 )
@@ -41,7 +42,10 @@ _log = get_logger()
 
 
 def borrow(node: NodeSettings, theirs: Path) -> NodeSettings:
-    """Give a site's `runserver` the directory of `manage.py`."""
+    """Return settings that make a site's `runserver` use the other commands' directory, `theirs`.
+
+    Logs a warning if this leaves a node's data in the port's own directory unused.
+    """
     if theirs != node.data_dir and _has_store(node.data_dir):
         detail = (
             f"`runserver` uses the directory of `manage.py`, while {node.data_dir} has a store:"
@@ -59,12 +63,15 @@ def local_peer_ports(node: NodeSettings) -> set[int]:
 
 
 def share_in(environ: MutableMapping[str, str]) -> None:
-    """Give a standalone server the directory of `manage.py`, unless it is a node of its own.
+    """Make a standalone server use the same data directory as the other `manage.py` commands.
 
-    Call it before the settings are read. Raises `ConfigurationError`.
+    The server keeps the directory for its own port if that directory exists, or if a bootstrap peer
+    on this machine uses the default port. This does nothing if `GOSSIP_DATA_DIR` is set.
+
+    Call this before the settings are loaded. Raises `ConfigurationError`.
     """
-    # The settings may yet load a `.env`. So we check no variable that may need another one, and
-    # leave `GOSSIP_DATA_DIR` unset, because dotenv would not replace it.
+    # The settings may still load a `.env` file, so validate only variables that don't depend on
+    # others. Leave `GOSSIP_DATA_DIR` unset, because `load_dotenv()` wouldn't replace it.
     names = ("PORT", "GOSSIP_DATA_DIR", "PUBLIC_URL", "GOSSIP_PUBLIC_URL")
     peers = ("GOSSIP_BOOTSTRAP_PEERS", "P2P_BOOTSTRAP_PEERS")
     node = load({name: environ.get(name, "") for name in (*names, *peers)}, Path())
@@ -121,7 +128,10 @@ def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
 
 
 def prepare(node: NodeSettings) -> None:
-    """Create the directory, and mark a new store in development. Raises `ConfigurationError`."""
+    """Create the data directory, and add the marker file if it is a new one in development.
+
+    Raises `ConfigurationError` if the directory can't be written.
+    """
     prepare_directory(node.data_dir)
     _warn_if_empty(node)
     if not (node.embedded and _is_empty_default(node)):
@@ -137,9 +147,13 @@ def prepare(node: NodeSettings) -> None:
 
 
 def refusal(node: NodeSettings) -> str | None:
-    """Return why this process may neither run nor read its store, if that is so."""
+    """Return an error message if development data is about to be used in a cluster, or else None.
+
+    If there is a message, this process must neither run the node nor read its database.
+    """
     joins = node.bootstrap_peers or node.found_after is None
-    # The first node of a cluster has no bootstrap peers. But a laptop may have these settings too.
+    # The first node of a cluster has no bootstrap peers, so check the other cluster settings too.
+    # They count only if `DEBUG` is off, because a developer's machine may have them as well.
     names_cluster = node.cluster or node.cluster_keys_file or node.members_file
     if not (joins or (names_cluster and not settings.DEBUG)) or not _is_marked(node):
         return None
@@ -150,7 +164,7 @@ def refusal(node: NodeSettings) -> str | None:
 
 
 def remedies(node: NodeSettings) -> str:
-    """Return the two ways to get rid of the mark."""
+    """Return advice on how to either discard the development data or allow it into the cluster."""
     drop = "delete that directory"
     if server := external_database(node.data_dir):
         drop = f"replace {server}, which has them, by another database, and then {drop}"
@@ -158,12 +172,18 @@ def remedies(node: NodeSettings) -> str:
 
 
 def is_deployed_from_development(node: NodeSettings) -> bool:
-    """Whether `DEBUG` is off and the store has the mark. No node can then join this one."""
+    """Return True if `DEBUG` is off but the data directory was created in development.
+
+    Such a node rejects all peers.
+    """
     return not settings.DEBUG and _is_marked(node)
 
 
 def warn_of_surprises(node: NodeSettings) -> None:
-    """Log, once in a process, if the directory may not have the values that its user expects."""
+    """Log a warning if the data directory may not hold the data that the user expects.
+
+    Each warning is logged only once per process.
+    """
     if is_deployed_from_development(node):
         detail = f"this store is from development, so its node admits no peers: {remedies(node)}"
         _warn_once("development_store", node.data_dir, detail)
@@ -171,7 +191,8 @@ def warn_of_surprises(node: NodeSettings) -> None:
 
 
 def _warn_if_empty(node: NodeSettings) -> None:
-    # A new standalone node with bootstrap peers is empty on purpose: it fetches the state.
+    # Don't warn for a new standalone node with bootstrap peers. It is expected to be empty, because
+    # it downloads the data from them.
     if _is_empty_default(node) and (node.embedded or not node.bootstrap_peers):
         with suppress(OSError):
             if others := sorted(filter(_has_store, node.data_dir.parent.iterdir())):
@@ -185,7 +206,7 @@ def _is_marked(node: NodeSettings) -> bool:
 
 
 def _is_empty_default(node: NodeSettings) -> bool:
-    """Whether a node has its default directory, and no store in it."""
+    """Return True if the node uses its default data directory, and that has no node data yet."""
     return not (node.data_dir_given or _has_store(node.data_dir))
 
 

@@ -17,27 +17,28 @@ OPTIONS: Final = (
     *("application_name", "channel_binding", "connect_timeout", "host", "passfile"),
     *("sslcert", "sslcrl", "sslkey", "sslmode", "sslrootcert"),
 )
-"""The options of libpq that are safe here; `host` is the directory of a socket."""
+"""The libpq options that `DATABASE_URL` may contain. `host` is for a Unix socket's directory."""
 SESSION: Final = " ".join(
     f"-c {name}={value}"
     for name, value in {
         # Acknowledged writes must be on disk, whatever the server's default.
         "synchronous_commit": "on",
-        # The same as SQLite's `timeout`.
+        # Wait as long for a lock as we do with SQLite (its `timeout` option).
         "lock_timeout": "5s",
-        # A transaction takes milliseconds; a process suspended within one would keep others from
-        # taking over. Less than `lock_timeout`, because the others wait only that long.
+        # Our transactions take milliseconds. End the session of a process that freezes in the
+        # middle of one, or its locks would stop another process from taking over. This must be less
+        # than `lock_timeout`, because the other process waits only that long.
         "idle_in_transaction_session_timeout": "3s",
     }.items()
 )
 CONNECTION: Final = {
     "application_name": "gossipnode",
     "options": SESSION,
-    # A prepared statement is sent once, then only its values, which speeds up a group of
-    # writes. Poolers that switch connections between transactions do not support this.
+    # Use prepared statements to speed up batches of writes: the SQL is sent once, and after that
+    # only the values. Poolers that switch connections between transactions don't support this.
     "server_side_binding": True,
     "prepare_threshold": 2,
-    # Detects in about 10 s that the server is unreachable or has silently disappeared.
+    # Detect within about 10 seconds that the server is unreachable or has silently disappeared.
     "connect_timeout": 10,
     "keepalives_idle": 5,
     "keepalives_interval": 2,
@@ -48,7 +49,7 @@ CONNECTION: Final = {
 
 @dataclass(frozen=True, kw_only=True)
 class Database:
-    """A database on a PostgreSQL server; libpq chooses the fields that are empty."""
+    """A database on a PostgreSQL server. libpq uses its defaults for the fields that are empty."""
 
     name: str
     host: str = ""
@@ -102,9 +103,10 @@ def _validity_checks(database: Database) -> Iterator[bool]:
 def settings_of(
     database: Database | None, data_dir: Path, environ: Mapping[str, str] = os.environ
 ) -> dict[str, Any]:
-    """Return an item of Django's `DATABASES`.
+    """Return a `DATABASES` entry for this PostgreSQL database, or for SQLite if it is None.
 
-    Raises `ConfigurationError` if the driver is missing, or if `DATABASE_URL` was lost.
+    Raises `ConfigurationError` if the PostgreSQL driver is missing, or if `DATABASE_URL` seems to
+    be unset because of a shell quoting mistake.
     """
     if database is not None:
         return _postgres(database)
@@ -113,7 +115,10 @@ def settings_of(
 
 
 def _refuse_lost_url(environ: Mapping[str, str]) -> None:
-    """Refuse SQLite if the state is on a server: the local one would be empty or outdated."""
+    """Raise `ConfigurationError` if `DATABASE_URL` seems to be unset because it wasn't quoted.
+
+    Otherwise, the node would fall back to a local SQLite file that is empty or outdated.
+    """
     # Without quotes, DATABASE_URL=…?a=b&c=d makes a shell set `c`, but not `DATABASE_URL`.
     if rest := next((name for name in OPTIONS if name != "host" and name in environ), None):
         raise ConfigurationError(
@@ -128,12 +133,12 @@ def sqlite_in(data_dir: Path) -> dict[str, Any]:
         "ENGINE": "django.db.backends.sqlite3",
         "NAME": data_dir / SQLITE_FILE,
         "OPTIONS": {
-            # FULL: a commit survives a power failure. On macOS that also takes
-            # `fullfsync`, which empties the drive's cache; other systems ignore it.
+            # With `synchronous=FULL`, a commit survives a power failure. macOS also needs
+            # `fullfsync` for that, which flushes the drive's cache. Other systems ignore it.
             "init_command": "PRAGMA fullfsync=ON; PRAGMA checkpoint_fullfsync=ON;"
             " PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL;",
-            # Otherwise a transaction that reads first and then writes would fail beside another
-            # writer instead of waiting for it.
+            # Acquire the write lock when a transaction begins. Otherwise, a transaction that reads
+            # and then writes would fail instead of waiting for a concurrent writer.
             "transaction_mode": "IMMEDIATE",
             "timeout": 5,
             "factory": Connection,
@@ -155,9 +160,10 @@ def _postgres(database: Database) -> dict[str, Any]:
 
 
 def usual_options(database: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `OPTIONS` of an item of `DATABASES`, without those that `settings_of` has added.
+    """Return the `OPTIONS` of a `DATABASES` entry, without those that `settings_of` added.
 
-    They suit the node's few, short statements, and would fail the queries of other apps.
+    The added options are tuned for the node's few, short statements, and could make other apps'
+    queries fail.
     """
     options = dict(database.get("OPTIONS", {}))
     if options.get("factory") is Connection:

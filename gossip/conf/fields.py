@@ -1,8 +1,8 @@
 """Fields of a dataclass that come from environment variables.
 
-`<PORT>` in a default stands for the value of `PORT`. A variable that is empty counts as not set.
-Quotes around a whole value are removed: shells and systemd do so too, but `docker run --env-file`
-passes them on.
+`<PORT>` in a default stands for the value of `PORT`. An empty variable counts as unset. Quotes
+around a whole value are removed, because `docker run --env-file` doesn't remove them as shells and
+systemd do.
 """
 
 import dataclasses
@@ -20,7 +20,7 @@ T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 _MAX_SHOWN: Final = 200
-# Credentials and queries of URLs must not get into a message that ends up in a log.
+# These patterns hide a URL's credentials and query string in error messages, which may be logged.
 _CREDENTIALS: Final = re.compile(r"^([a-z]+:(//)?)?.*@", re.DOTALL)
 _QUERY: Final = re.compile(r"\?.*", re.DOTALL)
 
@@ -33,18 +33,20 @@ class Variable(Generic[T_co]):
     parser: Parser[T_co]
     description: str
     default: str = ""
-    """As it would be written in the environment."""
+    """The default value, written as it would be in the environment."""
     unset: str = "none"
-    """What applies without a value, in words, if there is no default."""
+    """If there is no default, a description of what happens when the variable is unset."""
     unit: str = ""
     secret: bool = False
-    """Its value is never shown."""
+    """Whether the value must be hidden in error messages and in `repr()`."""
     engine: bool = False
-    """Whether the process that runs the node applies it for all, so that all need one value."""
+    """Whether the variable configures the engine. The process that runs the engine applies its own
+    value to the whole node, so all of the node's processes should have the same value.
+    """
 
     @property
     def shown_default(self) -> str:
-        """What applies if the variable is not set, as text for people."""
+        """The default as it is shown in `--help` and in the manual."""
         unit = f"(or {self.unit})" if self.default == AUTO else self.unit
         return f"`{self.default}` {unit}".strip() if self.default else self.unset
 
@@ -54,10 +56,11 @@ class Variable(Generic[T_co]):
         return bool(text) and not (self.default == AUTO and text == AUTO)
 
     def read(self, environ: Mapping[str, str], port: int | None = None) -> T_co:
-        """Return its value or its default. Raises `ConfigurationError`."""
+        """Return the parsed value or the default. Raises `ConfigurationError` if it is invalid."""
         text = text_of(environ, self.name) or self.default.replace("<PORT>", str(port))
         if not self.secret and (reveals_key(text) or "PRIVATE KEY-----" in text):
-            # A key would be a valid node name or tag, and would then reach logs and all members.
+            # Reject a secret key that was put in the wrong variable. It could pass as a node name
+            # or a tag, and would then be logged and sent to all members.
             raise variable_error(self.name, None, "contains a key, which belongs in a file")
         try:
             return self.parser.parse(text)
@@ -67,23 +70,27 @@ class Variable(Generic[T_co]):
 
 
 def variable(name: str, parser: Parser[T], description: str, **options: Any) -> T:
-    """Declare a field that has the value of a variable; `options` are those of `Variable`."""
+    """Declare a dataclass field that is read from an environment variable.
+
+    `options` are passed to `Variable`.
+    """
     declared = Variable(name, parser, description, **options)
     field: T = dataclasses.field(repr=not declared.secret, metadata={Variable: declared})
     return field
 
 
 def variables_of(cls: type) -> dict[str, Variable[Any]]:
-    """Return the variables of a dataclass by the names of their fields, in order."""
+    """Return a dictionary that maps field names to their `Variable`, in declaration order."""
     fields = dataclasses.fields(cls)
     return {field.name: field.metadata[Variable] for field in fields if Variable in field.metadata}
 
 
 def text_of(environ: Mapping[str, str], name: str) -> str:
-    """Return the text of a variable; empty if it is not set."""
+    """Return a variable's value without surrounding spaces and quotes, or "" if it is unset."""
     text = environ.get(name, "").strip()
     with suppress(UnicodeError):
-        # A server that embeds Python, such as uWSGI, decodes no UTF-8 under the C locale.
+        # Decode the value again as UTF-8. Under the C locale, a server that embeds Python, such as
+        # uWSGI, leaves non-ASCII bytes undecoded.
         text = text.encode(errors="surrogateescape").decode()
     quoted = len(text) > 1 and text[0] == text[-1] and text[0] in "\"'"
     return text[1:-1].strip() if quoted else text

@@ -12,9 +12,9 @@ from gossip.utils.texts import Undecodable, utf8
 T = TypeVar("T")
 
 POLL_INTERVAL: Final = 2.0
-"""Seconds between two polls of a file. A change applies once two polls in a row find it."""
+"""Seconds between polls of a file. A change is applied once two consecutive polls see it."""
 LONGEST: Final = 16 * 1024 * 1024
-"""Maximum bytes of a file: enough for all members, with the longest ids and short comments."""
+"""The maximum file size in bytes. It fits a full members file with long IDs and short comments."""
 
 
 class UnusableFile(Exception):
@@ -25,16 +25,23 @@ class WatchedFiles(Generic[T]):
     """Files that are reloaded together. An invalid change leaves the old content in use."""
 
     def __init__(self, paths: Sequence[Path], load: Callable[[], T]) -> None:
-        """`load` reads the files, now and after each change. It raises `ConfigurationError`."""
+        """Call `load` to read the files, now and after each change.
+
+        `load` must raise `ConfigurationError` if the files are invalid.
+        """
         self._paths = paths
         self._load = load
-        # Taken before reading, so that a write in between counts as a change.
+        # Record the files' metadata before reading, so that a write in between is seen as a change.
         self._seen = self._read = [_stamp(path) for path in paths]
         self.content = load()
         self.problem = ""
 
     def poll(self) -> bool:
-        """Read the files if one has changed; return whether their content has."""
+        """Reload the files if needed, and return True if the content has changed.
+
+        The files are reloaded only if they haven't been modified since the previous poll, because a
+        write may still be in progress.
+        """
         before, self._seen = self._seen, [_stamp(path) for path in self._paths]
         if self._seen != before or (before == self._read and not self.problem):
             return False
@@ -50,10 +57,13 @@ class WatchedFiles(Generic[T]):
 
 
 class WatchedFile(WatchedFiles[T]):
-    """One text file, whose content is what `parse` makes of it."""
+    """A single text file that is parsed again whenever it changes."""
 
     def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:
-        """`name` is the environment variable. Raises `ConfigurationError`."""
+        """Read the file that the environment variable `name` points to.
+
+        Raises `ConfigurationError` if the file is unreadable or invalid.
+        """
 
         def load() -> T:
             try:
@@ -65,7 +75,10 @@ class WatchedFile(WatchedFiles[T]):
 
 
 def _stamp(path: Path) -> tuple[int, ...] | None:
-    """Return what changes when a file is written, replaced or made readable; None if missing."""
+    """Return metadata that changes whenever the file is written, replaced or made readable.
+
+    Returns None if the file is missing or inaccessible.
+    """
     try:
         now = path.stat()
     except OSError:
@@ -75,7 +88,7 @@ def _stamp(path: Path) -> tuple[int, ...] | None:
 
 def _text(path: Path) -> str:
     try:
-        # Reading a pipe may block for ever, and finds nothing the second time.
+        # Reject pipes. Reading one may block forever, and its content can't be read a second time.
         if not S_ISREG(path.stat().st_mode):
             raise UnusableFile("it is not a regular file")
         with path.open("rb") as file:

@@ -1,4 +1,4 @@
-"""Reads the variables into `NodeSettings`, refuses contradictions and warns of likely mistakes."""
+"""Reads environment variables into `NodeSettings`, validates them and warns about mistakes."""
 
 import codecs
 import json
@@ -21,12 +21,15 @@ from gossip.core.wire.addresses import names_loopback, place
 from gossip.utils.loopback import is_loopback
 
 BORROWED_DIR: Final = "_GOSSIP_DATA_DIR_OF_{port}"
-"""The variable in which a server passes its default for `GOSSIP_DATA_DIR` to the settings."""
+"""The name of a private variable that overrides the default data directory for one port.
+
+`data_dir.share_in` sets it before the settings are loaded.
+"""
 _SHORT_TOKEN: Final = 16
 _PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-by-a-long-token"})
-"""Tokens that the examples of earlier releases had."""
+"""Example tokens from the documentation of earlier releases, which anyone could guess."""
 _HEARTBEATS: Final = 3
-"""Heartbeats within a suspicion timeout, as with the defaults."""
+"""The number of heartbeats per suspicion timeout when one setting is derived from the other."""
 _OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
 _CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 """Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
@@ -42,9 +45,10 @@ _DOTENV_BYTES: Final = 1_048_576
 
 
 def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
-    """Read and check every variable. Touches neither disk nor network.
+    """Read and validate every variable, without accessing the disk or the network.
 
-    Raises `ConfigurationError`: one line that names the variable, its value and what is allowed.
+    Raises `ConfigurationError` with a one-line message that includes the variable's name, its value
+    and the allowed values.
     """
     environ = _without_service_links(environ)
     port = FIELDS["port"].read(environ)
@@ -107,12 +111,16 @@ def _meaning(variable: Variable[Any], texts: Mapping[str, str], port: int) -> ob
 
 
 def unread(given: Mapping[str, object], node: NodeSettings) -> Iterator[str]:
-    """Yield the variables of `given` that `load` has not seen, and whose values the node lacks."""
+    """Yield the name of each variable in `given` that was set but had no effect on the node.
+
+    This finds variables that were set after `load` ran, or in a place that `load` doesn't read.
+    """
     texts = {name: _as_text(given[name]) for name in NAMES if name in given}
     for field, variable in (*FIELDS.items(), ("bootstrap_peers", OLD_BOOTSTRAP_PEERS)):
         if text_of(texts, variable.name) in {"", node.environ_at_load.get(variable.name)}:
             continue
-        # The owner may have passed the value on, with `load_given` or `dataclasses.replace`.
+        # Skip a value that the node has anyway. The project may have applied it with `load_given`
+        # or `dataclasses.replace`.
         with suppress(ConfigurationError):
             value = _absolute(variable.read(texts, node.port), Path.cwd())
             wanted = replace(node, **{field: value})
@@ -122,7 +130,11 @@ def unread(given: Mapping[str, object], node: NodeSettings) -> Iterator[str]:
 
 
 def _without_service_links(environ: Mapping[str, str]) -> dict[str, str]:
-    """Drop the Service variables of Kubernetes: `GOSSIP_WORKER_PORT` may be one, or may be ours."""
+    """Return the environment without the variables that Kubernetes adds for each Service.
+
+    Their names can clash with ours. For example, a Service called `gossip-worker` results in
+    `GOSSIP_WORKER_PORT=tcp://…`.
+    """
 
     def is_link(name: str, text: str) -> bool:
         found = _SERVICE_LINK.match(f"{name}={text}")
@@ -162,13 +174,13 @@ def _as_text(value: object) -> str:
 
 
 def _other_peers(node: NodeSettings) -> tuple[str, ...]:
-    """Return the bootstrap peers except this node: operators give every node the same list."""
+    """Return the bootstrap peers without this node, so that all nodes can share one list."""
     own = node.gossip_public_url
     return tuple(url for url in node.bootstrap_peers if own is None or place(url) != place(own))
 
 
 def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
-    """Refuse times that were both given and contradict each other."""
+    """Raise `ConfigurationError` if two timing variables are both set and contradict each other."""
     if "suspicion_timeout" not in given:
         return
     suspicion = f"GOSSIP_SUSPICION_TIMEOUT ({node.suspicion_timeout})"
@@ -181,10 +193,10 @@ def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
 
 
 def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
-    """Keep the suspicion timeout above the heartbeat interval: adjust the one that is not set.
+    """Keep the suspicion timeout above the heartbeat interval by adjusting whichever is unset.
 
-    Otherwise links would close between two heartbeats. The cleanup timeout never changes:
-    it must be equal on all nodes.
+    Otherwise, connections would be closed between two heartbeats. The cleanup timeout is never
+    adjusted, because it must be the same on all nodes.
     """
     if node.heartbeat_interval < node.suspicion_timeout:
         return node
@@ -194,7 +206,7 @@ def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
 
 
 def _check_dependencies(node: NodeSettings) -> None:
-    """Refuse a variable that comes without another one that it needs."""
+    """Raise `ConfigurationError` if a variable conflicts with another, or needs an unset one."""
     if node.admission is Admission.REQUIRE and not (node.cluster_keys_file or node.members_file):
         why = "needs GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE: nobody could get in"
         raise variable_error("GOSSIP_ADMISSION", "require", why)
@@ -248,13 +260,15 @@ def dotenv_assignments(cwd: Path) -> dict[str, str]:
     This is only accurate enough for warnings. The node never takes its settings from that file.
     """
     text = ""
-    # Some people give this name to a virtual environment, or to a pipe that would block us.
+    # Read only a regular file. `.env` may also be a virtual environment's directory, or a named
+    # pipe, which would block.
     with suppress(OSError):
         if (file := cwd / ".env").is_file():
             with file.open("rb") as opened:
                 data = opened.read(_DOTENV_BYTES)
             is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-            # UTF-16 may lack its mark. Without their zero bytes, its names read as in UTF-8.
+            # A UTF-16 file may have no byte-order mark. Removing the zero bytes makes its ASCII
+            # variable names readable anyway.
             text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace").replace("\0", "")
     return dict(_ASSIGNMENT.findall(text))
 
@@ -291,7 +305,8 @@ def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
 def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
     borrows_directory = node.data_dir.name == str(DEFAULT_PORT) and node.port != DEFAULT_PORT
     if node.redis_url and borrows_directory and not text_of(environ, "GOSSIP_PUBLIC_URL"):
-        # Without Redis, the election compares the URLs that the processes really have.
+        # This warning is needed only with Redis. Without Redis, the worker election compares the
+        # processes' actual URLs.
         yield (
             f"this process listens on port {node.port}, but a worker announces port {DEFAULT_PORT}"
             " by default: give all processes the same PUBLIC_URL and GOSSIP_PUBLIC_URL"

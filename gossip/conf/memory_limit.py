@@ -1,4 +1,4 @@
-"""How much memory this process may use: that of the machine, or what its control groups allow.
+"""Finds how much memory this process may use, from the machine's RAM and any cgroup limits.
 
 Containers and systemd's `MemoryMax=` both set the limit of a control group (cgroups(7)).
 """
@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import Final
 
 _WHOLE_FILE: Final = re.compile(r"\A(\d+)$")
-"""A file that holds a limit. Without a limit it says `max`, or a huge number in version 1."""
+"""Matches a cgroup file that contains only a limit. If there is no limit, the file contains `max`
+(cgroup v2) or a huge number (v1).
+"""
 _INHERITED: Final = re.compile(r"^hierarchical_memory_limit (\d+)$", re.MULTILINE)
 
 
@@ -41,14 +43,15 @@ def _of_groups(root: Path) -> Iterator[int]:
         elif "memory" in controllers.split(","):
             for directory in _upwards(mounts / "memory", group):
                 yield from _numbers(directory / "memory.limit_in_bytes", _WHOLE_FILE)
-                # Version 1 also reports the limits of parents that a container cannot see.
+                # cgroup v1 also reports limits inherited from parents that a container can't see.
                 yield from _numbers(directory / "memory.stat", _INHERITED)
 
 
 def _upwards(mount: Path, group: str) -> list[Path]:
-    """Return the directories of a group and of its parents, whose limits bind it too.
+    """Return the directories of a cgroup and of its ancestors, whose limits also apply to it.
 
-    Some may not exist: a container may see its own group at the mount point, under the host's name.
+    Some directories may not exist. In a container, `group` may be the path on the host, while the
+    group's files are directly at the mount point.
     """
     path = Path(group.lstrip("/"))
     return [mount / each for each in (path, *path.parents)]
@@ -59,7 +62,7 @@ def _numbers(file: Path, pattern: re.Pattern[str]) -> Iterator[int]:
 
 
 def _read(file: Path) -> str:
-    """Return the text of a file; nothing if this system has no such file, or hides it."""
+    """Return the file's text, or an empty string if the file is missing or unreadable."""
     try:
         return os.fsdecode(file.read_bytes())
     except OSError:

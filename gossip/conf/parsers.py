@@ -28,7 +28,7 @@ T_co = TypeVar("T_co", covariant=True)
 
 Network: TypeAlias = ipaddress.IPv4Network | ipaddress.IPv6Network
 HostRule: TypeAlias = str | Network
-"""A host name in lower case, or a network that the address must lie in."""
+"""A lowercase host name, or an IP network that a peer's address is matched against."""
 
 AUTO = "auto"
 
@@ -36,13 +36,16 @@ _HOST_NAME = re.compile(r"(?!-)[a-z0-9_-]{1,63}(?<!-)(\.(?!-)[a-z0-9_-]{1,63}(?<
 _URL = re.compile(r"(?P<scheme>\w+://)(?P<host>[^/:?#@\[\]]+)(?P<rest>.*)", re.DOTALL)
 # The syntax of a bearer token in a header (RFC 6750).
 _TOKEN = re.compile(r"[A-Za-z0-9._~+/-]+=*", re.ASCII)
-# Part of the names of Redis keys and channels, where braces and spaces have a special meaning.
+# A Redis prefix. It becomes part of key and channel names, where braces and spaces are special.
 _NAME = re.compile(r"[A-Za-z0-9._:-]{1,64}", re.ASCII)
 _LABEL = re.compile(r"[A-Za-z0-9._-]{1,64}", re.ASCII)
-# Only segments that every proxy passes on unchanged: no `.` and `..`, which it would resolve.
+# A URL path that every proxy forwards unchanged. This excludes the segments `.` and `..`, which a
+# proxy would resolve.
 _BASE_PATH = re.compile(r"(/(?!\.{1,2}(/|$))[A-Za-z0-9._~-]+)*/?", re.ASCII)
 _OWN_PATHS = ("/admin/", "/static/", "/gossip/data/", "/gossip/aside/")
-"""Path prefixes of the node after which any text may follow, even another of these prefixes."""
+"""The node's own URL prefixes that can be followed by any path. `PUBLIC_URL` can't start with one
+of them, because request paths would be ambiguous.
+"""
 _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no": False}
 _EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
 _MAX_DIGITS = 18
@@ -51,7 +54,7 @@ _VALID_HOST = "with a host that browsers take (only an IPv4 address may end in a
 
 
 class InvalidValue(ValueError):
-    """The text is not allowed. `text` is the part that is wrong."""
+    """A variable's value is invalid. `text` is the invalid part, such as one item of a list."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -60,19 +63,19 @@ class InvalidValue(ValueError):
 
 @dataclass(frozen=True)
 class Parser(Generic[T_co]):
-    """How to read a value, and the words that complete "must be …"."""
+    """A parsing function, and a description of valid values that follows "must be" in errors."""
 
     parse: Callable[[str], T_co]
     allowed: str
 
 
 def anything() -> Parser[str]:
-    """Any text, for a variable without effect."""
+    """Accept any string. This is for variables that are ignored."""
     return Parser(str, "anything")
 
 
 def integer(low: int, high: int) -> Parser[int]:
-    """A decimal integer within bounds, both included."""
+    """Parse a decimal integer from `low` to `high`, inclusive."""
 
     def parse(text: str) -> int:
         digits = text.removeprefix("-")
@@ -102,7 +105,7 @@ def flag() -> Parser[bool]:
 
 
 def mapping(values: Mapping[str, T]) -> Parser[T]:
-    """One of a few words, in any case, each of which stands for a value."""
+    """Parse one of the keys of `values`, ignoring case, and return the corresponding value."""
 
     def parse(text: str) -> T:
         if text.lower() not in values:
@@ -113,15 +116,15 @@ def mapping(values: Mapping[str, T]) -> Parser[T]:
 
 
 def choice(*words: str) -> Parser[str]:
-    """One of a few words, in any case."""
+    """Accept one of the given words, ignoring case."""
     return mapping({word: word for word in words})
 
 
 def line(limit: int) -> Parser[str]:
-    """Printable text of bounded size in UTF-8."""
+    """Accept a printable string of at most `limit` bytes in UTF-8."""
 
     def parse(text: str) -> str:
-        # An undecodable byte of the environment is a lone surrogate here, which is not printable.
+        # This also rejects undecodable bytes, which Python represents as unprintable surrogates.
         if not text.isprintable() or len(text.encode()) > limit:
             raise InvalidValue(text)
         return text
@@ -130,7 +133,7 @@ def line(limit: int) -> Parser[str]:
 
 
 def secret(shortest: int) -> Parser[str]:
-    """Any text that is long enough."""
+    """Accept any string of at least `shortest` characters."""
 
     def parse(text: str) -> str:
         if len(text) < shortest:
@@ -149,7 +152,7 @@ def path() -> Parser[Path]:
         try:
             os.fsencode(text)
         except UnicodeEncodeError:
-            # Under the C locale, Python takes such a name only as escaped bytes.
+            # Under the C locale, Python can open a non-ASCII path only if its bytes are escaped.
             text = os.fsdecode(text.encode())
         return Path(text)
 
@@ -186,7 +189,10 @@ def host_rule() -> Parser[HostRule]:
 
 
 def host_header() -> Parser[str]:
-    """A host name or address as in the `Host` header, without port; `.name` admits subdomains."""
+    """Parse an allowed `Host` header value: a name or address without a port, or a network.
+
+    A name with a leading dot also matches subdomains.
+    """
 
     def parse(text: str) -> str:
         if text.startswith("."):
@@ -210,7 +216,7 @@ def _network(text: str) -> Network:
 
 
 def base_url() -> Parser[str]:
-    """An origin, and the path that a proxy puts in front of the node's, without a final slash."""
+    """Parse a public URL: an origin and an optional path prefix. A trailing slash is removed."""
 
     def parse(text: str) -> str:
         text = in_ascii(text)
@@ -244,7 +250,7 @@ def origin() -> Parser[str]:
 
 
 def endpoint() -> Parser[str]:
-    """A URL that peers dial."""
+    """Parse the WebSocket URL at which a node accepts connections from its peers."""
 
     def parse(text: str) -> str:
         url = in_ascii(text)
@@ -274,7 +280,7 @@ def token() -> Parser[str]:
 
 
 def redis_url() -> Parser[str]:
-    """The URL of a Redis, which `gossip.conf.redis_url` parses."""
+    """Accept a valid Redis URL (see `gossip.conf.redis_url`), and return it as a string."""
 
     def parse(text: str) -> str:
         try:
@@ -304,7 +310,7 @@ def name() -> Parser[str]:
 
 
 def label() -> Parser[str]:
-    """A name that the node sends to its peers."""
+    """Accept a short identifier that is sent to peers, such as the cluster name."""
 
     def parse(text: str) -> str:
         if not _LABEL.fullmatch(text):
@@ -325,7 +331,7 @@ def tags_parser() -> Parser[dict[str, str]]:
 
 
 def either(word: str, other: Parser[T]) -> Parser[T | None]:
-    """A word that stands for None, or what the other parser takes."""
+    """Return a parser that reads `word` as None, and passes any other string to `other`."""
     return Parser(
         lambda text: None if text == word else other.parse(text), f"{word}, or {other.allowed}"
     )
@@ -343,12 +349,12 @@ def optional(parser: Parser[T]) -> Parser[T | None]: ...
 @overload
 def optional(parser: Parser[T], unset: T) -> Parser[T]: ...
 def optional(parser: Parser[T], unset: T | None = None) -> Parser[T | None]:
-    """What the parser takes, or `unset` if the variable is not set."""
+    """Wrap `parser` so that an unset or empty variable results in the value `unset`."""
     return Parser(lambda text: parser.parse(text) if text else unset, parser.allowed)
 
 
 def list_of(parser: Parser[T]) -> Parser[tuple[T, ...]]:
-    """Values separated by commas, in order, without duplicates and empty items."""
+    """Parse a comma-separated list, keeping its order but dropping duplicates and empty items."""
 
     def parse(text: str) -> tuple[T, ...]:
         items = (item.strip() for item in text.split(","))
@@ -358,13 +364,13 @@ def list_of(parser: Parser[T]) -> Parser[tuple[T, ...]]:
 
 
 def set_of(parser: Parser[T]) -> Parser[frozenset[T]]:
-    """Like `list_of`, without an order."""
+    """Parse a comma-separated list into a set."""
     items = list_of(parser)
     return Parser(lambda text: frozenset(items.parse(text)), items.allowed)
 
 
 def in_header(name: str) -> str:
-    """Return a host as in the `Host` header: IPv6 addresses in brackets."""
+    """Format a host for the `Host` header, which needs brackets around an IPv6 address."""
     return f"[{name}]" if ":" in name else name
 
 
@@ -377,7 +383,8 @@ def in_ascii(url: str) -> str:
 def _ascii(name: str) -> str:
     parts = name.split(".")
     try:
-        # As browsers do it. Part by part, because ASCII parts may contain an underscore.
+        # Encode the name as browsers do (UTS 46). Skip the ASCII labels, because they may contain
+        # an underscore, which `idna` rejects.
         return ".".join(
             part if part.isascii() else idna.encode(part, uts46=True).decode() for part in parts
         )

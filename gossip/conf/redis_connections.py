@@ -1,8 +1,9 @@
-"""Connections for the channel layer, whose subscription notices that its server is silent.
+"""Redis connections for the channel layer that reconnect if the server stops responding.
 
-A subscription expects no response, so after a failover it would listen to the old server for ever.
-TCP keepalive is no cure: the kernel of a frozen server or of a proxy still responds, and redis-py
-before 8.2 blocks the event loop on a connection that the kernel has given up.
+A subscriber only waits for messages, so after a failover it would listen to the old server forever.
+These connections therefore send pings. TCP keepalive isn't enough: the kernel of a frozen server or
+of a proxy still responds, and redis-py before 8.2 blocks the event loop when the kernel times a
+connection out.
 """
 
 from typing import Any, Final
@@ -19,12 +20,14 @@ SILENCE: Final = 5.0
 
 class _Pinging(Connection):
     _silent_for = 0.0
-    """The sum of the empty polls. A clock would blame Redis for a pause of this process."""
+    """The total seconds spent in consecutive polls that returned nothing. We don't use a clock,
+    because a pause of this process would then look like silence from Redis.
+    """
 
     async def read_response(self, *arguments: Any, **options: Any) -> Any:
         before, self._silent_for = self._silent_for, 0.0
         response = await super().read_response(*arguments, **options)
-        # Only a subscription polls with a timeout of its own.
+        # Only subscriptions pass a `timeout`, so ordinary commands never trigger a ping.
         if response is None and (waited := options.get("timeout")):
             if before >= 2 * SILENCE:
                 # redis-py then reconnects, and subscribes again.
@@ -48,7 +51,7 @@ class _TlsBySentinel(_Pinging, SentinelManagedSSLConnection):
 
 
 def connection_class(url: RedisUrl) -> type[Connection]:
-    """Return the class for a Redis that is reached by TCP."""
+    """Return the redis-py connection class for a URL that uses TCP, with or without TLS."""
     if url.service:
         return _BySentinel if url.tls is None else _TlsBySentinel
     return _Pinging if url.tls is None else _Tls

@@ -1,4 +1,4 @@
-"""Parses the URL of a Redis: one server by TCP, TLS or a socket file, or a Sentinel service.
+"""Parses a Redis URL, which points to one server (TCP, TLS or Unix socket) or to Sentinels.
 
     redis://[user][:password]@host[:port][/db]          rediss:// for TLS
     unix:///path/to/socket[?db=…]
@@ -35,26 +35,26 @@ _FLAGS = {"true": True, "yes": True, "1": True, "false": False, "no": False, "0"
 
 
 class UrlFault(ValueError):
-    """The text is not a Redis URL. Gives no details, because the wrong part may be a secret."""
+    """The Redis URL is invalid. There are no details, because the invalid part may be a secret."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RedisUrl:
-    """The address of a Redis, and the credentials for it."""
+    """The address and credentials of a Redis server."""
 
     hosts: tuple[tuple[str, int], ...]
-    """Host and port of the server, or of each Sentinel; none for a socket file."""
+    """The host and port of the server, or of each Sentinel. Empty for a Unix socket."""
     path: str | None
-    """The socket file."""
+    """The path of the Unix socket, or None for TCP."""
     service: str | None
-    """The name of the service at the Sentinels; None: there are no Sentinels."""
+    """The Sentinel service name, or None if the URL doesn't use Sentinel."""
     db: int
     username: str | None
     password: str | None = field(repr=False)
     sentinel_username: str | None
     sentinel_password: str | None = field(repr=False)
     tls: Mapping[str, str | bool] | None = field(repr=False)
-    """The options `ssl_…` of redis-py; None: no TLS."""
+    """The `ssl_…` options for redis-py, or None if TLS isn't used."""
 
 
 def parse_redis_url(text: str) -> RedisUrl:
@@ -110,7 +110,7 @@ def _refuse_unknown(options: Mapping[str, str], scheme: str) -> None:
 
 
 def _path(scheme: str, path: str) -> tuple[str | None, str]:
-    """Return the service and the database."""
+    """Split the URL's path into the Sentinel service name (or None) and the database number."""
     if not scheme.endswith("+sentinel"):
         return None, path
     service, _, db = path.partition("/")

@@ -1,4 +1,4 @@
-"""Django's signing key: set by the operator, or generated once and kept in the data directory."""
+"""Provides Django's `SECRET_KEY`, which is either configured or generated once and saved."""
 
 from django.core.management.utils import get_random_secret_key
 
@@ -11,10 +11,11 @@ FILE_NAME = "secret_key"
 
 
 def secret_key(settings: NodeSettings) -> str:
-    """Return the key of these settings, else the one in the data directory; generate it if missing.
+    """Return `DJANGO_SECRET_KEY`, or else the key that is saved in the data directory.
 
-    Does not create the data directory: where no node ever ran, a command such as `check` gets a key
-    that lasts as long as its process. Raises `ConfigurationError`.
+    If there is no saved key, one is generated and saved. This never creates the data directory:
+    without one, a command such as `check` gets a temporary key. Raises `ConfigurationError` if the
+    key file is unusable.
     """
     if settings.secret_key is not None:
         return settings.secret_key

@@ -28,9 +28,9 @@ from gossip.utils.loopback import is_loopback
 from gossip.version import __version__
 
 ALIAS: Final = "gossip"
-"""The alias of the node's database where `default` is the project's."""
+"""The alias of the node's database in projects that use `default` for their own tables."""
 DEFAULT_PORT: Final = 3001
-"""The port of a standalone node, and so the name of the data directory that `manage.py` uses."""
+"""The default port of a standalone node. It also names the default data directory, `data/3001`."""
 
 _LOOPBACK_HOSTS: Final = ("localhost", "127.0.0.1", "[::1]")
 _ADMIT_ALL: Final = Rules()
@@ -42,7 +42,7 @@ _DAY: Final = 24 * _HOUR
 
 @dataclass(frozen=True, kw_only=True)
 class NodeSettings:
-    """The settings of a node. Times are milliseconds; paths are absolute, and not opened here."""
+    """The settings of a node. Times are in milliseconds, and paths are absolute but unchecked."""
 
     port: int = variable(
         "PORT",
@@ -64,7 +64,7 @@ class NodeSettings:
         " serves the node under one.",
         default="http://localhost:<PORT>",
     )
-    """Without a final slash."""
+    """The URL never ends with a slash."""
     gossip_public_url: str | None = variable(
         "GOSSIP_PUBLIC_URL",
         parsers.either("none", parsers.endpoint()),
@@ -72,7 +72,7 @@ class NodeSettings:
         " can't reach it, for example because it is behind NAT.",
         default="ws://localhost:<PORT>/ws",
     )
-    """None behind NAT."""
+    """None if other nodes can't connect to this one, for example because it is behind NAT."""
     bootstrap_peers: tuple[str, ...] = variable(
         "GOSSIP_BOOTSTRAP_PEERS",
         parsers.list_of(parsers.endpoint()),
@@ -80,10 +80,10 @@ class NodeSettings:
         " Without any, this node waits for others to connect.",
         engine=True,
     )
-    """Without this node's own URL."""
+    """`load` removes this node's own URL from the list."""
     found_after: int | None = variable(
         "GOSSIP_FOUND_AFTER",
-        # The lower bound refuses a number that was meant as seconds.
+        # The lower limit catches a number that was meant as seconds instead of milliseconds.
         parsers.either("never", parsers.integer(1_000, 7 * _DAY)),
         "How long a new node waits for its bootstrap peers to respond before it starts a new,"
         " empty cluster. With `never`, it keeps waiting.",
@@ -181,14 +181,14 @@ class NodeSettings:
     )
     max_state_bytes: int | None = variable(
         "GOSSIP_MAX_STATE_BYTES",
-        # The lower bound refuses a number that was meant as megabytes.
+        # The lower limit catches a number that was meant as megabytes instead of bytes.
         parsers.optional(parsers.integer(10_000, 2**50)),
         "The storage quota: how many bytes of memory the keys and values can use. When the quota"
         " is full, writes that add data fail with HTTP status 507.",
         unset="2 GiB or half of the memory, whichever is less",
         engine=True,
     )
-    """None: see `default_quota`."""
+    """None if the variable is unset, in which case `default_quota` chooses the quota."""
     legacy_state_bytes: int = variable(
         "GOSSIP_LEGACY_MAX_STATE_BYTES",
         parsers.integer(10_000, 2**50),
@@ -330,7 +330,7 @@ class NodeSettings:
         unset="`*`, or `none` in your own Django project",
         engine=True,
     )
-    """See `published_prefixes`."""
+    """The prefixes as configured. Use `published_prefixes`, which applies the default and `*`."""
     layer_topics: tuple[str, ...] | None = variable(
         "GOSSIP_LAYER_TOPICS",
         parsers.either("none", parsers.list_of(parsers.line(Limits().key))),
@@ -339,7 +339,7 @@ class NodeSettings:
         " channel layer can read these messages.",
         engine=True,
     )
-    """See `published_topics`."""
+    """The prefixes as configured. Use `published_topics`, which interprets `*`."""
     database: Database | None = variable(
         "DATABASE_URL",
         parsers.optional(postgres()),
@@ -381,7 +381,7 @@ class NodeSettings:
         parsers.mapping({"open": False, "token": True}),
         "Whether HTTP reads need a token. With `open`, they don't. With `token`, they do.",
         default="open",
-        # People put their token in place of the word.
+        # Hide the value in errors, because people mistakenly put an actual token here.
         secret=True,
     )
     cors_origins: frozenset[str] = variable(
@@ -390,14 +390,14 @@ class NodeSettings:
         "Comma-separated origins, such as `https://app.example`, whose web pages can call this"
         " node's API from a browser.",
     )
-    """As browsers write them."""
+    """The origins are normalized to the form that browsers send in the `Origin` header."""
     extra_hosts: tuple[str, ...] = variable(
         "GOSSIP_ALLOWED_HOSTS",
         parsers.list_of(parsers.host_header()),
         "Comma-separated host names to accept in the `Host` header. The node always accepts IP"
         " addresses, `localhost` and the hosts in `PUBLIC_URL` and `GOSSIP_PUBLIC_URL`.",
     )
-    """See `allowed_hosts`."""
+    """Only the configured hosts. `allowed_hosts` adds localhost and the node's own names."""
     dial_allow: tuple[HostRule, ...] = variable(
         "GOSSIP_DIAL_ALLOW",
         parsers.list_of(parsers.host_rule()),
@@ -466,7 +466,7 @@ class NodeSettings:
         unset="generated once and saved in the data directory",
         secret=True,
     )
-    """None: see `gossip.conf.secret`."""
+    """None if the variable is unset, in which case `gossip.conf.secret` generates a key."""
     superuser_username: str | None = variable(
         "DJANGO_SUPERUSER_USERNAME",
         parsers.optional(parsers.line(150)),
@@ -489,7 +489,7 @@ class NodeSettings:
     host_given: bool = False
     """Whether `HOST` was set, rather than left to its default."""
     data_dir_given: bool = False
-    """Whether `GOSSIP_DATA_DIR` was set: see `gossip.conf.data_dir`."""
+    """Whether `GOSSIP_DATA_DIR` was set, rather than chosen by `gossip.conf.data_dir`."""
     max_ttl_given: bool = False
     heartbeat_interval_given: bool = False
     suspicion_timeout_given: bool = False
@@ -497,31 +497,38 @@ class NodeSettings:
     changes how the node behaves, even if it equals the number that `auto` stands for (see
     `Config`)."""
     offline: str = ""
-    """In offline mode (no peers, no writes), the data directory whose copy is served."""
+    """With `rungossip --offline`, the data directory whose copy is served. Otherwise empty."""
     embedded: bool = False
-    """Whether the node runs within a host project: see `gossip.host.django_project`."""
+    """Whether the node is installed in a site (the user's own Django project), not standalone."""
     database_alias: str = "default"
-    """The database that has the node's tables: `ALIAS` in a host project, and after `separate`."""
+    """The alias of the node's database. It is `ALIAS` in a site, or after a `separate()` call."""
     beside_site: bool = False
-    """Whether this is the `rungossip` of a host project, which serves only the node's pages."""
+    """Whether this process is a site's `rungossip`, which serves the node's URLs but not the
+    site's.
+    """
     ignored: tuple[str, ...] = ()
-    """Variables of the host project that have the name of one of ours, but another meaning."""
+    """Variables such as `HOST` that a site's node ignores because their values are invalid. They
+    are assumed to be meant for the site itself.
+    """
     binds_itself: bool = True
-    """False under a server that takes its address from its own options instead of `HOST`."""
+    """False if another server opens the port, using its own options instead of `HOST`."""
     warnings: tuple[str, ...] = ()
     """Settings that work, but probably not as intended. One line each."""
     environ_at_load: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
-    """Our variables as the process had them during `load`, to find those that were set too late."""
+    """The node's environment variables when `load` ran, used to detect any that are set later."""
 
     @property
     def allows_development(self) -> bool:
-        """Whether a site with these settings and `DEBUG` may be a laptop: see `gossip.lookup`."""
+        """Whether `DEBUG` may put this node into development mode (see `gossip.lookup`).
+
+        That is allowed only in a site whose settings don't suggest other nodes or processes.
+        """
         has_others = self.bootstrap_peers or self.redis_url or self.found_after is None
         return self.embedded and not has_others
 
     @property
     def published_prefixes(self) -> tuple[str, ...]:
-        """The prefixes of the keys for the channel layer; empty if nothing is published."""
+        """The key prefixes whose changes are published on the channel layer. May be empty."""
         if self.layer_prefixes is None or self.offline:
             return ()
         given = tuple(prefix.removesuffix("*") for prefix in self.layer_prefixes)
@@ -536,23 +543,24 @@ class NodeSettings:
 
     @property
     def superuser(self) -> tuple[str, str, str] | None:
-        """Name, password and email address of the first user; None: no user is created."""
+        """The name, password and email address of the admin user to create at startup, or None."""
         if self.superuser_username is None or self.superuser_password is None:
             return None
         return self.superuser_username, self.superuser_password, self.superuser_email or ""
 
     @cached_property
     def allowed_hosts(self) -> tuple[str, ...]:
-        """The names that the node accepts in `Host`, in the notation of Django's setting."""
+        """The names that the node accepts in the `Host` header, formatted like `ALLOWED_HOSTS`."""
         urls = [self.public_url, self.gossip_public_url]
         own = (parsers.in_header(place(url).host) for url in urls if url)
         return tuple(dict.fromkeys((*_LOOPBACK_HOSTS, *own, *self.extra_hosts)))
 
     def answers_to(self, host: str) -> bool:
-        """Return whether the node accepts requests for this host, given without port, in any case.
+        """Return True if the node accepts requests for `host`, which must not include a port.
 
-        It accepts every IP address. The check prevents DNS rebinding, where a web page makes its
-        own domain name resolve to this node, and that needs a name.
+        Case is ignored, and every IP address is accepted. The check exists to prevent DNS
+        rebinding, in which a web page makes its own domain resolve to this node, and that attack
+        needs a name.
         """
         bare = host.strip("[]").lower().removesuffix(".")
         return _is_address(bare) or any(
@@ -567,15 +575,15 @@ class NodeSettings:
 
     @cached_property
     def path_prefix(self) -> str:
-        """The path that a proxy puts in front of the node's, such as `/node1`; usually empty."""
+        """The path under which a proxy serves the node, such as `/node1`. Usually empty."""
         return urlsplit(self.public_url).path
 
     @cached_property
     def bound_to_loopback(self) -> bool:
         """Whether only this machine can reach the node, as far as the settings tell.
 
-        If another server binds the port, `HOST` counts only if it is set, and never in a host
-        project, which a proxy may serve to everybody.
+        If another server opens the port, we trust `HOST` only if it was set explicitly. In a site,
+        we don't trust it even then, because a proxy may expose the site to everyone.
         """
         if "HOST" in self.ignored:
             return False
@@ -585,12 +593,12 @@ class NodeSettings:
 
     @property
     def has_tokens(self) -> bool:
-        """Whether any token is set, or a file for them. Then nobody writes without one."""
+        """Whether any token or a tokens file is configured. If so, HTTP writes need a token."""
         return bool(self.api_tokens or self.read_tokens or self.tokens_file)
 
     @property
     def admits_strangers(self) -> bool:
-        """Whether other machines can reach the node and join without proof of membership."""
+        """Whether other machines can reach the node and join the cluster without authenticating."""
         return self.admission is not Admission.REQUIRE and not self.bound_to_loopback
 
     def core(
@@ -636,9 +644,9 @@ class NodeSettings:
 
 
 def default_quota(memory: int | None) -> int:
-    """Return the bytes of state for a process that may use this much memory, if that is known.
+    """Return the default storage quota in bytes: half of `memory`, but at most 2 GiB.
 
-    The other half is for the program, its buffers, and what peers send beyond the quota.
+    The other half is left for the program, its buffers and data from peers that exceeds the quota.
     """
     return _QUOTA if memory is None else min(_QUOTA, memory // 2)
 

@@ -1,7 +1,8 @@
-"""Tokens with a scope: the file of `GOSSIP_TOKENS_FILE`, and the rights that it gives.
+"""Reads scoped API tokens and their permissions from `GOSSIP_TOKENS_FILE`.
 
-The file has a TOML table for each token. No error quotes a value: it may be a token itself.
-Each process reads the file for itself, so that a web process needs no worker to check a request.
+The file has one TOML table per token. Error messages never quote a value, because it could be a
+token. Each process reads the file itself, so that a web process can authorize a request without
+asking the worker.
 """
 
 import asyncio
@@ -37,18 +38,18 @@ _log = get_logger()
 
 @dataclass(frozen=True)
 class Rights:
-    """What a client may do."""
+    """The permissions of an API client: which keys, topics and tags it may use, and how."""
 
     name: str = ""
-    """The name of its token in the file."""
+    """The name of the client's token in the tokens file."""
     scope: Mapping[Right, tuple[str, ...]] | None = None
-    """Prefixes for each right, and whole names for `tags`. None: no limit."""
+    """For each right, the allowed prefixes (exact names for `tags`). None allows everything."""
     revoked: threading.Event = field(default_factory=threading.Event, compare=False)
-    """Set once the file no longer has this token with these rights."""
+    """Set when the token is removed from the file, or its name or permissions change."""
     _revoke_callbacks: set[Callable[[], None]] = field(default_factory=set, compare=False)
 
     def has(self, right: Right) -> bool:
-        """Whether the client has this right for anything."""
+        """Return True if the client has this right for at least one key, topic or tag."""
         return self.scope is None or bool(self.scope[right])
 
     def allows(self, right: Right, subject: str) -> bool:
@@ -59,7 +60,10 @@ class Rights:
         return subject in listed if right == "tags" else subject.startswith(listed)
 
     def within(self, right: Right, prefix: str) -> list[str]:
-        """Return what the right covers of this prefix: prefixes in order, none within another."""
+        """Return the prefixes at or below `prefix` for which the client has this right.
+
+        The result is sorted, and its prefixes don't overlap.
+        """
         if self.scope is None or self.allows(right, prefix):
             return [prefix]
         found: list[str] = []
@@ -74,7 +78,7 @@ class Rights:
         loop = asyncio.get_running_loop()
 
         def notify() -> None:
-            # The event loop may have ended.
+            # Ignore the error that is raised if the event loop has already closed.
             with suppress(RuntimeError):
                 loop.call_soon_threadsafe(end)
 
@@ -87,7 +91,7 @@ class Rights:
             self._revoke_callbacks.discard(notify)
 
     def revoke(self) -> None:
-        """End the streams that use these rights. Thread-safe."""
+        """Mark these rights as revoked, which ends the streams that use them. Thread-safe."""
         self.revoked.set()
         for notify in self._revoke_callbacks.copy():
             notify()
@@ -97,7 +101,7 @@ UNLIMITED: Final = Rights()
 
 
 class TokensFile:
-    """The tokens of a file. If a change cannot be used, the last usable content stays in force."""
+    """The scoped tokens from a file. After an invalid edit, the last valid tokens stay in use."""
 
     def __init__(self, path: Path, unscoped: frozenset[str]) -> None:
         """Read the file. Raises `ConfigurationError`."""
@@ -108,22 +112,27 @@ class TokensFile:
         _warn_of_stars(self._by_digest.values())
 
     def problems(self) -> tuple[str, ...]:
-        """Return why a changed file is not used, for health."""
+        """Return a health warning if the latest change to the file couldn't be applied."""
         problem = self._file.problem
         return (Problem.TOKENS_FILE.reason(problem),) if problem else ()
 
     def find(self, token: bytes) -> Rights | None:
-        """Return the rights of this token. Timing can leak only a part of its hash."""
-        # A script that hashes a variable which is not set must not let everybody in.
+        """Return the token's rights, or None if the token is unknown.
+
+        The lookup isn't constant-time, but its timing can reveal only part of a hash.
+        """
+        # Never accept an empty token. A script that hashes an unset variable may have put the empty
+        # string's hash in the file.
         return self._by_digest.get(_digest(token)) if token else None
 
     def poll(self) -> None:
-        """Apply a change of the file, once two polls in a row have found it. Blocks."""
+        """Apply a change to the file once two consecutive polls have seen it. Does blocking I/O."""
         with self._poll_lock:
             if not self._file.poll():
                 return
             old, new = self._by_digest, self._file.content
-            # Streams hold on to the old objects.
+            # Keep the existing `Rights` objects of unchanged tokens. Open streams refer to those
+            # objects, and must still be notified if the token is revoked later.
             kept = {digest: rights for digest, rights in old.items() if new.get(digest) == rights}
             self._by_digest = new | kept
             revoked = [rights for digest, rights in old.items() if digest not in kept]
@@ -143,10 +152,10 @@ _watched: dict[Path, TokensFile] = {}
 
 
 def tokens_file(node: NodeSettings) -> TokensFile | None:
-    """Return the file of this node, if it has one. Raises `ConfigurationError`.
+    """Return the node's `TokensFile`, or None if `GOSSIP_TOKENS_FILE` isn't set.
 
-    The first call reads it, and starts a thread that polls it: a WSGI process has no event loop
-    for that.
+    The first call reads the file, and raises `ConfigurationError` if it is invalid. That call also
+    starts a thread to poll the file, because a WSGI process has no event loop to do so.
     """
     path = node.tokens_file
     if path is None:
@@ -158,12 +167,12 @@ def tokens_file(node: NodeSettings) -> TokensFile | None:
     return _watched[path]
 
 
-# A forked process lacks the thread.
+# The polling thread doesn't survive a fork, so make the child load the file and start its own.
 os.register_at_fork(after_in_child=_watched.clear)
 
 
 class _Fault(Exception):
-    """An error in a table, and the field that has it."""
+    """An error in a token's TOML table. `field` is the name of the invalid field, if any."""
 
     def __init__(self, why: str, field: str = "") -> None:
         super().__init__(why)
@@ -171,7 +180,10 @@ class _Fault(Exception):
 
 
 def _warn_of_stars(tokens: Iterable[Rights]) -> None:
-    """Warn of a prefix that ends in `*`. It stays in force, since a key may have a star."""
+    """Log a warning about prefixes that end in `*`, which was probably meant as a wildcard.
+
+    Such a prefix is still used literally, because a key may contain an asterisk.
+    """
     starred = {
         f"[{rights.name}] {prefix}"
         for rights in tokens
@@ -233,7 +245,10 @@ def _listed(right: Right, given: object) -> tuple[str, ...]:
 
 
 def _line_of(text: str, table: str, field: str) -> int:
-    """Return the line of this field, or else of its table: `tomllib` keeps no positions."""
+    """Return the line number of a field, or of its table if the field isn't found.
+
+    This searches the text, because `tomllib` doesn't report positions.
+    """
     lines = text.split("\n")
 
     def first(name: str, start: int, before: str) -> int | None:

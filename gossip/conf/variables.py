@@ -1,4 +1,4 @@
-"""The list of all variables that a node reads, its text for `--help`, and their comparison."""
+"""Lists a node's variables, formats them for `--help` and compares them between processes."""
 
 import difflib
 import textwrap
@@ -14,7 +14,9 @@ from gossip.conf.settings import NodeSettings
 from gossip.core.wire.addresses import place
 
 Digests: TypeAlias = dict[str, set[bytes]]
-"""By variable, a digest of each form of its value. Two values agree if they share one."""
+"""Maps each variable to the hashes of the equivalent forms of its value. Two processes agree on a
+variable if they have at least one hash in common.
+"""
 
 FIELDS: Final = variables_of(NodeSettings)
 """The variable of each field of `NodeSettings`."""
@@ -34,7 +36,7 @@ STANDALONE_ONLY: Final = frozenset(
         *("DJANGO_SUPERUSER_USERNAME", "DJANGO_SUPERUSER_PASSWORD", "DJANGO_SUPERUSER_EMAIL"),
     }
 )
-"""Variables that only a standalone node reads. In a site, they mean something else."""
+"""Variables that only a standalone node reads. In a site, they belong to the site itself."""
 
 
 def describe_variables() -> str:
@@ -43,7 +45,7 @@ def describe_variables() -> str:
 
 
 def suggest(name: str) -> str:
-    """Return the end of a message about an unknown name: the nearest known one, if any is near."""
+    """Return a "did you mean" suffix for an unknown variable name, or "" if no name is similar."""
     if f"GOSSIP_{name}" in NAMES:
         return f": did you mean GOSSIP_{name}?"
     nearest = difflib.get_close_matches(name, NAMES, n=1, cutoff=0.75)
@@ -51,12 +53,16 @@ def suggest(name: str) -> str:
 
 
 def engine_digests(node: NodeSettings) -> Digests:
-    """Return the digests of the engine's variables. Blocks, because it reads their files."""
+    """Return hashes of the engine's settings, so that a node's processes can compare them.
+
+    This does blocking I/O, because it also hashes the files that the settings point to.
+    """
     digests = {}
     for field, variable in FIELDS.items():
         if variable.engine:
             digests[variable.name] = set(map(_digest, _forms(node, field)))
-            # Each machine may have a certificate of its own, and a web process needs no file.
+            # Compare the content of files too. Skip the client certificate, which may differ
+            # between machines, and missing files, because a web process doesn't need them.
             if isinstance(file := getattr(node, field), Path) and field != "client_cert_file":
                 with suppress(OSError):
                     if file.is_file():
@@ -65,7 +71,10 @@ def engine_digests(node: NodeSettings) -> Digests:
 
 
 def differing(ours: Digests, theirs: Digests) -> list[str]:
-    """Return the variables that disagree. Another release may not know them all."""
+    """Return the names of the variables whose values differ between two processes.
+
+    Variables that only one process knows are ignored, because the other may run another release.
+    """
     names = (name for name in ours.keys() & theirs if ours[name].isdisjoint(theirs[name]))
     return sorted({name.removesuffix(" content") for name in names})
 
@@ -77,11 +86,13 @@ def _digest(form: object) -> bytes:
 def _forms(node: NodeSettings, field: str) -> Iterator[object]:
     match value := getattr(node, field):
         case tuple() if field == "bootstrap_peers":
-            # Loading drops the node's own URL, whose default depends on the port.
+            # `load` removes the process's own URL from the list, and that URL's default depends on
+            # the port. So provide the list both without and with the URL.
             for urls in value, (*value, node.gossip_public_url):
                 yield sorted({str(place(url)) for url in urls if url})
         case Path():
-            # Paths differ between machines, so only the content counts.
+            # Paths may differ between machines, so record only that the variable is set.
+            # `engine_digests` hashes the file's content separately.
             yield True
         case tuple():
             yield sorted(map(str, value))

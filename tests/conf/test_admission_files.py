@@ -1,4 +1,4 @@
-"""The files of cluster keys and members: how people save, break and change them."""
+"""Tests for parsing and reloading the cluster keys file and the members file."""
 
 import os
 from pathlib import Path
@@ -74,7 +74,7 @@ def test_without_files_every_node_is_admitted(operator: Operator) -> None:
     assert operator.rules() == Rules(cluster="eu")
 
 
-def test_the_keys_and_members_files_make_the_admission_rules(operator: Operator) -> None:
+def test_keys_and_members_files_define_admission_rules(operator: Operator) -> None:
     operator.writes_keys(f"{NEW}\n{OLD}\n")
     operator.writes_members(f"node-1 {NODE_KEY}\nnode-1 {OTHER_KEY}\nnode-2 {NODE_KEY}\n")
     assert operator.rules() == Rules(
@@ -100,7 +100,7 @@ AS_SAVED = {
 
 @pytest.mark.parametrize("layout", AS_SAVED.values(), ids=AS_SAVED)
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_both_files_may_have_any_encoding_with_comments_and_blank_lines(
+def test_files_accept_utf8_utf16_comments_and_blank_lines(
     operator: Operator, layout: str, encoding: str
 ) -> None:
     operator.writes_keys(layout.format(NEW, OLD).encode(encoding))
@@ -130,7 +130,7 @@ NO_KEYS = [
 
 
 @pytest.mark.parametrize(("content", "problem"), NO_KEYS, ids=[row[1] for row in NO_KEYS])
-def test_an_invalid_keys_file_is_refused_without_showing_its_keys(
+def test_invalid_keys_file_is_rejected_without_revealing_keys(
     operator: Operator, content: str | bytes, problem: str
 ) -> None:
     operator.writes_keys(content)
@@ -161,7 +161,7 @@ NO_MEMBERS = [
 
 
 @pytest.mark.parametrize(("content", "problem"), NO_MEMBERS, ids=[row[1] for row in NO_MEMBERS])
-def test_an_invalid_members_file_is_refused_with_the_reason(
+def test_invalid_members_file_is_rejected_with_reason(
     operator: Operator, content: str, problem: str
 ) -> None:
     operator.writes_members(content)
@@ -170,7 +170,7 @@ def test_an_invalid_members_file_is_refused_with_the_reason(
     assert OLD not in line
 
 
-def test_the_files_may_list_the_maximum_of_keys_and_members(operator: Operator) -> None:
+def test_files_accept_maximum_number_of_keys_and_members(operator: Operator) -> None:
     operator.writes_keys("\n".join(write_key(new_key()) for _ in range(KEYS)))
     operator.writes_members(
         "\n".join(f"{number:0256} {NODE_KEY} # of somebody" for number in range(MEMBERS))
@@ -180,9 +180,7 @@ def test_the_files_may_list_the_maximum_of_keys_and_members(operator: Operator) 
     assert len(found.members or ()) == MEMBERS
 
 
-def test_a_missing_file_a_directory_and_a_pipe_are_refused(
-    operator: Operator, tmp_path: Path
-) -> None:
+def test_missing_file_directory_and_pipe_are_rejected(operator: Operator, tmp_path: Path) -> None:
     operator.variables["GOSSIP_CLUSTER_KEYS_FILE"] = str(tmp_path / "none")
     assert operator.refusal().endswith("none: it cannot be read (No such file or directory)")
     os.mkfifo(tmp_path / "pipe")
@@ -191,13 +189,13 @@ def test_a_missing_file_a_directory_and_a_pipe_are_refused(
         assert operator.refusal().endswith("it is not a regular file")
 
 
-def test_a_changed_file_takes_effect_once_two_reads_agree(operator: Operator) -> None:
+def test_changed_file_takes_effect_after_two_identical_polls(operator: Operator) -> None:
     operator.writes_keys(f"{OLD}\n")
     files = operator.start()
     assert files.poll() is None
     operator.writes_keys(f"{NEW}\n")
     assert files.poll() is None
-    # The first change was half written.
+    # Simulate a write that was only half finished at the previous poll.
     operator.writes_keys(f"{NEW}\n{OLD}\n")
     assert files.poll() is None
     changed = files.poll()
@@ -213,7 +211,7 @@ ENDS_IN_A_COMMENT = ["{0}\n# ours", "{0}  # since May", "{0} #", "{0}\n## old ##
 
 @pytest.mark.parametrize("layout", ENDS_IN_A_COMMENT)
 @pytest.mark.parametrize("end", ["", "\n", " # new\r\n"])
-def test_what_is_appended_to_a_comment_does_not_count_and_is_reported(
+def test_item_appended_to_comment_is_ignored_and_reported(
     operator: Operator, layout: str, end: str
 ) -> None:
     keys, members = layout.format(OLD), layout.format(f"node-1 {NODE_KEY}")
@@ -239,7 +237,7 @@ def test_what_is_appended_to_a_comment_does_not_count_and_is_reported(
 
 
 @pytest.mark.parametrize("comment", ["# {}", "#{}", " ## {}", "\ufeff#{}", "# old: {}", "# ({})"])
-def test_what_was_commented_out_is_not_reported(operator: Operator, comment: str) -> None:
+def test_commented_out_item_is_not_reported(operator: Operator, comment: str) -> None:
     operator.writes_keys(f"{comment.format(NEW)}\n{OLD}")
     operator.writes_members(f"{comment.format(MEMBER)}\nnode-1 {NODE_KEY}")
     files = operator.start()
@@ -247,17 +245,15 @@ def test_what_was_commented_out_is_not_reported(operator: Operator, comment: str
     assert files.problems == ()
 
 
-def test_a_changed_comment_does_not_change_the_rules(operator: Operator) -> None:
+def test_editing_comment_does_not_change_rules(operator: Operator) -> None:
     operator.writes_keys(OLD)
     files = operator.start()
     operator.writes_keys(f"# ours\n{OLD}")
     assert (files.poll(), files.poll()) == (None, None)
 
 
-def test_a_keys_file_replaced_through_a_symbolic_link_takes_effect(
-    operator: Operator, tmp_path: Path
-) -> None:
-    """Kubernetes updates its secrets this way: a symbolic link leads to another directory."""
+def test_keys_file_replaced_through_symlink_is_reloaded(operator: Operator, tmp_path: Path) -> None:
+    """Kubernetes updates a mounted secret by pointing a symbolic link to a new directory."""
     for name, text in (("first", OLD), ("second", NEW)):
         (tmp_path / name).mkdir()
         (tmp_path / name / "cluster.keys").write_text(text)
@@ -277,7 +273,7 @@ BROKEN = {"missing": None, "empty": "", "malformed": "gossipkey_"}
 
 
 @pytest.mark.parametrize("content", BROKEN.values(), ids=BROKEN)
-def test_a_keys_file_that_breaks_later_leaves_its_old_keys_in_force(
+def test_old_keys_stay_in_use_if_keys_file_becomes_invalid(
     operator: Operator, content: str | None
 ) -> None:
     operator.writes_keys(OLD)
@@ -305,7 +301,7 @@ def test_a_keys_file_that_breaks_later_leaves_its_old_keys_in_force(
     assert files.problems == ()
 
 
-def test_a_standby_takes_over_with_the_latest_valid_keys(operator: Operator) -> None:
+def test_latest_returns_newest_valid_keys_immediately(operator: Operator) -> None:
     operator.writes_keys(OLD)
     files = operator.start()
     operator.writes_keys(f"{NEW}\n{OLD}")
@@ -314,7 +310,7 @@ def test_a_standby_takes_over_with_the_latest_valid_keys(operator: Operator) -> 
     assert files.latest().keys == (key(NEW), key(OLD))
 
 
-def test_a_keys_file_that_every_user_can_read_is_a_concern(operator: Operator) -> None:
+def test_world_readable_keys_file_causes_warning(operator: Operator) -> None:
     operator.writes_keys(OLD)
     operator.keys.chmod(0o640)
     assert operator.concerns() == []
@@ -323,14 +319,14 @@ def test_a_keys_file_that_every_user_can_read_is_a_concern(operator: Operator) -
     assert f"chmod o= {operator.keys}" in line
 
 
-def test_an_open_node_that_admits_strangers_is_a_concern(operator: Operator) -> None:
+def test_exposed_node_without_required_admission_causes_warning(operator: Operator) -> None:
     operator.variables |= {"HOST": "0.0.0.0", "GOSSIP_ADMISSION": "accept"}
     [line] = operator.concerns()
     assert line.startswith("GOSSIP_ADMISSION=accept: anyone who can reach this node can join")
 
 
 @pytest.mark.parametrize("name", ["GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_TOKENS_FILE"])
-def test_tokens_are_a_concern_until_only_members_may_join(operator: Operator, name: str) -> None:
+def test_tokens_without_required_admission_cause_warning(operator: Operator, name: str) -> None:
     operator.variables["HOST"] = "127.0.0.1"
     assert operator.concerns() == []
     operator.variables[name] = "t" * 32
@@ -344,7 +340,7 @@ def test_tokens_are_a_concern_until_only_members_may_join(operator: Operator, na
     assert "without a token" in line
 
 
-def test_a_members_file_without_this_node_is_a_concern(operator: Operator) -> None:
+def test_members_file_without_own_node_causes_warning(operator: Operator) -> None:
     me = operator.identity
     operator.writes_members(f"{me.node_id} {OTHER_KEY}\nnode-2 {me.key.public}\n")
     [line] = operator.concerns()
@@ -354,12 +350,12 @@ def test_a_members_file_without_this_node_is_a_concern(operator: Operator) -> No
 
 
 @pytest.mark.parametrize("node_id", ["0xabc", "node 7", "a#b", "é" * 128])
-def test_a_written_member_line_can_be_read_back(operator: Operator, node_id: str) -> None:
+def test_member_line_output_can_be_parsed(operator: Operator, node_id: str) -> None:
     operator.writes_members(member_line(node_id, NODE_KEY))
     assert operator.rules().members == {(node_id, NODE_KEY)}
 
 
 @pytest.mark.parametrize("node_id", ["#7", " a", "a\nb", f"a {OTHER_KEY} #"])
-def test_a_node_id_that_no_members_file_can_express_is_refused(node_id: str) -> None:
+def test_member_line_rejects_node_id_that_cannot_be_parsed_back(node_id: str) -> None:
     with pytest.raises(ConfigurationError, match="no members file can name"):
         member_line(node_id, NODE_KEY)

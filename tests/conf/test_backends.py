@@ -1,4 +1,4 @@
-"""The cache and the channel layer of a node, on a real Redis by every kind of URL."""
+"""Tests for the node's cache and channel layer, on a real Redis server with every kind of URL."""
 
 import asyncio
 import gc
@@ -27,14 +27,15 @@ from tests.support.runtime import until
 from tests.support.valkey import Valkey, replicated, valkey
 from tests.support.waiting import eventually
 
-# Neither Django's cache nor channels-redis with Sentinels has a way to close all connections.
+# Ignore unclosed sockets. Neither Django's cache nor channels-redis with Sentinels can close all of
+# its connections.
 pytestmark = pytest.mark.filterwarnings("ignore::ResourceWarning")
 
 
 @pytest.fixture(autouse=True)
 def collected(caplog) -> Iterator[None]:
     yield
-    # The traceback of a logged error would keep its connections beyond this test.
+    # Drop the tracebacks of logged errors, which would keep connections open after this test.
     for record in caplog.get_records("call"):
         record.exc_info = None
     gc.collect()
@@ -59,20 +60,20 @@ async def both_work(url: str) -> None:
             channel = await layer.new_channel()
             await layer.group_add("group", channel)
             received = asyncio.create_task(layer.receive(channel))
-            # Redis may not have the subscription yet.
+            # Send repeatedly, because Redis may not have registered the subscription yet.
             while not received.done():
                 await layer.group_send("group", {"type": "hello"})
                 await asyncio.wait([received], timeout=0.05)
             assert received.result() == {"type": "hello"}
 
 
-def test_without_redis_both_are_in_memory() -> None:
+def test_cache_and_channel_layer_are_in_memory_without_redis() -> None:
     assert isinstance(caches["default"], LocMemCache)
     assert isinstance(caches["node"], LocMemCache)
     assert isinstance(get_channel_layer(), InMemoryChannelLayer)
 
 
-async def test_both_connect_by_socket_file_and_by_tcp(server: Valkey) -> None:
+async def test_cache_and_channel_layer_connect_by_unix_socket_and_tcp(server: Valkey) -> None:
     await both_work(server.url)
     odd = server.path.with_name("a,b; %41?.sock")
     odd.symlink_to(server.path)
@@ -87,7 +88,7 @@ def unshared() -> Iterator[Valkey]:
         yield server
 
 
-async def test_both_connect_by_tls_and_check_the_certificate(
+async def test_cache_and_channel_layer_verify_tls_certificate(
     unshared: Valkey, tmp_path: Path
 ) -> None:
     certificate = certified("localhost", tmp_path)
@@ -99,12 +100,13 @@ async def test_both_connect_by_tls_and_check_the_certificate(
         async with open_layer(at(url)) as layer:
             with pytest.raises(RedisError, match="CERTIFICATE_VERIFY_FAILED"):
                 await layer.group_send("group", {"type": "hello"})
-        # The proxy ends only after its connections, and only the collector closes the cache's.
+        # The TLS proxy stops only when its connections have closed, and only garbage collection
+        # closes the cache's connections.
         gc.collect()
         await until(lambda: unshared.call("INFO", "clients")["connected_clients"] == 1)
 
 
-async def test_both_follow_sentinels(tmp_path: Path) -> None:
+async def test_cache_and_channel_layer_work_after_sentinel_failover(tmp_path: Path) -> None:
     with replicated(tmp_path, "secret") as (master, replica, sentinel):
         url = f"redis+sentinel://:secret@127.0.0.1:{sentinel.port}/main"
         await both_work(url)
@@ -113,11 +115,11 @@ async def test_both_follow_sentinels(tmp_path: Path) -> None:
         await both_work(url)
 
 
-async def test_a_subscription_leaves_a_silent_server_but_not_an_idle_one(tmp_path, monkeypatch):
+async def test_subscription_reconnects_if_redis_freezes_but_not_if_idle(tmp_path, monkeypatch):
     monkeypatch.setattr("gossip.conf.redis_connections.SILENCE", 0.5)
 
     def subscribers(server):
-        # The Sentinel subscribes too, under a name.
+        # Exclude named clients, because the Sentinel has a subscription of its own.
         clients = server.call("CLIENT LIST")
         return [each["id"] for each in clients if each["sub"] != "0" and not each["name"]]
 
@@ -138,13 +140,13 @@ async def test_a_subscription_leaves_a_silent_server_but_not_an_idle_one(tmp_pat
 
 
 @pytest.mark.parametrize("password", ["hunter#2", "hunter@/2", "hunter?2"])
-def test_the_refusal_of_a_raw_password_says_to_encode_it(password):
+def test_unencoded_redis_password_error_suggests_percent_encoding(password):
     with pytest.raises(ConfigurationError, match="percent-encode") as refusal:
         at(f"redis://:{password}@localhost")
     assert "hunter" not in str(refusal.value)
 
 
-def test_sentinels_with_tls_are_asked_with_tls() -> None:
+def test_tls_options_also_apply_to_sentinel_connections() -> None:
     options = caches_of(at("rediss+sentinel://localhost/main?ssl_cert_reqs=none"))["node"][
         "OPTIONS"
     ]
@@ -152,14 +154,14 @@ def test_sentinels_with_tls_are_asked_with_tls() -> None:
         assert (each["ssl"], each["ssl_cert_reqs"]) == (True, "none")
 
 
-async def test_both_need_no_more_than_the_documented_acl() -> None:
+async def test_cache_and_channel_layer_work_with_documented_redis_acl() -> None:
     with valkey() as server:
         server.call("ACL", "SETUSER", "node", "on", ">p@ss", "+@all", "~{gossip}:*", "&gossip*")
         await both_work(server.tcp_url.replace("://", "://node:p%40ss@"))
         assert server.call("ACL", "LOG") == []
 
 
-def test_the_cache_holds_json_and_loads_no_pickle(server: Valkey) -> None:
+def test_node_cache_stores_json_and_rejects_pickle(server: Valkey) -> None:
     cache = node_cache(at(server.url))
     cache.set_many({"text": "1", "number": 1})
     assert server.call("GET", "{gossip}:cache:1:text") == b'"1"'
@@ -170,14 +172,14 @@ def test_the_cache_holds_json_and_loads_no_pickle(server: Valkey) -> None:
             cache.get("text")
 
 
-def test_the_cache_is_never_cleared(server: Valkey) -> None:
+def test_node_cache_clear_raises_and_keeps_other_redis_keys(server: Valkey) -> None:
     server.call("SET", "other", "stays")
     with pytest.raises(NotImplementedError, match="lease"):
         node_cache(at(server.url)).clear()
     assert server.call("GET", "other") == b"stays"
 
 
-async def test_calls_to_a_hanging_redis_time_out(server: Valkey) -> None:
+async def test_calls_to_frozen_redis_time_out(server: Valkey) -> None:
     node = at(server.url)
     with server.paused():
         with pytest.raises(RedisError, match="Timeout"):
@@ -195,12 +197,12 @@ async def test_calls_to_a_hanging_redis_time_out(server: Valkey) -> None:
         "rediss+sentinel://:hunter2@localhost/main?sentinel_password=hunter2&ssl_password=hunter2",
     ],
 )
-def test_djangos_error_reports_show_no_password(url: str) -> None:
+def test_django_error_reports_hide_redis_password(url: str) -> None:
     with standalone(at(url)):
         assert "hunter2" not in repr(SafeExceptionReporterFilter().get_safe_settings())
 
 
-async def test_both_follow_a_redis_that_a_command_chooses(server: Valkey) -> None:
+async def test_reconfigure_switches_cache_and_channel_layer_to_redis(server: Valkey) -> None:
     before, now = load({}, Path("/")), at(server.url)
     with standalone(before):
         assert isinstance(caches["node"], LocMemCache)
@@ -211,7 +213,7 @@ async def test_both_follow_a_redis_that_a_command_chooses(server: Valkey) -> Non
         assert not isinstance(get_channel_layer(), InMemoryChannelLayer)
 
 
-async def test_the_cache_and_the_layer_of_a_site_are_left_alone(
+async def test_reconfigure_leaves_site_cache_and_channel_layer_unchanged(
     server: Valkey, settings: Any
 ) -> None:
     node = replace(at(server.url), embedded=True)

@@ -14,7 +14,7 @@ MANUAL = (ROOT / "docs" / "reference" / "settings.md").read_text()
 EXAMPLE = (ROOT / ".env.example").read_text()
 
 
-def test_the_manual_describes_every_variable_as_the_code_does() -> None:
+def test_manual_variable_tables_match_code() -> None:
     tables = MANUAL.split("| Variable | Default | Description |\n|---|---|---|\n")[1:]
     rows = [row for table in tables for row in table.split("\n\n")[0].splitlines()]
     expected = [
@@ -43,7 +43,7 @@ def test_documented_gossip_dictionary_loads_without_warnings() -> None:
     assert node.warnings == ()
 
 
-def test_the_example_file_contains_every_variable_with_its_default() -> None:
+def test_env_example_lists_every_variable_with_default() -> None:
     lines = re.findall(r"^#([A-Z0-9_]+)=(.*)$", EXAMPLE, re.MULTILINE)
     # Earlier releases refuse `auto`, so the file leaves those variables empty.
     assert lines == [
@@ -54,7 +54,7 @@ def test_the_example_file_contains_every_variable_with_its_default() -> None:
 
 
 @pytest.mark.parametrize("name", re.findall(r"^#(\w+)=", EXAMPLE, re.MULTILINE))
-def test_each_line_of_the_example_file_can_be_uncommented(name: str) -> None:
+def test_uncommenting_any_env_example_line_causes_no_warning(name: str) -> None:
     uncommented = re.findall(rf"^#{name}=(.*)$", EXAMPLE, re.MULTILINE)[0]
     assert load({name: uncommented}, Path("/")).warnings == ()
 

@@ -1,4 +1,4 @@
-"""The database settings that Django gets."""
+"""Tests for the `DATABASES` entries that `gossip.conf` builds."""
 
 import sys
 from pathlib import Path
@@ -11,13 +11,13 @@ from gossip.conf.databases import Database, settings_of
 from gossip.core.errors import ConfigurationError
 
 
-def test_the_default_database_is_a_file_in_the_data_directory() -> None:
+def test_default_database_is_sqlite_file_in_data_directory() -> None:
     settings = settings_of(None, Path("/data"))
     assert settings["ENGINE"] == "django.db.backends.sqlite3"
     assert settings["NAME"] == Path("/data/gossip.sqlite3")
 
 
-def test_the_options_of_a_url_override_the_defaults() -> None:
+def test_url_options_override_default_options() -> None:
     settings = settings_of(
         Database(
             name="g",
@@ -37,7 +37,7 @@ def test_the_options_of_a_url_override_the_defaults() -> None:
     assert "-c synchronous_commit=on" in options["options"]
 
 
-def test_a_connection_to_a_vanished_server_ends_in_time() -> None:
+def test_postgres_timeouts_detect_dead_server_in_about_ten_seconds() -> None:
     options = settings_of(Database(name="g", host="db"), Path("/data"))["OPTIONS"]
     assert options["connect_timeout"] == 10
     assert options["tcp_user_timeout"] == 10_000
@@ -45,12 +45,12 @@ def test_a_connection_to_a_vanished_server_ends_in_time() -> None:
     assert options["keepalives_idle"] + repeated <= 11
 
 
-def test_parts_that_a_url_omits_are_left_to_the_driver() -> None:
+def test_omitted_url_parts_are_left_empty_for_driver_defaults() -> None:
     settings = settings_of(Database(name="g"), Path("/data"))
     assert [settings[name] for name in ("HOST", "PORT", "USER", "PASSWORD")] == [""] * 4
 
 
-def test_a_missing_driver_is_reported_with_the_package_to_install(
+def test_missing_driver_error_names_package_to_install(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setitem(sys.modules, "psycopg", None)
@@ -63,7 +63,7 @@ def test_a_missing_driver_is_reported_with_the_package_to_install(
     assert "secret" not in line
 
 
-def test_a_url_that_the_shell_has_cut_is_noticed() -> None:
+def test_unquoted_database_url_split_by_shell_is_detected() -> None:
     assert settings_of(None, Path("/data"), {"host": "of the shell"})
     with pytest.raises(ConfigurationError, match="DATABASE_URL='…' in single quotes"):
         settings_of(None, Path("/data"), {"sslrootcert": "/etc/ssl/db.pem"})
@@ -74,7 +74,7 @@ def separated(default, **options):
     return separate(node, {"default": default, "other": {}}, "/mine.db", **options)[1]
 
 
-def test_a_separation_keeps_what_the_owner_has_set() -> None:
+def test_separate_keeps_custom_default_database_options() -> None:
     ours = settings_of(None, Path("/data"), {})
     edited = ours | {"OPTIONS": ours["OPTIONS"] | {"timeout": 20}}
     mine = ours | {"NAME": "/mine.db", "OPTIONS": {"timeout": 20}}
@@ -88,7 +88,7 @@ def test_a_separation_keeps_what_the_owner_has_set() -> None:
 
 
 @pytest.mark.parametrize("url", ["", "mysql://me:secret@localhost/node"])
-def test_a_wrong_url_of_the_node_is_refused_without_its_password(url) -> None:
+def test_invalid_node_url_is_rejected_without_revealing_password(url) -> None:
     with pytest.raises(ConfigurationError, match="`node_url` must be postgres://") as refusal:
         separated({}, node_url=url)
     assert "secret" not in str(refusal.value)

@@ -36,7 +36,7 @@ SECRET = "hunter2"
         ),
     ],
 )
-def test_a_valid_url_is_parsed(text: str, database: Database) -> None:
+def test_valid_database_url_is_parsed(text: str, database: Database) -> None:
     assert postgres().parse(text) == database
     assert load({"DATABASE_URL": text}, Path("/")).database == database
 
@@ -65,7 +65,7 @@ def test_a_valid_url_is_parsed(text: str, database: Database) -> None:
         f"postgres://me:{SECRET}@[db/g",
     ],
 )
-def test_an_invalid_url_is_refused_without_showing_its_password(text: str) -> None:
+def test_invalid_database_url_is_rejected_without_revealing_password(text: str) -> None:
     with pytest.raises(ConfigurationError) as refusal:
         load({"DATABASE_URL": text}, Path("/"))
     line = str(refusal.value)
@@ -74,7 +74,7 @@ def test_an_invalid_url_is_refused_without_showing_its_password(text: str) -> No
     assert SECRET not in line
 
 
-def test_the_password_is_hidden_in_the_repr_of_settings() -> None:
+def test_settings_repr_hides_database_password() -> None:
     settings = load({"DATABASE_URL": f"postgres://me:{SECRET}@db/g"}, Path("/"))
     assert SECRET not in repr(settings)
     assert SECRET not in repr(settings.database)

@@ -27,7 +27,7 @@ A, B = "ws://localhost:3001/ws", "ws://localhost:3002/ws"
         ({}, {"GOSSIP_HEARTBEAT_INTERVAL": "5000"}, ["GOSSIP_HEARTBEAT_INTERVAL"]),
     ],
 )
-def test_only_what_changes_the_engine_differs(tmp_path, ours, theirs, names):
+def test_differing_reports_only_settings_that_change_engine_behavior(tmp_path, ours, theirs, names):
     for name, content in {"old": "1", "copy": "1\n", "new": "2"}.items():
         (tmp_path / name).write_text(content)
     assert differing(*(engine_digests(load(it, tmp_path)) for it in (ours, theirs))) == names
@@ -52,11 +52,11 @@ def test_digests_match_those_of_release_0_8(tmp_path, name, ours, theirs):
     assert differing(digests, {name: {sha256(theirs).digest()}}) == []
 
 
-def test_no_secret_variable_has_a_digest():
+def test_secret_variables_are_excluded_from_digests():
     assert not [each.name for each in FIELDS.values() if each.engine and each.secret]
 
 
-def test_two_containers_may_have_different_files_at_one_path(tmp_path):
+def test_same_path_with_different_file_content_counts_as_different(tmp_path):
     node, digests = load({"GOSSIP_CLUSTER_KEYS_FILE": "keys"}, tmp_path), []
     unmounted = engine_digests(node)
     for content in "12":

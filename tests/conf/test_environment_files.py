@@ -1,4 +1,4 @@
-"""Files of settings mean the same to a shell that sources them and to systemd."""
+"""Tests for environment files: the shipped examples, and the warning about an unloaded `.env`."""
 
 import os
 import re
@@ -16,17 +16,17 @@ NODE = "docs/deployment/node.env"
 
 
 def settings(file: str) -> dict[str, str]:
-    """All that a file sets, the examples behind `#` as well, as written."""
+    """Return the file's assignments with their raw values, including commented-out examples."""
     return dict(re.findall(r"^#?([A-Z][A-Z0-9_]*)=(.*)$", (ROOT / file).read_text(), re.MULTILINE))
 
 
 def as_systemd(value: str) -> str:
-    """What `EnvironmentFile=` makes of a value (systemd.exec(5)), if it is in single quotes."""
+    """Remove single quotes around a value, as systemd's `EnvironmentFile=` does."""
     return value[1:-1] if re.fullmatch("'[^']*'", value) else value
 
 
 @pytest.mark.parametrize("file", [NODE, ".env.example"])
-def test_a_shell_and_systemd_read_the_same_settings(file: str, tmp_path: Path) -> None:
+def test_shell_and_systemd_read_same_values_from_example_files(file: str, tmp_path: Path) -> None:
     written = settings(file)
     copy = tmp_path / "node.env"
     copy.write_text("".join(f"{name}={value}\n" for name, value in written.items()))
@@ -40,7 +40,7 @@ def test_a_shell_and_systemd_read_the_same_settings(file: str, tmp_path: Path) -
     assert {f"{name}={as_systemd(value)}" for name, value in written.items()} <= set(sourced)
 
 
-def test_the_example_file_of_a_node_has_valid_settings() -> None:
+def test_example_node_env_file_has_valid_settings() -> None:
     written = {name: as_systemd(text) for name, text in settings(NODE).items()}
     assert written["GOSSIP_API_TOKENS"] == written["GOSSIP_READ_TOKENS"] == ""
     node = load(written | {"GOSSIP_API_TOKENS": "the-token-of-the-operator"}, Path("/"))
@@ -53,7 +53,7 @@ def test_the_example_file_of_a_node_has_valid_settings() -> None:
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "cp1252"])
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
-def test_the_warning_of_dotenv_names_just_what_the_process_lacks(tmp_path, encoding, end):
+def test_dotenv_warning_lists_only_variables_missing_from_environment(tmp_path, encoding, end):
     lines = [
         *("GOSSIP_REGION=Süd", "  export GOSSIP_TAGS = 'a=b'", "GOSSIP_FANOUT=4", "OTHER=1"),
         *("#GOSSIP_MAX_TTL=5", "GOSSIP_CLUSTER=", "GOSSIP_COPIES= # none", "GOSSIP_TOKEN=secret"),
@@ -64,13 +64,13 @@ def test_the_warning_of_dotenv_names_just_what_the_process_lacks(tmp_path, encod
 
 
 @pytest.mark.parametrize("make", [os.mkdir, os.mkfifo, lambda _: None])
-def test_a_dotenv_that_is_no_file_gives_no_warning(tmp_path, make):
+def test_no_warning_if_dotenv_is_directory_pipe_or_missing(tmp_path, make):
     make(tmp_path / ".env")
     assert unread_dotenv({}, tmp_path) is None
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("value", ["Урал", "上海"])
-def test_the_warning_of_dotenv_sees_a_value_without_latin_letters(tmp_path, encoding, value):
+def test_dotenv_warning_detects_variable_with_non_latin_value(tmp_path, encoding, value):
     (tmp_path / ".env").write_text(f"GOSSIP_REGION={value}\n", encoding)
     assert "lacks GOSSIP_REGION: " in unread_dotenv({}, tmp_path)

@@ -1,4 +1,4 @@
-"""`gossip.conf.memory_limit`, with the files that each kind of system has."""
+"""Tests for `gossip.conf.memory_limit`, using fake cgroup files from various kinds of system."""
 
 import os
 from pathlib import Path
@@ -58,7 +58,9 @@ SYSTEMS: dict[str, tuple[str, dict[str, str], int]] = {
 
 
 @pytest.mark.parametrize("system", SYSTEMS)
-def test_the_least_limit_of_the_machine_and_the_groups_counts(system: str, tmp_path: Path) -> None:
+def test_memory_limit_is_lowest_of_physical_memory_and_cgroup_limits(
+    system: str, tmp_path: Path
+) -> None:
     groups, limits, expected = SYSTEMS[system]
     files = {f"sys/fs/cgroup/{name}": text for name, text in limits.items()}
     for name, text in (files | {"proc/self/cgroup": groups}).items():
@@ -67,11 +69,11 @@ def test_the_least_limit_of_the_machine_and_the_groups_counts(system: str, tmp_p
     assert memory_limit(tmp_path) == expected
 
 
-def test_a_system_without_control_groups_has_its_physical_memory(tmp_path: Path) -> None:
+def test_memory_limit_is_physical_memory_without_cgroups(tmp_path: Path) -> None:
     assert memory_limit(tmp_path) == MACHINE
 
 
-def test_a_system_that_tells_nothing_has_no_limit(
+def test_memory_limit_is_none_if_system_reports_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "sysconf", lambda _name: -1)

@@ -1,4 +1,4 @@
-"""Settings with an address that would kill a legacy node."""
+"""Tests that URLs which would crash a legacy node are rejected in the settings."""
 
 from pathlib import Path
 
@@ -17,6 +17,6 @@ from gossip.core.errors import ConfigurationError
         ("GOSSIP_BOOTSTRAP_PEERS", "ws://{}:3001/ws"),
     ],
 )
-def test_a_host_that_node_js_does_not_take_is_refused(name: str, url: str, host: str) -> None:
+def test_url_with_host_invalid_in_node_js_is_rejected(name: str, url: str, host: str) -> None:
     with pytest.raises(ConfigurationError, match=f"{name}.*a host that browsers take"):
         load({name: url.format(host)}, Path("/somewhere"))

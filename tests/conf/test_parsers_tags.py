@@ -23,7 +23,7 @@ CWD = Path("/somewhere")
     ],
     ids=range(6),
 )
-def test_tags_reach_the_core(text: str, tags: dict[str, str]) -> None:
+def test_tags_are_parsed_into_core_config(text: str, tags: dict[str, str]) -> None:
     assert load({"GOSSIP_TAGS": text}, CWD).core("0x1", "0x2").tags == tags
 
 
@@ -32,10 +32,10 @@ def test_tags_reach_the_core(text: str, tags: dict[str, str]) -> None:
     ["=a", "a b=c", "-a", "a=1,a=2", "n" * 65, "a=" + "x" * 1_017, "a=\udcff", '{"a":1}', "{"],
     ids=range(9),
 )
-def test_invalid_tags_are_refused_by_the_name_of_the_variable(text: str) -> None:
+def test_invalid_tags_error_includes_variable_name(text: str) -> None:
     with pytest.raises(ConfigurationError, match=r"^GOSSIP_TAGS=.* must be name=value"):
         load({"GOSSIP_TAGS": text}, CWD)
 
 
-def test_a_django_project_may_give_a_dict() -> None:
+def test_tags_can_be_given_as_python_dict() -> None:
     assert load_given({"GOSSIP_TAGS": {"zones": "a,b"}}, {}, CWD).tags == {"zones": "a,b"}

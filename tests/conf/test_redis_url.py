@@ -1,4 +1,4 @@
-"""`gossip.conf.redis_url`: what a URL says, and which URLs are refused."""
+"""Tests for parsing Redis URLs and rejecting invalid ones."""
 
 import pytest
 
@@ -19,7 +19,7 @@ from gossip.conf.redis_url import UrlFault, parse_redis_url
         ("redis+sentinel://a/main/5", (("a", 26_379),), 5),
     ],
 )
-def test_a_url_names_hosts_ports_and_a_database(
+def test_hosts_ports_and_database_are_parsed(
     text: str, hosts: tuple[tuple[str, int], ...], db: int
 ) -> None:
     url = parse_redis_url(text)
@@ -27,7 +27,7 @@ def test_a_url_names_hosts_ports_and_a_database(
     assert url.tls is None
 
 
-def test_a_url_may_name_a_socket_file() -> None:
+def test_unix_socket_url_is_parsed() -> None:
     url = parse_redis_url("unix:///run/val%20key.sock?password=a%26b")
     assert (url.path, url.username, url.password) == ("/run/val key.sock", None, "a&b")
 
@@ -43,7 +43,7 @@ def test_a_url_may_name_a_socket_file() -> None:
         ("redis+sentinel://a@b:secret@a,b/main", "a@b", "secret"),
     ],
 )
-def test_a_url_may_contain_a_user_name_and_a_password(
+def test_username_and_password_are_parsed(
     text: str, username: str | None, password: str | None
 ) -> None:
     url = parse_redis_url(text)
@@ -51,7 +51,7 @@ def test_a_url_may_contain_a_user_name_and_a_password(
     assert (url.sentinel_username, url.sentinel_password) == (None, None)
 
 
-def test_a_sentinel_url_names_the_service_and_separate_credentials() -> None:
+def test_sentinel_service_and_credentials_are_parsed() -> None:
     url = parse_redis_url(
         "redis+sentinel://:secret@a/my-main?sentinel_username=s&sentinel_password=other"
     )
@@ -60,7 +60,7 @@ def test_a_sentinel_url_names_the_service_and_separate_credentials() -> None:
 
 
 @pytest.mark.parametrize("scheme", ["rediss://h", "rediss+sentinel://h/main"])
-def test_a_url_may_contain_options_for_tls(scheme: str) -> None:
+def test_tls_options_are_parsed(scheme: str) -> None:
     assert parse_redis_url(scheme).tls == {}
     url = parse_redis_url(
         f"{scheme}?ssl_ca_certs=/etc/ca.pem&ssl_cert_reqs=optional&ssl_check_hostname=No"
@@ -115,11 +115,11 @@ def test_a_url_may_contain_options_for_tls(scheme: str) -> None:
         "redis+sentinel://a/main/1/2",
     ],
 )
-def test_an_invalid_redis_url_is_refused(text: str) -> None:
+def test_invalid_redis_url_is_rejected(text: str) -> None:
     with pytest.raises(UrlFault):
         parse_redis_url(text)
 
 
-def test_the_repr_of_a_url_hides_its_secrets() -> None:
+def test_redis_url_repr_hides_passwords() -> None:
     url = parse_redis_url("rediss+sentinel://:hush@a/main?sentinel_password=hush&ssl_password=hush")
     assert "hush" not in repr(url)

@@ -1,4 +1,4 @@
-"""`gossip.conf`: every variable, at its bounds and one past them."""
+"""Tests for parsing and validating each of the node's environment variables."""
 
 from dataclasses import replace
 from ipaddress import ip_network
@@ -31,7 +31,7 @@ def refusal(**environ: str) -> str:
     return str(caught.value)
 
 
-def test_the_defaults_are_those_of_legacy_nodes() -> None:
+def test_defaults_match_legacy_nodes() -> None:
     node = settings()
     assert (node.host, node.port) == ("127.0.0.1", 3001)
     assert node.public_url == "http://localhost:3001"
@@ -44,11 +44,11 @@ def test_the_defaults_are_those_of_legacy_nodes() -> None:
     assert node.warnings == ()
 
 
-def test_a_node_can_announce_no_public_key() -> None:
+def test_compat_no_public_key_advertises_empty_public_key() -> None:
     assert settings(GOSSIP_COMPAT_NO_PUBLIC_KEY="true").core("0x1", "0x2").public_key == ""
 
 
-def test_the_core_has_the_same_defaults_in_seconds() -> None:
+def test_default_settings_produce_default_core_config() -> None:
     core = settings().core("0x1", "0x2")
     same = Config(
         node_id="0x1",
@@ -64,11 +64,11 @@ def test_the_core_has_the_same_defaults_in_seconds() -> None:
 @pytest.mark.parametrize(
     ("memory", "quota"), [(None, 2**31), (2**36, 2**31), (2**32, 2**31), (2**29, 2**28)]
 )
-def test_the_default_quota_is_2_gib_or_half_of_the_memory(memory: int | None, quota: int) -> None:
+def test_default_quota_is_half_of_memory_up_to_2_gib(memory: int | None, quota: int) -> None:
     assert default_quota(memory) == quota
 
 
-def test_the_core_gets_the_operators_settings() -> None:
+def test_configured_values_are_passed_to_core_config() -> None:
     core = settings(
         GOSSIP_PUBLIC_URL="none",
         PUBLIC_URL="https://node.example",
@@ -113,14 +113,14 @@ def test_the_core_gets_the_operators_settings() -> None:
     )
 
 
-def test_the_default_urls_and_data_directory_contain_the_port() -> None:
+def test_default_urls_and_data_directory_include_port() -> None:
     node = settings(PORT="4000")
     assert node.public_url == "http://localhost:4000"
     assert node.gossip_public_url == "ws://localhost:4000/ws"
     assert node.data_dir == CWD / "data" / "4000"
 
 
-def test_a_certificate_makes_the_default_urls_secure() -> None:
+def test_tls_certificate_changes_default_urls_to_https_and_wss() -> None:
     node = settings(GOSSIP_TLS_CERT_FILE="node.pem")
     assert (node.tls_cert_file, node.tls_key_file) == (CWD / "node.pem", None)
     assert node.public_url == "https://localhost:3001"
@@ -128,41 +128,41 @@ def test_a_certificate_makes_the_default_urls_secure() -> None:
     assert settings(GOSSIP_TLS_CERT_FILE="a", PUBLIC_URL="http://h").public_url == "http://h"
 
 
-def test_a_private_key_needs_its_certificate() -> None:
+def test_tls_key_file_requires_certificate_file() -> None:
     assert refusal(GOSSIP_TLS_KEY_FILE="/key.pem") == (
         "GOSSIP_TLS_KEY_FILE must come with GOSSIP_TLS_CERT_FILE"
     )
 
 
-def test_a_worker_has_an_address_only_if_the_operator_sets_one() -> None:
+def test_worker_host_is_empty_unless_configured() -> None:
     assert settings().worker_host == ""
     assert settings(GOSSIP_WORKER_HOST="10.0.0.7").worker_host == "10.0.0.7"
 
 
 @pytest.mark.parametrize("address", ["0.0.0.0", "::"])
-def test_a_worker_cannot_announce_the_address_that_stands_for_all(address: str) -> None:
+def test_worker_host_rejects_wildcard_address(address: str) -> None:
     assert refusal(GOSSIP_WORKER_HOST=address).startswith(f"GOSSIP_WORKER_HOST='{address}' must")
 
 
-def test_the_refusal_of_a_value_begins_with_the_name_of_its_variable() -> None:
+def test_invalid_value_error_starts_with_variable_name() -> None:
     for variable in VARIABLES:
         # P2P_PORT has no effect, whatever its value.
         if variable.name != "P2P_PORT":
             assert refusal(**{variable.name: "\x07"}).startswith(variable.name)
 
 
-def test_an_empty_variable_counts_as_not_set() -> None:
+def test_blank_variable_counts_as_unset() -> None:
     everything = dict.fromkeys((variable.name for variable in VARIABLES), " ")
     assert load(everything, CWD) == settings()
 
 
-def test_relative_paths_begin_at_the_working_directory() -> None:
+def test_relative_paths_are_resolved_against_working_directory() -> None:
     node = settings(GOSSIP_DATA_DIR="state", NODE_STATE_FILE="/etc/node.json")
     assert node.data_dir == CWD / "state"
     assert node.node_state_file == Path("/etc/node.json")
 
 
-def test_the_settings_do_not_open_the_operators_files() -> None:
+def test_load_resolves_file_paths_without_opening_files() -> None:
     node = settings(
         GOSSIP_CLUSTER_KEYS_FILE="cluster.keys",
         GOSSIP_MEMBERS_FILE="/etc/members",
@@ -187,13 +187,13 @@ def test_the_settings_do_not_open_the_operators_files() -> None:
         ({"GOSSIP_ADMISSION": "accept"}, Admission.ACCEPT),
     ],
 )
-def test_a_keys_or_members_file_makes_admission_required(
+def test_admission_defaults_to_require_with_keys_or_members_file(
     environ: dict[str, str], admission: Admission
 ) -> None:
     assert load(environ, CWD).admission is admission
 
 
-def test_required_admission_needs_a_keys_or_members_file() -> None:
+def test_required_admission_needs_keys_or_members_file() -> None:
     assert refusal(GOSSIP_ADMISSION="require") == (
         "GOSSIP_ADMISSION='require' needs GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE:"
         " nobody could get in"
@@ -201,12 +201,12 @@ def test_required_admission_needs_a_keys_or_members_file() -> None:
 
 
 @pytest.mark.parametrize("name", ["eu", "a" * 64, "Prod_1.eu-west"])
-def test_a_valid_cluster_name_is_accepted(name: str) -> None:
+def test_valid_cluster_name_is_accepted(name: str) -> None:
     assert settings(GOSSIP_CLUSTER=name).cluster == name
 
 
 @pytest.mark.parametrize("text", ["a b", "a:b", "a/b", "é", "a" * 61 + ".org"])
-def test_an_invalid_cluster_name_is_refused(text: str) -> None:
+def test_invalid_cluster_name_is_rejected(text: str) -> None:
     assert refusal(GOSSIP_CLUSTER=text) == (
         f"GOSSIP_CLUSTER='{text}' must be at most 64 letters, digits and -_."
     )
@@ -215,7 +215,7 @@ def test_an_invalid_cluster_name_is_refused(text: str) -> None:
 @pytest.mark.parametrize(
     "name", ["GOSSIP_CLUSTER", "GOSSIP_CLUSTER_KEYS_FILE", "GOSSIP_MEMBERS_FILE"]
 )
-def test_a_cluster_key_in_the_wrong_variable_is_refused_and_not_shown(name: str) -> None:
+def test_cluster_key_in_wrong_variable_is_rejected_and_hidden(name: str) -> None:
     line = refusal(**{name: write_key(new_key())})
     assert line == f"{name} contains a key, which belongs in a file"
 
@@ -237,14 +237,14 @@ INTEGERS = [
 
 
 @pytest.mark.parametrize(("name", "field", "low", "high"), INTEGERS)
-def test_integers_at_their_bounds_are_accepted(name: str, field: str, low: int, high: int) -> None:
+def test_integers_at_range_limits_are_accepted(name: str, field: str, low: int, high: int) -> None:
     for number in (low, high):
         node = load({name: str(number)}, CWD)
         assert getattr(node, field) == number
 
 
 @pytest.mark.parametrize(("name", "low", "high"), [(row[0], row[2], row[3]) for row in INTEGERS])
-def test_an_integer_one_past_its_bounds_is_refused(name: str, low: int, high: int) -> None:
+def test_integers_just_outside_range_are_rejected(name: str, low: int, high: int) -> None:
     word = "auto, or " if name in {"GOSSIP_MAX_TTL", "GOSSIP_SUSPICION_TIMEOUT"} else ""
     for number in (low - 1, high + 1):
         assert refusal(**{name: str(number)}) == (
@@ -253,13 +253,13 @@ def test_an_integer_one_past_its_bounds_is_refused(name: str, low: int, high: in
 
 
 @pytest.mark.parametrize("text", ["abc", "5.0", "1e3", "0x10", "+5", "٣", "5 000", "9" * 5000])
-def test_a_text_that_is_no_integer_is_refused(text: str) -> None:
+def test_non_integer_value_is_rejected(text: str) -> None:
     line = refusal(GOSSIP_FANOUT=text)
     assert line.startswith("GOSSIP_FANOUT='")
     assert len(line) < 400
 
 
-def test_the_heartbeat_interval_must_be_less_than_a_given_suspicion_timeout() -> None:
+def test_heartbeat_interval_must_be_below_explicit_suspicion_timeout() -> None:
     given = {"GOSSIP_SUSPICION_TIMEOUT": "30000"}
     assert refusal(**given, GOSSIP_HEARTBEAT_INTERVAL="30000") == (
         "GOSSIP_HEARTBEAT_INTERVAL='30000' must be less than GOSSIP_SUSPICION_TIMEOUT (30000)"
@@ -267,7 +267,7 @@ def test_the_heartbeat_interval_must_be_less_than_a_given_suspicion_timeout() ->
     assert settings(**given, GOSSIP_HEARTBEAT_INTERVAL="29999").heartbeat_interval == 29_999
 
 
-def test_the_cleanup_timeout_must_be_no_less_than_a_given_suspicion_timeout() -> None:
+def test_cleanup_timeout_must_be_at_least_explicit_suspicion_timeout() -> None:
     given = {"GOSSIP_SUSPICION_TIMEOUT": "30000"}
     assert refusal(**given, GOSSIP_CLEANUP_TIMEOUT="29999") == (
         "GOSSIP_CLEANUP_TIMEOUT='29999' must be no less than GOSSIP_SUSPICION_TIMEOUT (30000)"
@@ -285,7 +285,7 @@ def test_the_cleanup_timeout_must_be_no_less_than_a_given_suspicion_timeout() ->
         ("GOSSIP_CLEANUP_TIMEOUT", "5000", (10, 30, 5)),
     ],
 )
-def test_one_time_alone_moves_only_a_default_that_contradicts_it(
+def test_setting_one_timeout_adjusts_only_conflicting_defaults(
     name: str, value: str, seconds: tuple[int, int, int]
 ) -> None:
     core = settings(**{name: value}).core("0x1", "0x2")
@@ -314,7 +314,7 @@ def test_fixed_limits_are_described_even_if_equal_to_former_defaults() -> None:
 
 
 @pytest.mark.parametrize("url", ["ws://h/ws", "wss://h.example:8443/a/ws", "ws://[::1]:3001/ws"])
-def test_a_valid_endpoint_is_accepted(url: str) -> None:
+def test_valid_websocket_url_is_accepted(url: str) -> None:
     assert settings(GOSSIP_PUBLIC_URL=url).gossip_public_url == url
     assert settings(GOSSIP_BOOTSTRAP_PEERS=url).bootstrap_peers == (url,)
 
@@ -340,22 +340,22 @@ BAD_ENDPOINTS = [
 @pytest.mark.parametrize(
     "name", ["GOSSIP_PUBLIC_URL", "GOSSIP_BOOTSTRAP_PEERS", "P2P_BOOTSTRAP_PEERS"]
 )
-def test_an_invalid_endpoint_is_refused(name: str, url: str) -> None:
+def test_invalid_websocket_url_is_rejected(name: str, url: str) -> None:
     line = refusal(**{name: url})
     assert line.startswith(f"{name}='")
     assert "a ws:// or wss:// URL whose path ends in /ws" in line
 
 
-def test_a_refusal_hides_the_credentials_in_a_url() -> None:
+def test_error_hides_url_credentials_and_query() -> None:
     line = refusal(GOSSIP_BOOTSTRAP_PEERS="ws://fine/ws,ws://user:pa/ss@h/ws?key=hidden")
     assert "'ws://***@h/ws?***'" in line
 
 
-def test_a_node_that_nobody_can_dial_has_no_endpoint() -> None:
+def test_gossip_public_url_none_is_parsed_as_none() -> None:
     assert settings(GOSSIP_PUBLIC_URL="none").gossip_public_url is None
 
 
-def test_the_list_of_bootstrap_peers_omits_this_node_and_duplicates() -> None:
+def test_bootstrap_peers_exclude_own_url_and_duplicates() -> None:
     node = settings(
         GOSSIP_PUBLIC_URL="ws://me.example/ws",
         GOSSIP_BOOTSTRAP_PEERS=" ws://a/ws, ,ws://ME.example:80/ws,ws://b/ws,ws://a/ws ",
@@ -365,13 +365,13 @@ def test_the_list_of_bootstrap_peers_omits_this_node_and_duplicates() -> None:
     assert node.warnings == ()
 
 
-def test_the_old_variable_for_bootstrap_peers_works_with_a_warning() -> None:
+def test_p2p_bootstrap_peers_works_with_deprecation_warning() -> None:
     node = settings(P2P_BOOTSTRAP_PEERS="ws://a/ws")
     assert node.bootstrap_peers == ("ws://a/ws",)
     assert node.warnings == ("P2P_BOOTSTRAP_PEERS is an old name: use GOSSIP_BOOTSTRAP_PEERS",)
 
 
-def test_the_new_variable_for_bootstrap_peers_overrides_the_old_one() -> None:
+def test_gossip_bootstrap_peers_overrides_p2p_bootstrap_peers() -> None:
     node = settings(P2P_BOOTSTRAP_PEERS="ws://a/ws", GOSSIP_BOOTSTRAP_PEERS="ws://b/ws")
     assert node.bootstrap_peers == ("ws://b/ws",)
     assert node.warnings == (
@@ -379,7 +379,7 @@ def test_the_new_variable_for_bootstrap_peers_overrides_the_old_one() -> None:
     )
 
 
-def test_the_old_port_variable_has_no_effect_but_a_warning() -> None:
+def test_p2p_port_is_ignored_with_warning() -> None:
     assert settings(P2P_PORT="4000").warnings == (
         "P2P_PORT has no effect: there is one port now, PORT",
     )
@@ -408,7 +408,7 @@ def test_origins_are_normalized_as_browsers_do(given: str, origin: str) -> None:
         ("https://node.example/", ""),
     ],
 )
-def test_the_public_url_may_contain_the_path_of_a_proxy(given: str, prefix: str) -> None:
+def test_public_url_may_include_proxy_path_prefix(given: str, prefix: str) -> None:
     node = settings(PUBLIC_URL=given)
     assert node.path_prefix == prefix
     assert node.public_origin == "https://node.example"
@@ -419,12 +419,12 @@ def test_the_public_url_may_contain_the_path_of_a_proxy(given: str, prefix: str)
     "path",
     ["/admin", "/static/x", "/gossip/data", "/a//b", "/../a", "/a/.", "/a?b", "/ä", "/a%2Fb"],
 )
-def test_an_ambiguous_or_reserved_path_in_the_public_url_is_refused(path: str) -> None:
+def test_ambiguous_or_reserved_public_url_path_is_rejected(path: str) -> None:
     assert "PUBLIC_URL=" in refusal(PUBLIC_URL=f"https://node.example{path}")
 
 
 @pytest.mark.parametrize("quote", ["'", '"'])
-def test_quotes_left_by_an_environment_file_are_removed(quote: str) -> None:
+def test_quotes_around_values_are_removed(quote: str) -> None:
     node = settings(
         PUBLIC_URL=f"{quote}https://node.example{quote}",
         GOSSIP_REGION=f" {quote}eu west{quote}\r",
@@ -439,31 +439,31 @@ def test_quotes_left_by_an_environment_file_are_removed(quote: str) -> None:
 
 @pytest.mark.parametrize("name", ["PUBLIC_URL", "GOSSIP_CORS_ORIGINS"])
 @pytest.mark.parametrize("text", ["h", "*", "null", "ws://h", "http://h?", "http:"])
-def test_an_invalid_origin_is_refused(name: str, text: str) -> None:
+def test_invalid_origin_is_rejected(name: str, text: str) -> None:
     assert "must be" in refusal(**{name: text})
 
 
-def test_a_cors_origin_with_a_path_is_refused() -> None:
+def test_cors_origin_with_path_is_rejected() -> None:
     assert "must be" in refusal(GOSSIP_CORS_ORIGINS="http://h/path")
 
 
 @pytest.mark.parametrize("address", ["0.0.0.0", "::", "192.0.2.1", "node-1.example", "localhost"])
-def test_an_address_or_a_host_name_can_be_bound(address: str) -> None:
+def test_host_accepts_ip_address_or_host_name(address: str) -> None:
     assert settings(HOST=address).host == address
 
 
 @pytest.mark.parametrize("text", ["1.2.3", "256.0.0.1", "a b", "-a", "http://h", "a..b", "h:80"])
-def test_an_invalid_host_is_refused(text: str) -> None:
+def test_invalid_host_is_rejected(text: str) -> None:
     assert refusal(HOST=text) == f"HOST='{text}' must be an IP address or a host name"
 
 
-def test_a_host_name_has_at_most_253_characters() -> None:
+def test_host_name_is_limited_to_253_characters() -> None:
     longest = ".".join(["a" * 63] * 3 + ["a" * 61])
     assert settings(HOST=longest).host == longest
     assert "must be" in refusal(HOST=longest + "a")
 
 
-def test_texts_are_bounded_in_bytes() -> None:
+def test_string_length_limits_count_bytes() -> None:
     assert settings(NODE_ID="é" * 128).node_id == "é" * 128
     assert "at most 256 bytes" in refusal(NODE_ID="é" * 128 + "x")
     assert settings(GOSSIP_REGION="r" * 512).region == "r" * 512
@@ -472,7 +472,7 @@ def test_texts_are_bounded_in_bytes() -> None:
 
 @pytest.mark.parametrize("name", ["NODE_ID", "GOSSIP_REGION", "NODE_STATE_FILE", "GOSSIP_DATA_DIR"])
 @pytest.mark.parametrize("text", ["a\nb", "a\x00b", "a\udc80b"])
-def test_a_refusal_is_one_printable_line(name: str, text: str) -> None:
+def test_error_for_control_characters_is_one_printable_line(name: str, text: str) -> None:
     assert refusal(**{name: text}).isprintable()
 
 
@@ -480,11 +480,11 @@ def test_a_refusal_is_one_printable_line(name: str, text: str) -> None:
     ("text", "value"),
     [("true", True), ("1", True), ("YES", True), ("False", False), ("0", False), ("no", False)],
 )
-def test_a_flag_accepts_common_words_for_true_and_false(text: str, value: bool) -> None:
+def test_boolean_accepts_common_words_for_true_and_false(text: str, value: bool) -> None:
     assert settings(GOSSIP_COMPAT_MISSING_200=text).compat_missing_200 is value
 
 
-def test_a_word_outside_the_choices_is_refused() -> None:
+def test_unknown_choice_is_rejected() -> None:
     assert refusal(GOSSIP_COMPAT_MISSING_200="maybe") == (
         "GOSSIP_COMPAT_MISSING_200='maybe' must be true or false"
     )
@@ -502,23 +502,23 @@ def test_dial_rules_accept_names_addresses_and_networks() -> None:
     assert node.dial_deny == (ip_network("10.0.0.7/32"),)
 
 
-def test_a_host_name_may_look_like_a_hexadecimal_number() -> None:
+def test_dial_allow_accepts_host_names_that_look_hexadecimal() -> None:
     assert settings(GOSSIP_DIAL_ALLOW="db1,be2").dial_allow == ("db1", "be2")
 
 
 @pytest.mark.parametrize("name", ["GOSSIP_DIAL_ALLOW", "GOSSIP_DIAL_DENY"])
 @pytest.mark.parametrize("text", ["10.0.0.1/8", "10.0.0", "10.0.0.0/33", "*.example", "fd00::/x"])
-def test_an_invalid_dial_rule_is_refused(name: str, text: str) -> None:
+def test_invalid_dial_rule_is_rejected(name: str, text: str) -> None:
     assert refusal(**{name: text}).startswith(f"{name}='{text}' must be a list")
 
 
-def test_api_tokens_are_a_list() -> None:
+def test_api_tokens_are_parsed_as_comma_separated_list() -> None:
     node = settings(GOSSIP_API_TOKENS="0123456789abcdef, abcdef0123456789==")
     assert node.api_tokens == {"0123456789abcdef", "abcdef0123456789=="}
     assert node.warnings == ()
 
 
-def test_reading_needs_a_token_only_if_the_operator_says_so() -> None:
+def test_reads_need_token_only_if_read_access_is_token() -> None:
     tokens = "0123456789abcdef"
     assert not settings(GOSSIP_API_TOKENS=tokens).reads_need_token
     assert settings(GOSSIP_API_TOKENS=tokens, GOSSIP_READ_ACCESS="token").reads_need_token
@@ -528,13 +528,13 @@ def test_reading_needs_a_token_only_if_the_operator_says_so() -> None:
     )
 
 
-def test_a_short_token_warns() -> None:
+def test_short_token_causes_warning() -> None:
     assert settings(GOSSIP_API_TOKENS="0123456789abcde").warnings == (
         "GOSSIP_API_TOKENS has a token shorter than 16 characters, which is easy to guess",
     )
 
 
-def test_secrets_appear_in_no_refusal_and_no_repr() -> None:
+def test_secrets_are_hidden_in_errors_and_repr() -> None:
     assert set(SECRET_NAMES) == {
         *("DATABASE_URL", "DJANGO_SECRET_KEY", "DJANGO_SUPERUSER_PASSWORD"),
         *("GOSSIP_API_TOKENS", "GOSSIP_READ_ACCESS", "GOSSIP_READ_TOKENS", "GOSSIP_REDIS_URL"),
@@ -555,32 +555,32 @@ def test_secrets_appear_in_no_refusal_and_no_repr() -> None:
     assert "hush" not in repr(given)
 
 
-def test_redis_is_used_only_if_its_url_is_set() -> None:
+def test_redis_url_is_unset_by_default_and_configurable() -> None:
     assert (settings().redis_url, settings().redis_prefix) == (None, "gossip")
     node = settings(GOSSIP_REDIS_URL="unix:///run/valkey.sock", GOSSIP_REDIS_PREFIX="eu-1.a:b_")
     assert (node.redis_url, node.redis_prefix) == ("unix:///run/valkey.sock", "eu-1.a:b_")
 
 
-def test_an_invalid_redis_url_is_refused_in_one_line() -> None:
+def test_invalid_redis_url_gives_one_line_error() -> None:
     line = refusal(GOSSIP_REDIS_URL="http://h:6379")
     assert line.startswith("GOSSIP_REDIS_URL must be redis://host:port/db")
     assert line.isprintable()
 
 
 @pytest.mark.parametrize("text", ["a b", "{a}", "a/b", "é", "a" * 61 + ".org"])
-def test_an_invalid_redis_prefix_is_refused(text: str) -> None:
+def test_invalid_redis_prefix_is_rejected(text: str) -> None:
     assert refusal(GOSSIP_REDIS_PREFIX=text) == (
         f"GOSSIP_REDIS_PREFIX='{text}' must be at most 64 letters, digits and -_.:"
     )
 
 
-def test_a_first_user_needs_a_password() -> None:
+def test_superuser_username_requires_password() -> None:
     line = refusal(DJANGO_SUPERUSER_USERNAME="operator")
     assert line.startswith("DJANGO_SUPERUSER_USERNAME='operator' must come with")
     assert settings(DJANGO_SUPERUSER_PASSWORD="long enough").superuser is None
 
 
-def test_allowed_hosts_are_loopback_the_nodes_own_and_the_operators() -> None:
+def test_allowed_hosts_include_loopback_public_urls_and_configured_hosts() -> None:
     node = settings(
         PUBLIC_URL="https://API.example:8443",
         GOSSIP_PUBLIC_URL="ws://[2001:db8::1]:3001/ws",
@@ -607,7 +607,7 @@ def test_allowed_hosts_are_loopback_the_nodes_own_and_the_operators() -> None:
         ("", False),
     ],
 )
-def test_a_node_answers_to_its_names_and_to_every_address(host: str, ours: bool) -> None:
+def test_host_check_accepts_allowed_names_and_any_ip_address(host: str, ours: bool) -> None:
     node = settings(
         PUBLIC_URL="https://api.example", GOSSIP_ALLOWED_HOSTS="app_1,.lan,10.42.0.0/16"
     )
@@ -615,7 +615,7 @@ def test_a_node_answers_to_its_names_and_to_every_address(host: str, ours: bool)
 
 
 @pytest.mark.parametrize("text", ["*", "h:80", "http://h", ".", "10.42.0.17/16"])
-def test_an_invalid_allowed_host_is_refused(text: str) -> None:
+def test_invalid_allowed_host_is_rejected(text: str) -> None:
     assert "GOSSIP_ALLOWED_HOSTS=" in refusal(GOSSIP_ALLOWED_HOSTS=text)
 
 
@@ -632,7 +632,7 @@ def test_an_invalid_allowed_host_is_refused(text: str) -> None:
         ({"GOSSIP_PUBLIC_URL": "wss://node.example/ws"}, False),
     ],
 )
-def test_a_node_with_a_local_host_and_local_urls_is_bound_to_loopback(
+def test_bound_to_loopback_requires_local_host_and_local_urls(
     environ: dict[str, str], bound: bool
 ) -> None:
     assert load(environ, CWD).bound_to_loopback is bound
@@ -650,18 +650,18 @@ def test_a_node_with_a_local_host_and_local_urls_is_bound_to_loopback(
         ),
     ],
 )
-def test_an_open_node_admits_strangers_unless_admission_is_required(
+def test_exposed_node_admits_unauthenticated_peers_unless_admission_is_required(
     environ: dict[str, str], admits: bool
 ) -> None:
     assert load(environ, CWD).admits_strangers is admits
 
 
-def test_under_another_server_only_an_explicit_host_counts_as_loopback() -> None:
+def test_bound_to_loopback_under_external_server_requires_explicit_host() -> None:
     assert not replace(settings(), binds_itself=False).bound_to_loopback
     assert replace(settings(HOST="127.0.0.1"), binds_itself=False).bound_to_loopback
 
 
-def test_an_exposed_node_with_localhost_urls_warns() -> None:
+def test_exposed_node_with_localhost_urls_causes_warning() -> None:
     exposed: dict[str, Any] = {"HOST": "0.0.0.0", "GOSSIP_API_TOKENS": "long-enough-a-token"}
     names = [warning.split()[0] for warning in settings(**exposed).warnings]
     assert names == ["GOSSIP_PUBLIC_URL", "PUBLIC_URL"]
@@ -670,12 +670,12 @@ def test_an_exposed_node_with_localhost_urls_warns() -> None:
 
 
 @pytest.mark.parametrize("exposed", [{"HOST": "0.0.0.0"}, {"PUBLIC_URL": "http://node.example"}])
-def test_an_exposed_node_without_tokens_warns(exposed: dict[str, str]) -> None:
+def test_exposed_node_without_tokens_causes_warning(exposed: dict[str, str]) -> None:
     warnings = settings(**exposed).warnings
     assert [warning for warning in warnings if "writes are rejected" in warning]
 
 
-def test_an_unknown_variable_gives_a_warning_with_the_nearest_known_name() -> None:
+def test_unknown_variable_warning_suggests_similar_name() -> None:
     node = settings(GOSSIP_FANOUTS="3", GOSSIP_ZZZ="1", P2P_PORTS="1", GOSSIP_EMPTY="", FANOUT="3")
     assert node.warnings == (
         "GOSSIP_FANOUTS is not a variable of this node: did you mean GOSSIP_FANOUT?",
@@ -684,14 +684,14 @@ def test_an_unknown_variable_gives_a_warning_with_the_nearest_known_name() -> No
     )
 
 
-def test_help_names_every_variable_once() -> None:
+def test_help_lists_every_variable_once() -> None:
     lines = describe_variables().splitlines()
     heads = [line.split()[0] for line in lines if not line.startswith(" ")]
     assert heads == [variable.name for variable in VARIABLES]
     assert max(map(len, lines)) <= 100
 
 
-def test_read_tokens_need_closed_reading_and_must_not_be_tokens_for_writing() -> None:
+def test_read_tokens_warn_if_misconfigured_and_must_differ_from_api_tokens() -> None:
     token = "0123456789abcdef"
     [warning] = settings(GOSSIP_READ_TOKENS=token, GOSSIP_READ_ACCESS="token").warnings
     assert "writes are rejected" in warning
@@ -703,11 +703,11 @@ def test_read_tokens_need_closed_reading_and_must_not_be_tokens_for_writing() ->
 
 
 @pytest.mark.parametrize("token", ["change-me-to-something-long", "replace-this-by-a-long-token"])
-def test_the_placeholder_of_an_example_gets_a_warning(token: str) -> None:
+def test_example_token_causes_warning(token: str) -> None:
     [warning] = settings(GOSSIP_API_TOKENS=f"0123456789abcdef,{token}").warnings
     assert warning.startswith("GOSSIP_API_TOKENS contains a publicly known example token")
 
 
-def test_local_access_without_tokens_warns_of_a_proxy() -> None:
+def test_local_access_without_tokens_warns_about_proxy_header() -> None:
     [warning] = settings(GOSSIP_HTTP_ACCESS="local", PUBLIC_URL="https://node.example").warnings
     assert "X-Forwarded-For" in warning

@@ -1,4 +1,4 @@
-"""A secret in the wrong variable, and what a platform puts into the environment."""
+"""Tests for secrets in the wrong variable, and for variables that a platform sets or garbles."""
 
 import base64
 import os
@@ -42,7 +42,7 @@ TOKENS = {
 
 
 def complaints(directory: Path, environ: dict[str, str]) -> str:
-    """Read the settings and all files that they name, as a start does; return what it says."""
+    """Load the settings and their files as at startup, and return the error or the warnings."""
     try:
         node = load(environ, directory)
         AdmissionFiles(node)
@@ -58,7 +58,7 @@ def complaints(directory: Path, environ: dict[str, str]) -> str:
 
 
 @pytest.mark.parametrize("kind", KEYS | TOKENS)
-def test_no_variable_repeats_a_secret_in_its_error(kind: str, tmp_path: Path) -> None:
+def test_errors_never_reveal_secret_put_in_wrong_variable(kind: str, tmp_path: Path) -> None:
     secret = (KEYS | TOKENS)[kind]
     pieces = [
         secret[at : at + 10] for at in range(10, len(secret) - 10) if " " not in secret[at:][:10]
@@ -72,7 +72,7 @@ def test_no_variable_repeats_a_secret_in_its_error(kind: str, tmp_path: Path) ->
                 assert variable.name in said
 
 
-def test_a_secret_among_the_peers_or_for_the_clients_url_is_not_repeated(tmp_path: Path) -> None:
+def test_errors_hide_secret_given_as_bootstrap_peer_or_client_url(tmp_path: Path) -> None:
     for secret in KEYS["cluster key"], TOKENS["hexadecimal"]:
         said = complaints(tmp_path, {"GOSSIP_BOOTSTRAP_PEERS": f"ws://a.example/ws,{secret}"})
         with pytest.raises(BadRequest) as refused:
@@ -81,7 +81,7 @@ def test_a_secret_among_the_peers_or_for_the_clients_url_is_not_repeated(tmp_pat
         assert secret[-20:] not in said + str(refused.value)
 
 
-def test_a_url_in_place_of_a_file_does_not_show_its_password(tmp_path: Path) -> None:
+def test_error_hides_password_of_url_given_as_file_path(tmp_path: Path) -> None:
     said = complaints(tmp_path, {"GOSSIP_TOKENS_FILE": "postgres://me:hunter@db:5432/node"})
     assert (said.startswith("GOSSIP_TOKENS_FILE="), "hunter" in said) == (True, False)
 
@@ -89,33 +89,33 @@ def test_a_url_in_place_of_a_file_does_not_show_its_password(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     "peer", ["ws://gossipnode01.internal:3001", "a1b2c3d4e5f6:3001/ws", "application2.example.com"]
 )
-def test_a_wrong_address_is_still_shown(peer: str, tmp_path: Path) -> None:
+def test_error_shows_invalid_peer_address_that_is_not_secret(peer: str, tmp_path: Path) -> None:
     assert peer in complaints(tmp_path, {"GOSSIP_BOOTSTRAP_PEERS": peer})
 
 
 @pytest.mark.parametrize(
     ("text", "named"), [("[a]\nb = 1 2\n", "or end of document after"), ("[a]\nb = [", "at line 2")]
 )
-def test_a_file_of_tokens_that_is_no_toml_gets_a_true_message(
+def test_invalid_toml_in_tokens_file_gives_accurate_error(
     tmp_path: Path, text: str, named: str
 ) -> None:
     (tmp_path / "tokens").write_text(text)
     assert named in complaints(tmp_path, {"GOSSIP_TOKENS_FILE": "tokens"})
 
 
-def test_any_word_in_place_of_the_word_token_is_hidden(tmp_path: Path) -> None:
+def test_error_hides_invalid_read_access_value(tmp_path: Path) -> None:
     said = complaints(tmp_path, {"GOSSIP_READ_ACCESS": "hunter"})
     assert said == "GOSSIP_READ_ACCESS must be one of open, token"
 
 
-def test_a_missing_file_is_still_named_even_below_a_random_directory(tmp_path: Path) -> None:
+def test_missing_file_error_shows_path_even_if_directory_looks_like_token(tmp_path: Path) -> None:
     (directory := tmp_path / TOKENS["hexadecimal"]).mkdir()
     file = directory / "secrets" / "cluster-2026.keys"
     assert f"={file}: " in complaints(tmp_path, {"GOSSIP_CLUSTER_KEYS_FILE": str(file)})
 
 
 def links(service: str) -> dict[str, str]:
-    """What Kubernetes sets for a Service with one named port."""
+    """Return the environment variables that Kubernetes sets for a Service with one named port."""
     address, port = "tcp://10.96.0.7:3001", f"{service}_PORT_3001_TCP"
     return {
         f"{service}_SERVICE_HOST": "10.96.0.7",
@@ -130,17 +130,17 @@ def links(service: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("service", ["GOSSIP", "GOSSIP_WORKER", "P2P"])
-def test_the_variables_of_a_service_in_kubernetes_change_nothing(service: str) -> None:
+def test_kubernetes_service_variables_are_ignored(service: str) -> None:
     assert load(links(service), ROOT) == load({}, ROOT)
 
 
-def test_a_variable_of_ours_is_not_ignored_for_resembling_them(tmp_path: Path) -> None:
+def test_variables_resembling_kubernetes_service_variables_are_still_read(tmp_path: Path) -> None:
     assert load(links("GOSSIP_WORKER") | {"GOSSIP_WORKER_PORT": "7"}, ROOT).worker_port == 7
     assert "must be an integer" in complaints(tmp_path, {"GOSSIP_WORKER_PORT": "tcp://a:7"})
     assert "GOSSIP_PORT is not" in complaints(tmp_path, links("GOSSIP") | {"GOSSIP_PORT": "7"})
 
 
-def test_umlauts_survive_a_python_that_does_not_read_utf8(tmp_path: Path) -> None:
+def test_non_ascii_values_are_decoded_under_c_locale(tmp_path: Path) -> None:
     """These options make Python behave as it does within uWSGI under the C locale."""
     program = """
 import os, pathlib
@@ -174,7 +174,9 @@ print(ascii([node.node_name, node.tags["city"]]))
         ("GOSSIP_MAX_TTL", "auto", "5"),
     ],
 )
-def test_a_variable_that_the_dict_overrides_is_named(name: str, given: object, text: str) -> None:
+def test_environment_variable_overridden_by_gossip_dict_causes_warning(
+    name: str, given: object, text: str
+) -> None:
     assert load_given({name: given}, {name: text}, ROOT).warnings == (
         f"the environment variable {name} is ignored, because the GOSSIP dictionary also sets it",
     )
@@ -193,5 +195,7 @@ def test_a_variable_that_the_dict_overrides_is_named(name: str, given: object, t
     ],
     ids=["the same value", "in one place each", "the project's own", "a Service of Kubernetes"],
 )
-def test_the_dict_and_the_environment_may_stand_side_by_side(given: dict, environ: dict) -> None:
+def test_gossip_dict_and_environment_without_conflict_cause_no_warning(
+    given: dict, environ: dict
+) -> None:
     assert load_given(given, environ, ROOT).warnings == ()

@@ -1,6 +1,6 @@
-"""Files of entries: the export, and the other formats that an import takes. Nothing needs Django.
+"""Reads and describes the file formats that can be imported or exported. It doesn't use Django.
 
-`export` defines the export. `json_scanner` parses JSON of any length, `detection` recognizes the
-format, `reading` checks each entry, and `spool` keeps the entries on disk until all are checked.
-`keys` lists keys in messages.
+Start with `reading`, which validates a file's entries. It uses `json_scanner` to parse JSON of any
+size, and `detection` to recognize the format. `spool` keeps the entries on disk until all of them
+are validated. `export` defines the export format, and `keys` formats lists of keys for messages.
 """

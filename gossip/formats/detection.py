@@ -1,4 +1,4 @@
-"""Detects the format of a file from its beginning. Where two formats fit, it refuses to guess."""
+"""Detects a file's format from its first values, and raises an error if that is ambiguous."""
 
 import re
 from contextlib import suppress
@@ -12,13 +12,13 @@ from gossip.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, re
 
 ENTRY_FIELDS: Final = frozenset(FIELDS)
 _MAX_NAMES: Final = 12
-"""Members of the first object that are read: only a plain object has more."""
+"""How many fields of the first JSON object to inspect. Only the `object` format has more."""
 
 _is_base64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?").fullmatch
 
 
 class Format(StrEnum):
-    """What a file may be, by its name in `--format`."""
+    """The file formats that can be imported. The values are the choices of `--format`."""
 
     EXPORT = "export"
     LIST = "list"
@@ -37,11 +37,14 @@ ACCEPTED_FORMATS: Final = (
 
 
 class _Unread(dict[str, Any]):
-    """Stands for a value that is too long or too broken to be read as a whole."""
+    """A placeholder for a value that is too long or too malformed to parse during detection."""
 
 
 def recognize(scanner: Scanner) -> Format:
-    """Return the format of what follows, without moving the scanner. Raises `ArchiveFault`."""
+    """Detect the file's format without advancing the scanner.
+
+    Raises `ArchiveFault` if the format is unsupported or ambiguous.
+    """
     opening = scanner.peek()
     if opening not in {"[", "{"}:
         first = scanner.value()
@@ -52,7 +55,7 @@ def recognize(scanner: Scanner) -> Format:
 
 def _of_array(scanner: Scanner) -> Format:
     first = None
-    # If the first element is malformed, the reader of any format names the fault.
+    # Ignore a malformed first element here. Reading the file reports it, whatever the format.
     with suppress(ArchiveFault, StopIteration):
         first = next(scanner.preview().values()).data
     if not isinstance(first, dict):
@@ -66,7 +69,7 @@ def _of_array(scanner: Scanner) -> Format:
 
 def _list_unless_base64(first: dict[str, Any]) -> Format:
     value = first.get("value")
-    # Consul's interface gives a folder the value null.
+    # Consul's HTTP API returns null as the value of a folder. Treat that as empty Base64.
     if value is None and str(first.get("key")).endswith("/"):
         value = ""
     if "version" not in first and isinstance(value, str) and _is_base64(value):
@@ -98,7 +101,7 @@ def _of_object(scanner: Scanner) -> Format:
 
 def _is_of_etcd(first: dict[str, Any]) -> bool:
     header = first.get("header")
-    # An empty listing has no `kvs`.
+    # etcdctl omits `kvs` if no keys match, so also recognize its output by the header alone.
     has_header = isinstance(header, dict) and header.keys() >= {"cluster_id", "member_id"}
     return has_header or first.keys() >= {"header", "kvs"}
 
@@ -111,12 +114,13 @@ def _is_of_etcd_v2(first: dict[str, Any]) -> bool:
 
 
 def _of_response(first: dict[str, Any]) -> Format | None:
-    """Return the format if this is a response of a node."""
+    """Return the format if this is a saved `/gossip/data` or `/gossip/state` response."""
     success = first.get("success")
     if success is False and "message" in first:
         raise ArchiveFault(f"it is a saved error of a node: {str(first['message'])[:200]!r}")
     for name, found in (("data", Format.DATA), ("state", Format.STATE)):
-        # If a tool has sorted the names, `success` follows the entries, and may be out of sight.
+        # If a tool has sorted the fields, `success` comes after the entries, and may be beyond the
+        # part of the file that we previewed.
         is_response = success is True or isinstance(first.get(name), _Unread)
         if is_response and first.keys() - {"success"} == {name}:
             return found
@@ -126,7 +130,7 @@ def _of_response(first: dict[str, Any]) -> Format | None:
 
 
 def _first_object(preview: Scanner) -> tuple[dict[str, Any], bool]:
-    """Return the first members of an object, and whether nothing is seen to follow it."""
+    """Return an object's first fields, and False if a second object is seen to follow it."""
     members: dict[str, Any] = {}
     with suppress(ArchiveFault):
         for name in islice(preview.names(), _MAX_NAMES):

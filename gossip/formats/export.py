@@ -1,4 +1,4 @@
-"""The export: the state as a file of JSON lines.
+"""Defines the export format, which has one JSON object per line.
 
 {"format":"gossipnode-state","release":1}
 {"key":"a","value":1,"version":1700000000000,…}      an entry as it travels between nodes
@@ -14,5 +14,5 @@ FIRST_LINE: Final = b'{"format":"%b","release":%d}\n' % (FORMAT.encode(), RELEAS
 
 
 def last_line(count: int) -> bytes:
-    """Return the line that ends an export of so many entries."""
+    """Return the last line of an export that has `count` entries."""
     return b'{"entries":%d}\n' % count

@@ -1,7 +1,7 @@
 """A streaming JSON parser with bounded memory, which tracks line numbers.
 
-The caller opens the outer arrays and objects, whose size has no limit, and the standard parser
-reads each value in them. The layout does not matter: one line, a line for each value, or indented.
+The caller steps through the outer arrays and objects, which can be of any size, and the standard
+`json` module parses each value inside them. Line breaks and indentation don't matter.
 """
 
 import json
@@ -12,17 +12,20 @@ from typing import Any, Final, NamedTuple, NoReturn
 from gossip.core.errors import GossipError
 
 LONGEST: Final = 4_000_000
-"""Characters of one value: thirty times the largest that a node takes, for indents and escapes."""
+"""The maximum length of one value, in characters. This is 30 times the largest value that a node
+accepts, to leave room for indentation and escapes.
+"""
 _TOKEN: Final = 16
-"""If the parser fails within so many characters of the end of a text, the text may only be cut
-off."""
+"""A syntax error this close to the end of the buffer (in characters) may only mean that the buffer
+ends in the middle of a token.
+"""
 
-# Files that were joined have a byte-order mark at each seam.
+# Skip byte-order marks like whitespace, because concatenated files have one at each join.
 _after_space = re.compile(r"[^ \t\r\n\ufeff]").search
 
 
 class ArchiveFault(GossipError):
-    """An incomplete file, or one with an entry that no node accepts; nothing was written."""
+    """The import file is malformed or incomplete, or has an invalid entry. Nothing is written."""
 
 
 class UnknownFormat(ArchiveFault):
@@ -30,12 +33,12 @@ class UnknownFormat(ArchiveFault):
 
 
 def refuse(line: int, problem: str, kind: type[ArchiveFault] = ArchiveFault) -> NoReturn:
-    """Raise `ArchiveFault`, or the given subclass, for this line."""
+    """Raise `ArchiveFault`, or the subclass `kind`, with the line number in its message."""
     raise kind(f"line {line} cannot be taken: {problem}")
 
 
 class _NoNumber(Exception):
-    """NaN or Infinity, which Python's encoder writes."""
+    """The file contains NaN or Infinity, which Python can write but which aren't valid JSON."""
 
 
 def _no_number(name: str) -> NoReturn:
@@ -51,14 +54,14 @@ class Value(NamedTuple):
     data: Any
     text: str
     line: int
-    """Where it begins."""
+    """The number of the line on which the value begins."""
 
 
 class Scanner:
-    """A position in a sequence of JSON values. All methods raise `ArchiveFault`."""
+    """Reads a stream of JSON values piece by piece. Invalid JSON raises `ArchiveFault`."""
 
     def __init__(self, parts: Iterable[bytes]) -> None:
-        """`parts` are UTF-8, and each ends with a whole character."""
+        """`parts` are chunks of UTF-8. A character must not be split between two chunks."""
         self._parts = iter(parts)
         self._text = ""
         self._at = 0
@@ -69,13 +72,13 @@ class Scanner:
 
     @property
     def line(self) -> int:
-        """The line of the position."""
+        """The line number of the current position."""
         self._line += self._text.count("\n", self._counted, self._at)
         self._counted = self._at
         return self._line
 
     def peek(self) -> str:
-        """Skip white space, and return the next character; an empty text at the end."""
+        """Skip whitespace and return the next character without consuming it, or "" at the end."""
         while not (found := _after_space(self._text, self._at)):
             self._at = len(self._text)
             if self._ended:
@@ -87,12 +90,15 @@ class Scanner:
         return found[0]
 
     def preview(self) -> "Scanner":
-        """Return a scanner of its own for the next `LONGEST` characters or more."""
+        """Return a separate scanner for looking ahead, without advancing this one.
+
+        It covers at least `LONGEST` characters, or the rest of the file.
+        """
         self.peek()
         return Scanner([self._text[self._at :].encode()])
 
     def value(self) -> Value:
-        """Read the next value as a whole."""
+        """Parse and return the next complete value."""
         self.peek()
         start, line = self._at, self.line
         try:
@@ -108,7 +114,7 @@ class Scanner:
         return Value(data, self._text[start : self._at], line)
 
     def values(self) -> Iterator[Value]:
-        """Yield all values up to the end; an array counts as its elements."""
+        """Yield all remaining values. For a top-level array, yield each of its elements instead."""
         while first := self.peek():
             if first == "[":
                 yield from (self.value() for _ in self._items("[", "]"))
@@ -116,7 +122,7 @@ class Scanner:
                 yield self.value()
 
     def names(self) -> Iterator[str]:
-        """Open an object and yield its names. After each, the caller must read the value."""
+        """Yield the field names of the next object. The caller must read each field's value."""
         for _ in self._items("{", "}"):
             if self.peek() != '"':
                 self._unexpected("a name in double quotes")
@@ -145,7 +151,8 @@ class Scanner:
             refuse(self.line, f"the value has more than {LONGEST:,} characters")
         if error.msg.startswith("Unterminated"):
             refuse(self.line, "the file breaks off inside a text")
-        # If a line lacks its closing bracket, the parser stumbles only in the next one.
+        # If a line is missing its closing bracket, the error is detected only on the next line. So
+        # also report the line on which the value began.
         began, self._at = self.line, error.pos
         where = "" if began == self.line else f", in the value that begins at line {began}"
         self._invalid(error.msg[0].lower() + error.msg[1:].removesuffix(" at"), where)
@@ -167,7 +174,7 @@ class Scanner:
         refuse(self.line, f"it is not JSON: {problem} at {shown!r}{where}", UnknownFormat)
 
     def _fill(self) -> None:
-        """Read so far ahead that the longest value is whole."""
+        """Refill the buffer, so that it can hold a complete value of the maximum length."""
         self._line, self._counted = self.line, 0
         texts = [self._text[self._at :]]
         size = len(texts[0])

@@ -3,18 +3,18 @@
 from typing import Final
 
 _MAX_NAMED: Final = 100
-"""Keys that a message names."""
+"""The maximum number of keys to list in a message."""
 
 
 class NamedKeys:
-    """Counts keys, and keeps the first for a message."""
+    """Counts keys and remembers the first 100, so that a message can list them."""
 
     def __init__(self) -> None:
         self.count = 0
         self._names: list[str] = []
 
     def add(self, key: str | None) -> None:
-        """Count a key; None is one that cannot be read."""
+        """Count a key. Pass None for a key that is too corrupt to read."""
         self.count += 1
         if self.count <= _MAX_NAMED:
             self._names.append("an unreadable key" if key is None else repr(key))

@@ -1,7 +1,7 @@
-"""Reads the entries of a file in any `Format`, and checks each as a node would.
+"""Reads the entries of a file in any `Format`, and validates them by the same rules as a node.
 
-Only an export keeps its versions. The entries of other formats have the version 1, in place of the
-one that they get when they are written.
+Only entries from an export keep their versions. Entries from other formats get the placeholder
+version 1, and receive their real version when they are written.
 """
 
 import json
@@ -28,7 +28,7 @@ from gossip.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, Va
 from gossip.formats.keys import NamedKeys
 
 NumberedEntry: TypeAlias = tuple[int, Entry]
-"""The line at which an entry begins, and the entry."""
+"""The number of the line on which an entry begins, and the entry."""
 
 _has_surrogate = re.compile(r"[\ud800-\udfff]").search
 
@@ -38,7 +38,10 @@ class _Fields(msgspec.Struct):
 
 
 class Reader:
-    """The entries of a file whose keys begin with `prefix`. Raises `ArchiveFault`."""
+    """Iterates over a file's entries whose keys begin with `prefix`.
+
+    Raises `ArchiveFault` if the file or an entry is invalid.
+    """
 
     def __init__(
         self,
@@ -49,7 +52,7 @@ class Reader:
         known: Format | None = None,
         prefix: str = "",
     ) -> None:
-        """`latest` is the greatest version that an export may have."""
+        """Detect the format unless it is `known`. An export's versions can't exceed `latest`."""
         self._scanner = Scanner(parts)
         self._limits = limits
         self._latest = latest
@@ -59,9 +62,9 @@ class Reader:
         with _listing_accepted_formats():
             self.format = known or recognize(self._scanner)
         self.left_out = Counter[str]()
-        """What the file holds beside entries, counted by kind."""
+        """Counts what the file contains that can't be imported, such as Consul folders, by kind."""
         self.changed = defaultdict[Reason, NamedKeys](NamedKeys)
-        """The keys whose values lose something."""
+        """The keys whose values can't be stored exactly, grouped by reason, such as rounding."""
 
     def __iter__(self) -> Iterator[NumberedEntry]:
         read = {
@@ -113,7 +116,7 @@ class Reader:
             refuse(self._scanner.line, "it comes after the end of the object")
 
     def _data(self) -> Iterator[NumberedEntry]:
-        # Several responses may follow each other, a page each.
+        # The file may contain several responses in a row, one for each page of results.
         while self._scanner.peek():
             for _ in self._inside("data"):
                 yield from self._members()
@@ -124,7 +127,7 @@ class Reader:
 
     def _consul(self) -> Iterator[NumberedEntry]:
         for item in self._scanner.values():
-            # Consul's HTTP interface has the same fields with capitals.
+            # Consul's HTTP API has the same fields as `consul kv export`, but capitalized.
             pair = {name.lower(): value for name, value in _object(item).items()}
             if not self._wants(key := _key(pair, item.line), item.line):
                 continue
@@ -145,7 +148,7 @@ class Reader:
                 yield item.line, Entry(key, 1, self._value(key, item, item.text.encode()))
 
     def _state_object(self) -> Iterator[NumberedEntry]:
-        """Read a response of `/gossip/state`, or only its member `state`."""
+        """Read a `/gossip/state` response, or just the object in its `state` field."""
         for name in self._inside("data", "state"):
             if name == "state":
                 for _ in self._inside("data"):
@@ -163,7 +166,11 @@ class Reader:
                 yield item.line, self._described(key, item)
 
     def _inside(self, *wanted: str) -> Iterator[str]:
-        """Open an object, and stop before the value of each wanted member; there must be one."""
+        """Step through the next object, and yield the name of each field that is in `wanted`.
+
+        The caller must then read that field's value. Raises `ArchiveFault` if there is no such
+        field, or if its value isn't an object.
+        """
         scanner, found = self._scanner, False
         scanner.peek()
         line = scanner.line
@@ -200,7 +207,7 @@ class Reader:
         return entry
 
     def _described(self, key: str, item: Value) -> Entry:
-        """Return the entry of an object with `value` and perhaps `expiresAt`."""
+        """Build an entry from an object's `value` and `expiresAt`, or a tombstone if deleted."""
         if "value" not in item.data or item.data.get("deleted") is True:
             return Entry(key, 1, None)
         given = item.data.get("expiresAt")
@@ -277,7 +284,7 @@ def _value_text(key: str, item: Value) -> bytes:
 
 
 def _consul_text(key: str, pair: dict[str, Any], item: Value) -> str:
-    """Return the value of a pair. Consul holds bytes, and writes them in Base64."""
+    """Decode the Base64 value of a Consul key-value pair, which must be UTF-8 text."""
     if "value" not in pair:
         _refuse_key(item, key, "it has no `value`")
     try:

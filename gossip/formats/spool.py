@@ -1,7 +1,8 @@
-"""Keeps checked entries in a temporary database, so that memory does not grow with a file.
+"""Holds the entries of an import in a temporary SQLite database, to keep memory use constant.
 
-Standard input can be read only once, and nothing may be written before its end is known to be
-valid. The database also finds a key that comes twice. SQLite deletes it when it is closed.
+Nothing may be imported until the whole source is validated, and standard input can be read only
+once, so the entries have to be kept somewhere. The database also detects duplicate keys. SQLite
+deletes the database when it is closed.
 """
 
 import sqlite3
@@ -14,15 +15,15 @@ from gossip.core.replica.steps import BULK_BYTES, in_steps
 from gossip.formats.json_scanner import refuse
 
 BATCH: Final = 200
-"""Most entries in one query."""
+"""The maximum number of entries to fetch in one query."""
 
 _COLUMNS: Final = "key, version, value, expires_at, timestamp, origin, signature"
-"""In the order of the fields of `Entry`."""
+"""The columns must be in the same order as the fields of `Entry`."""
 _INSERT: Final = "INSERT OR {} INTO entry VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
 
 
 class Spool:
-    """A set of entries, one for each key. Raises `sqlite3.Error` if the disk is full."""
+    """A temporary on-disk set of entries, one per key. A full disk raises `sqlite3.Error`."""
 
     def __init__(self) -> None:
         self._database = sqlite3.connect("")
@@ -33,9 +34,11 @@ class Spool:
         return self._count
 
     def add(self, entry: Entry, line: int, *, by_version: bool) -> None:
-        """Add an entry. Of two with one key the greater stays, if `by_version`.
+        """Add an entry that was read from the given line.
 
-        Otherwise they must be equal: raises `ArchiveFault`.
+        If the key was already added and `by_version` is true, the entry with the greater version is
+        kept. If `by_version` is false, the two entries must be equal, or this raises
+        `ArchiveFault`.
         """
         row = (
             *(entry.key, entry.version, entry.value, entry.expires_at),
@@ -67,7 +70,7 @@ class Spool:
         return first, last
 
     def entries(self, prefix: str = "") -> Iterator[Entry]:
-        """Yield the entries with this prefix in the order of their keys; some may be dropped."""
+        """Yield the entries with this prefix, sorted by key. It's safe to call `drop` meanwhile."""
         found = self._select("key >= ?", prefix)
         while found := [entry for entry in found if entry.key.startswith(prefix)]:
             yield from found

@@ -1,4 +1,4 @@
-"""Each format as people save it gives the same entries, or a message that names the cause."""
+"""Tests that every import format is read correctly, and that invalid files give clear errors."""
 
 import json
 import tracemalloc
@@ -62,20 +62,21 @@ def read(given: bytes | str, **options: Any) -> tuple[Format, dict[str, Any]]:
 
 @pytest.mark.parametrize("way", SAVED)
 @pytest.mark.parametrize("known", Format)
-def test_each_format_is_recognized_and_read_however_it_was_saved(known: Format, way: str) -> None:
+def test_formats_are_detected_and_read_in_any_layout_and_encoding(known: Format, way: str) -> None:
     assert read(SAVED[way](DOCUMENTS[known])) == (known, VALUES)
 
 
 @pytest.mark.parametrize("known", Format)
-def test_a_prefix_selects_keys(known: Format) -> None:
+def test_prefix_filters_keys(known: Format) -> None:
     assert read(text(DOCUMENTS[known]), prefix="a/") == (known, {"a/ä": "Grüße"})
 
 
 @pytest.mark.parametrize("known", Format)
-def test_no_beginning_of_a_file_passes_for_the_whole(known: Format) -> None:
+def test_truncated_file_is_rejected(known: Format) -> None:
     whole = text(DOCUMENTS[known]).strip()
     for end in range(len(whole)):
-        # A list has no end mark, so its whole lines are a list too.
+        # The list format has no end marker, so a list that is cut after a whole line is still
+        # valid.
         if known is not Format.LIST or not whole[:end].strip().endswith("7}"):
             with pytest.raises(ArchiveFault):
                 read(whole[:end])
@@ -92,18 +93,18 @@ def test_no_beginning_of_a_file_passes_for_the_whole(known: Format) -> None:
         ([DOCUMENTS[Format.STATE][0]["state"]], Format.STATE),
     ],
 )
-def test_what_jq_and_curl_make_of_the_formats_is_read(documents: list[Any], known: str) -> None:
+def test_format_variants_produced_by_jq_and_curl_are_read(documents: list[Any], known: str) -> None:
     assert read(text(documents)) == (known, VALUES)
 
 
 @pytest.mark.parametrize(
     "plain", [{}, {"data": {"a": 1}}, {"success": True, "data": {}, "b": 1}, {"key": 1, "b": 2}]
 )
-def test_an_object_whose_keys_resemble_a_format_stays_an_object(plain: dict[str, Any]) -> None:
+def test_plain_object_resembling_other_format_is_detected_as_object(plain: dict[str, Any]) -> None:
     assert read(text([plain])) == (Format.OBJECT, plain)
 
 
-def test_the_format_option_settles_a_file_that_fits_two() -> None:
+def test_format_option_resolves_ambiguous_file() -> None:
     pairs = '[{"key": "a", "value": "dGV4dA=="}]'
     assert read(pairs, known=Format.CONSUL)[1] == {"a": "text"}
     assert read(pairs, known=Format.LIST)[1] == {"a": "dGV4dA=="}
@@ -148,7 +149,7 @@ def test_the_format_option_settles_a_file_that_fits_two() -> None:
         ('{\n"a": "ä"}'.encode("cp1252"), "line 2 is not UTF-8"),
     ],
 )
-def test_a_fault_is_named_with_line_and_cause(given: bytes | str, expected: str) -> None:
+def test_invalid_file_error_includes_line_and_cause(given: bytes | str, expected: str) -> None:
     with pytest.raises((ArchiveFault, Undecodable), match=expected):
         read(given)
 
@@ -189,7 +190,7 @@ def short_sight(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("short_sight")
-def test_values_and_lines_are_right_across_the_ends_of_the_buffer() -> None:
+def test_values_and_line_numbers_are_correct_across_buffer_refills() -> None:
     many = {f"key/{number}": number * 1_001 for number in range(500)}
     saved = text([{"success": True, "data": many}], indent=1, sort_keys=True)
     assert read(saved) == (Format.DATA, many)
@@ -199,13 +200,13 @@ def test_values_and_lines_are_right_across_the_ends_of_the_buffer() -> None:
 
 
 @pytest.mark.usefixtures("short_sight")
-def test_a_value_beyond_the_buffer_is_refused() -> None:
+def test_value_longer_than_buffer_is_rejected() -> None:
     with pytest.raises(ArchiveFault, match=r"line 2 .* more than 200 characters"):
         read('{"a": 1,\n"b": "%s"}' % ("x" * 500))
 
 
 @pytest.mark.usefixtures("short_sight")
-def test_memory_does_not_grow_with_a_file_of_one_line() -> None:
+def test_large_single_line_file_is_read_with_bounded_memory() -> None:
     def parts() -> Iterator[bytes]:
         yield b'{"success":true,"data":{"first":0'
         yield from (b',"%d":"%b"' % (number, b"x" * 100) for number in range(5_000))

@@ -1,4 +1,4 @@
-"""The temporary store of checked entries."""
+"""Tests for `Spool`, the temporary database that holds an import's validated entries."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -16,7 +16,7 @@ def spool() -> Iterator[Spool]:
         yield made
 
 
-def test_entries_come_back_in_order_also_while_some_are_dropped(spool: Spool) -> None:
+def test_iteration_is_sorted_and_allows_dropping_entries(spool: Spool) -> None:
     keys = ["a\0b", "a", "😀", "\uffff", "007", *map(str, range(2 * BATCH))]
     for key in keys:
         spool.add(Entry(key, 1, b"1"), 1, by_version=False)
@@ -28,13 +28,13 @@ def test_entries_come_back_in_order_also_while_some_are_dropped(spool: Spool) ->
     assert (seen, len(spool)) == (sorted(keys), 0)
 
 
-def test_of_two_versions_the_greater_stays(spool: Spool) -> None:
+def test_duplicate_key_keeps_greatest_version(spool: Spool) -> None:
     for version in (2, 3, 1):
         spool.add(Entry("a", version, b"1"), version, by_version=True)
     assert (list(spool), len(spool)) == ([Entry("a", 3, b"1")], 1)
 
 
-def test_a_key_with_two_values_is_refused_with_both_lines(spool: Spool) -> None:
+def test_conflicting_duplicate_key_error_includes_both_line_numbers(spool: Spool) -> None:
     spool.add(Entry("a", 1, b"1"), 3, by_version=False)
     spool.add(Entry("a", 1, b"1"), 4, by_version=False)
     with pytest.raises(ArchiveFault, match=r"line 9 .* line 3 has the key 'a' too"):

@@ -1,6 +1,6 @@
-"""The command `gossipnode`: runs a node, and is a client of any node for a terminal or a script.
+"""The `gossipnode` command, which runs a node or acts as a client for terminals and scripts.
 
-`main` runs the command and turns errors into one line and an exit code (`exit_codes`). Each
-command imports what it needs only when it runs, so that `gossipnode get` never loads Django, and
-`gossipnode run` never loads the client.
+Start with `main`, which dispatches the subcommands and turns errors into a one-line message and an
+exit code (`exit_codes`). Each subcommand imports its dependencies lazily, so that `gossipnode get`
+never loads Django, and `gossipnode run` never loads the client.
 """

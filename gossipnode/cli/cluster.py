@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class StatusChoice(StrEnum):
-    """Which members to list."""
+    """The values of `--status`, which selects the members to list."""
 
     ALL = "all"
     ACTIVE = "active"
@@ -79,7 +79,7 @@ def members(
             }
             print_line(as_json(payload))
         return
-    # In a pipe the id stays the last cell, unless the script asks for tags.
+    # In a pipe, add the tags column only with `--tag`, so that the ID stays last for scripts.
     has_tags = bool(tags) or (sys.stdout.isatty() and any(member.tags for member in found))
     rows = (
         (
@@ -176,7 +176,7 @@ def forget(
         listed = client.members(StatusChoice.LOST if lost else StatusChoice.ALL)
         if not {*(named or ())} <= {text for each in listed for text in _names(each)}:
             listed += client.members(StatusChoice.ABSENT)
-        # Look all up first, so that a typing error changes nothing.
+        # Look up all the members before removing any, so that a typo changes nothing.
         chosen = [_find(each, listed) for each in named] if named else listed
         if not chosen:
             print_stderr("Forgot nobody: this node lists no member as lost")
@@ -186,7 +186,10 @@ def forget(
 
 
 def _names(member: "Member") -> set[str]:
-    """Return all that may stand for a member. Health calls one without a name by its address."""
+    """Return the strings that can identify a member: its ID, its name and its `HOST:PORT`.
+
+    The address is included because health reports use it for members that have no name.
+    """
     return {member.node_id, member.name, urlsplit(member.gossip_endpoint or "").netloc} - {""}
 
 
@@ -194,7 +197,7 @@ def _find(named: str, listed: list["Member"]) -> "Member":
     """Return the member with this id, or else with this name or address."""
     found = [member for member in listed if member.node_id == named]
     found = found or [member for member in listed if named in _names(member)]
-    # A machine often has the name of the one that it replaced.
+    # Prefer failed members, because a new machine often has the same name as the one it replaced.
     found = [
         each for each in found if each.status in (StatusChoice.SUSPECTED, StatusChoice.LOST)
     ] or found
@@ -213,7 +216,7 @@ def health(url: Url = None, token: Token = None, json: Json = False) -> None:
     """
     with node(url, token) as client:
         now = client.health()
-        # The totals of health leave out lost members, so "2 of 2" would hide them.
+        # The health response's total excludes lost members. Add them, or "2 of 2" would hide them.
         has_lost = not json and any(reason.startswith("lost:") for reason in now.reasons)
         total = now.total + (len(client.members(StatusChoice.LOST)) if has_lost else 0)
     if json:

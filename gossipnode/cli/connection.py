@@ -1,4 +1,4 @@
-"""The client that a command uses: its warnings are printed, and its errors become exit codes."""
+"""Creates the client for a command, prints its warnings, and turns its errors into exit codes."""
 
 import logging
 import os
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 CLIENT_LOG: Final = logging.getLogger("gossipnode.client")
 STARTUP_TIMEOUT: Final = 30.0
-"""Seconds that `watch`, `listen` and `wait` give a node to start, as after a reboot."""
+"""Seconds that `watch`, `listen` and `wait` wait for a node to start, such as after a reboot."""
 
 _EXIT_CODES: Final = {
     "BadRequest": ExitCode.USAGE,
@@ -32,12 +32,14 @@ _EXIT_CODES: Final = {
     "Unconfirmed": ExitCode.UNCONFIRMED,
     "WaitTimeout": ExitCode.TIMEOUT,
 }
-"""Exit codes by the class names of errors: the classes would load the client too early."""
+"""The exit code for each client error. The keys are class names, because importing the classes
+would load the client for every command.
+"""
 
 
 @contextmanager
 def node(url: str | None, token: str | None) -> Iterator["Client"]:
-    """Yield the client of a node; its errors end the command."""
+    """Yield a `Client` for the node, and convert its errors to a `Failure` with an exit code."""
     _load_httpx()
     from gossipnode.client import Client, ClientError, Unreachable
 
@@ -56,7 +58,10 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
 
 
 def _load_httpx() -> None:
-    """Load httpx without its own command line, which it loads if click and Rich are installed."""
+    """Import the client, but stop httpx from loading its own command-line interface.
+
+    httpx loads that interface whenever click and Rich are installed, which slows down startup.
+    """
     if "click" not in sys.modules:
         # Python refuses to import a name that maps to None.
         sys.modules["click"] = None  # type: ignore[assignment]
@@ -67,7 +72,7 @@ def _load_httpx() -> None:
 
 
 def read_entry(key: str, url: str | None, token: str | None) -> "Entry":
-    """Read a key. Raises `Failure`, also if it has no value."""
+    """Return a key's entry. Raises `Failure` if the key doesn't exist or the request fails."""
     with node(url, token) as client:
         entry = client.get(key)
     if entry is None:
@@ -76,7 +81,7 @@ def read_entry(key: str, url: str | None, token: str | None) -> "Entry":
 
 
 class _WarningPrinter(logging.Handler):
-    """Prints warnings of the client in the form of our own."""
+    """Prints the client's log messages on standard error, in the same format as the command's."""
 
     def emit(self, record: logging.LogRecord) -> None:
         print_stderr(record.getMessage())

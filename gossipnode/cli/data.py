@@ -55,7 +55,7 @@ def get(
     """
     entry = read_entry(key, url, token)
     if version:
-        print_line(str(entry.version))  # A number is JSON too, and scripts rely on it.
+        print_line(str(entry.version))  # Also with --json: scripts rely on a bare number.
     else:
         print_entry(entry, whole=as_json)
 
@@ -124,7 +124,8 @@ def delete(
     if dry_run and not prefix:
         raise Failure("--dry-run needs --prefix", ExitCode.USAGE)
     if prefix and "" in (url, ctx.find_root().params["url"]):
-        # An unset variable in a script must not empty a prefix of another cluster.
+        # Don't fall back to the default URL. An unset variable in a script could otherwise delete
+        # keys in the wrong cluster.
         raise Failure("--url is empty", ExitCode.USAGE)
     nodes = parsed_copies(copies)
     with node(url, token) as client:
@@ -144,7 +145,7 @@ def _delete_prefix(client: "Client", prefix: str, copies: "Copies | None") -> No
     try:
         with waiting("deleting") as show_progress:
             while deletion.call is not None:
-                # Not `client.delete_prefix`, which reports no progress.
+                # Send each request ourselves, because `client.delete_prefix` reports no progress.
                 deletion.take(client._call(deletion.call))  # noqa: SLF001
                 if deletion.count:
                     show_progress(f"deleted {_keys(deletion.count)}")
@@ -203,6 +204,6 @@ def print_entry(entry: "Entry", *, whole: bool) -> None:
 
 
 def described(entry: "Entry | Change") -> dict[str, Any]:
-    """Return an entry with the field names of the HTTP interface."""
+    """Return the entry as a dictionary with the same field names as the HTTP API."""
     payload = {"key": entry.key, "value": entry.value, "version": entry.version}
     return payload if entry.expires_at is None else payload | {"expiresAt": entry.expires_at}

@@ -1,6 +1,6 @@
-"""Django commands with shorter names in `gossipnode`, but with their own options and help.
+"""Exposes Django management commands as `gossipnode` subcommands, with their options and help.
 
-They work on this machine's node. Only `import` and `export` can ask a node by URL instead.
+These commands work on the local node. Only `import` and `export` can use a node's URL instead.
 """
 
 import os
@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 
 
 class DjangoCommand(NamedTuple):
-    """A Django command."""
+    """The management command that a `gossipnode` subcommand runs, and its one-line help."""
 
     words: tuple[str, ...]
-    """Its name, and perhaps a verb."""
+    """The management command's name, followed by its subcommand if it has one."""
     help: str
 
 
@@ -45,14 +45,14 @@ BY_URL: Final = ("export", "import")
 
 
 class Forwarded(TyperCommand):
-    """Passes all its arguments to Django, `--help` included."""
+    """A Typer command that passes all its arguments to Django unparsed, including `--help`."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         ctx.args = args
         return args
 
     def shell_complete(self, ctx: Any, incomplete: str) -> Any:
-        """Let the argument of `run_django_command` complete options too."""
+        """Delegate all shell completion, including options, to the catch-all argument."""
         [words] = self.params
         return words.shell_complete(ctx, incomplete)
 
@@ -61,7 +61,7 @@ def _options(ctx: typer.Context, incomplete: str) -> list[tuple[str, str]]:
     """Return the options of the Django command that begin with `incomplete`, with their help."""
     return [
         (option, action.help or "")
-        for action in _parser(str(ctx.info_name))._actions  # noqa: SLF001  # argparse has no other list
+        for action in _parser(str(ctx.info_name))._actions  # noqa: SLF001  # no public API for this
         for option in action.option_strings
         if option.startswith(incomplete)
     ]
@@ -78,7 +78,8 @@ def run_django_command(
     name = str(ctx.info_name)
     before = ctx.find_root().params
     try:
-        # Parse here first: the help then has our name, and a wrong option gets one line.
+        # Parse the arguments before Django does, so that `--help` shows the `gossipnode` command
+        # name and an invalid option results in a one-line error.
         given = _parser(name).parse_args([*_verb(name), *ctx.args])
     except CommandError as error:
         raise Failure(str(error).removeprefix("Error: "), ExitCode.USAGE) from error
@@ -110,17 +111,17 @@ def _refuse_unused(name: str, given: "Namespace") -> None:
     if given.url is None:
         raise Failure(f"--token needs --url: without it `{name}` is local", ExitCode.USAGE)
     if not given.url:
-        # An unset variable in a script must not turn the command into a local one.
+        # Reject an empty URL, or an unset variable in a script would make the command run locally.
         raise Failure("--url is empty", ExitCode.USAGE)
 
 
 def _verb(name: str) -> tuple[str, ...]:
-    """Return the words that `_parser` expects before the user's."""
+    """Return the subcommand words to put before the user's arguments when calling `_parser`."""
     return () if name in BY_URL else DJANGO_COMMANDS[name].words[1:]
 
 
 def _parser(name: str) -> "ArgumentParser":
-    """Return the parser of the Django command, with our name for it."""
+    """Return the management command's argument parser, with `gossipnode` as the program name."""
     from django.core.management import load_command_class
 
     import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)

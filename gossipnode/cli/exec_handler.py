@@ -1,6 +1,6 @@
-"""Delivers the items of `watch` and `listen`: prints each, or runs the program of `--exec`.
+"""Prints each item that `watch` or `listen` receives, or runs the `--exec` program for it.
 
-The program runs without a shell, so keys, topics and values are only data.
+The program runs without a shell, so keys, topics and values are never interpreted as code.
 """
 
 import os
@@ -23,28 +23,30 @@ from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.output import LONGEST_INPUT, print_line, print_stderr
 
 STOP_TIMEOUT: Final = 5.0
-"""Seconds between SIGTERM and SIGKILL: half of what Docker gives the command itself."""
+"""Seconds between SIGTERM and SIGKILL for the program. This is half of Docker's stop timeout, so
+that the command can finish before Docker kills it.
+"""
 POLL_INTERVAL: Final = 0.02
-"""Seconds between two checks whether a program has ended."""
+"""Seconds between checks of whether the program has exited."""
 
 Process: TypeAlias = "subprocess.Popen[bytes]"
 T = TypeVar("T")
 
 
 class Report(NamedTuple):
-    """One change, burst or message, as a command prints it or gives it to its program."""
+    """A change, a group of changes or a message, formatted for printing or for `--exec`."""
 
     subject: str
     """The key, node id or topic."""
     output: str
-    """The output of the command without `--exec`."""
+    """The text that the command prints if there is no `--exec` program."""
     input: str
     variables: dict[str, str]
     """The program's environment variables, without the prefix of their names."""
 
 
 def follow(items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> None:
-    """Handle each item of a stream. With `once`, exit with the code of the first."""
+    """Call `handle` for each item. With `once`, exit after the first, with the code it returned."""
     for item in items:
         status = handle(item)
         if once:
@@ -52,7 +54,7 @@ def follow(items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> Non
 
 
 def deliver(report: Report, program: "Program | None") -> int:
-    """Run the program with the report, or print that if there is none. Return the exit code."""
+    """Run the program for the report, or else print the report. Return the exit code."""
     if program is not None:
         return program.run(report)[0]
     print_line(report.output)
@@ -60,10 +62,13 @@ def deliver(report: Report, program: "Program | None") -> int:
 
 
 class Program:
-    """A program with its arguments, run once for each change, burst or message."""
+    """The `--exec` program, which is run once for each change, group of changes or message."""
 
     def __init__(self, text: str, prefix: str) -> None:
-        """`prefix` begins the names of its variables. Raises `Failure` if there is no program."""
+        """Parse the command line in `text`. Raises `Failure` if the program isn't found.
+
+        `prefix` is added to the names of the environment variables that the program receives.
+        """
         import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
 
         self._prefix = prefix
@@ -73,13 +78,13 @@ class Program:
             raise Failure(f"--exec cannot be read: {error}", ExitCode.USAGE) from error
         if not self._words or shutil.which(self._words[0]) is None:
             raise Failure(f"--exec names no program: {text!r}", ExitCode.USAGE)
-        # This way the program that is running ends with the command.
+        # Turn these signals into `SystemExit`, so that a running program is stopped before we exit.
         for number in (signal.SIGTERM, signal.SIGHUP):
             if signal.getsignal(number) != signal.SIG_IGN:
                 signal.signal(number, lambda received, _: sys.exit(128 + received))
 
     def run(self, report: Report, *, capture: bool = False) -> tuple[int, bytes]:
-        """Run the program. Return its exit code, as a shell would, and with `capture` its output.
+        """Run the program, and return its shell-style exit code and, with `capture`, its output.
 
         The program is stopped if its captured output exceeds `LONGEST_INPUT` bytes.
         """
@@ -94,7 +99,7 @@ class Program:
                 print_stderr(f"--exec prints too much for {subject!r}")
                 return ExitCode.FAILED, b""
             code = process.wait()
-        # It is negative for a program that a signal has ended.
+        # A negative code means that a signal killed the program. Report 128 + signal, as shells do.
         status = code if code >= 0 else 128 - code
         if status != 0:
             print_stderr(
@@ -106,13 +111,15 @@ class Program:
     def _started(
         self, variables: dict[str, str], given: bytes, output: int | None
     ) -> Iterator[Process]:
-        # The value is not in a variable, because it may be longer than the system allows.
+        # Pass the value on standard input, because it may be too long for an environment variable.
         reading, writing = os.pipe()
-        # A thread writes it, because the program may print before it has read everything.
+        # Write from a thread to avoid a deadlock if the program prints before it has read
+        # everything.
         threading.Thread(target=_feed, args=(writing, given), daemon=True).start()
-        # Outside the foreground group of a terminal, a program could not ask for a password.
+        # Give the program its own process group, so that we can stop its children too. Don't do so
+        # in a terminal's foreground, because the program then couldn't prompt for a password.
         own_group = not _is_in_foreground()
-        # A signal that ended us inside `Popen` would leave the program running.
+        # Defer signals during `Popen`. If one made us exit there, the program would keep running.
         release_signals = _hold_signals()
         try:
             process = subprocess.Popen(  # noqa: S603  # the operator's own command
@@ -132,21 +139,22 @@ class Program:
             release_signals()
             yield process
         except KeyboardInterrupt:
-            # The terminal has interrupted the program too, which may want to clean up.
+            # Ctrl-C in the terminal has also interrupted the program, so give it time to clean up.
             if not own_group:
                 with suppress(subprocess.TimeoutExpired):
                     process.wait(0.25)
             raise
         finally:
-            # If the program has ended, leave its children running: one may be a daemon.
+            # If the program has exited by itself, leave its children running, as one may be a
+            # daemon.
             if process.returncode is None:
                 _stop(process, own_group=own_group)
 
 
 def _hold_signals() -> Callable[[], None]:
-    """Put off the signals that end the command, until the returned function is called.
+    """Defer SIGINT, SIGTERM and SIGHUP until the returned function is called.
 
-    A signal mask would not do, because the program would inherit it.
+    We can't use a signal mask, because the program would inherit it.
     """
     held: list[int] = []
     handlers = {
@@ -171,17 +179,21 @@ def _is_in_foreground() -> bool:
 
 
 def _read_output(process: Process, pipe: IO[bytes]) -> bytes:
-    """Read until the program ends. A child that it leaves behind may keep the pipe for ever."""
+    """Read the program's output until the program exits or the output gets too long.
+
+    We can't just wait for EOF, because a child of the program may keep the pipe open forever.
+    """
     output = b""
     while len(output) <= LONGEST_INPUT:
         has_ended = process.poll() is not None
         if select.select([pipe], [], [], 0 if has_ended else POLL_INTERVAL)[0]:
-            # One read empties a pipe.
+            # One read is enough to drain the pipe, because it asks for more than a pipe can buffer.
             if not (more := os.read(pipe.fileno(), LONGEST_INPUT)):
                 break
             output += more
         if has_ended:
-            # If we closed the pipe, that child would die of SIGPIPE at its next line.
+            # Keep reading in the background. If we closed the pipe, any remaining child of the
+            # program would be killed by SIGPIPE on its next write.
             threading.Thread(target=_forward, args=(pipe,), daemon=True).start()
             return output
     pipe.close()
@@ -189,7 +201,7 @@ def _read_output(process: Process, pipe: IO[bytes]) -> bytes:
 
 
 def _forward(pipe: IO[bytes]) -> None:
-    """Copy what children print after the program's end to standard error."""
+    """Copy to standard error whatever the program's children print after the program has exited."""
     with pipe:
         while more := os.read(pipe.fileno(), select.PIPE_BUF):
             with suppress(OSError):
@@ -200,7 +212,7 @@ def _stop(process: Process, *, own_group: bool) -> None:
     """Send SIGTERM to the program or its group, and kill what is left after `STOP_TIMEOUT`."""
     send = partial(os.killpg if own_group else os.kill, process.pid)
     deadline = time.monotonic() + STOP_TIMEOUT
-    # Each signal raises this once no process is left.
+    # Sending a signal raises `ProcessLookupError` once all the processes have exited.
     with suppress(ProcessLookupError):
         try:
             send(signal.SIGTERM)
@@ -211,19 +223,20 @@ def _stop(process: Process, *, own_group: bool) -> None:
                 send(0)
             print_stderr(f"--exec has not ended {STOP_TIMEOUT:g} s after SIGTERM, and is killed")
         finally:
-            # If the command gets a second signal, it kills the program without waiting.
+            # This is in `finally` so that a second signal to the command kills the program
+            # immediately.
             send(signal.SIGKILL)
     process.wait()
 
 
 def _reap(group: int) -> None:
-    """Collect the ended orphans of a group. They are ours if we are a container's first process."""
+    """Reap the group's zombie processes. As PID 1 in a container, we inherit orphaned children."""
     with suppress(ChildProcessError):
         while os.waitpid(-group, os.WNOHANG)[0]:
             pass
 
 
 def _feed(descriptor: int, given: bytes) -> None:
-    # A program need not read its input.
+    # Ignore a broken pipe, because the program doesn't have to read its input.
     with suppress(BrokenPipeError), os.fdopen(descriptor, "wb") as pipe:
         pipe.write(given)

@@ -4,7 +4,7 @@ from enum import IntEnum
 
 
 class ExitCode(IntEnum):
-    """How a command ended. `docs/reference/cli.md` has the same table."""
+    """The exit codes of `gossipnode`, which are documented in `docs/reference/cli.md`."""
 
     DONE = 0
     FAILED = 1
@@ -16,13 +16,13 @@ class ExitCode(IntEnum):
     UNKNOWN = 7
     UNCONFIRMED = 8
     TIMEOUT = 124
-    """The same as timeout(1)."""
+    """The code that timeout(1) uses."""
     INTERRUPTED = 130
-    """The code of shells for SIGINT."""
+    """The code that shells report for a command that SIGINT has killed."""
 
 
 class Failure(Exception):
-    """Ends the command with this line on standard error."""
+    """An error that makes the command print one line on standard error and exit with `code`."""
 
     def __init__(self, line: str, code: ExitCode) -> None:
         super().__init__(line)

@@ -25,10 +25,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     # Characters that the output cannot encode are printed as escapes.
     sys.stdout.reconfigure(errors="backslashreplace")  # type: ignore[union-attr]  # a TextIOWrapper
     status = _run(sys.argv[1:] if arguments is None else arguments)
-    # No last garbage collection: a script would wait for it.
+    # Skip the garbage collection at interpreter exit, which would only delay the calling script.
     gc.freeze()
     if status == ExitCode.INTERRUPTED:
-        # A shell only ends its loop if the signal killed the command.
+        # Exit by raising SIGINT again. A shell stops its loop only if the signal killed the
+        # command.
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         signal.raise_signal(signal.SIGINT)
     return status
@@ -43,16 +44,17 @@ def _run(arguments: Sequence[str]) -> int:
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED
     except OSError as error:
-        # A reader that has read enough, such as `head`, is not worth a line.
+        # Stay silent on a broken pipe, which only means that a reader such as `head` has finished.
         if not isinstance(error, BrokenPipeError):
             print_stderr(error.strerror or str(error))
-        # Output that is still buffered would fail again when the process ends.
+        # Redirect stdout to /dev/null, or flushing the buffered output would fail again at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return ExitCode.FAILED
 
 
 def _dispatch(arguments: Sequence[str]) -> int:
-    # Scripts call a plain `get` most, and loading the parser would nearly double its time.
+    # Handle a simple `get` without Typer. Scripts call it most often, and importing Typer would
+    # nearly double its run time.
     match arguments:
         case ["get", key] if not key.startswith("-"):
             return _get(key, None)
@@ -76,7 +78,8 @@ def _parse_and_run(arguments: Sequence[str]) -> int:
         status: int | None = command.main(arguments, prog_name="gossipnode", standalone_mode=False)
     except typer.TyperException as error:
         line = error.format_message().replace("Value error, ", "")
-        # Typer exports no class for this error. If it suggests an option, that is the better hint.
+        # Recognize this error by its message, because Typer doesn't export its class. Add our hint
+        # only if Typer hasn't suggested a similar option.
         if line.startswith("No such option") and "(Possible options" not in line:
             line += f". {_AFTER_DASHES}"
         print_stderr(line)
@@ -94,13 +97,13 @@ def application() -> "typer.Typer":
     from gossipnode.cli.django_commands import DJANGO_COMMANDS, Forwarded, run_django_command
 
     app = typer.Typer(
-        # Boxes and colours are only for a terminal.
+        # Use Rich's boxes and colors only on a terminal.
         rich_markup_mode="rich" if sys.stdout.isatty() else None,
         pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
     )
     app.callback(invoke_without_command=True)(options.global_options)
-    # Without `short_help`, the list of commands cuts a summary off at the end of its line.
+    # Pass `short_help` explicitly, or the list of commands would truncate long summaries.
     for name, function in (
         ("get", data.get),
         ("set", data.set_value),

@@ -81,7 +81,8 @@ def ask(
     replied: set[str] = set()
     with node(url, token) as client, client.ask(topic, given, to=to, wait=wait) as replies:
         for reply in replies:
-            # A member that replies twice must not fill a quorum.
+            # With `--count`, use only each member's first reply, so that a member can't count
+            # twice.
             if count is None or reply.sender not in replied:
                 payload = {"from": reply.sender, "value": reply.value}
                 print_line(
@@ -131,7 +132,7 @@ def listen(
         raise Failure("--parse needs --exec", ExitCode.USAGE)
     program = None if command is None else Program(command, "GOSSIP_MESSAGE_")
     with node(url, token) as client, client.listen(prefix) as stream:
-        # A script that must not miss the first message waits for this line.
+        # Scripts wait for this line before they send, so that the first message isn't missed.
         print_stderr("listening")
         messages = _report_gaps(stream, whole=json and program is None)
         follow(messages, partial(_handle, client, program, whole=json, parse=parse), once=once)
@@ -153,14 +154,14 @@ def _handle(
         text = decoded(output, "the output of --exec").removesuffix("\n")
         client.reply(message, parsed(text) if parse else text)
     except (Failure, ClientError) as error:
-        # One query must not end the service for all others.
+        # Report the error and continue, so that one failed reply doesn't stop the listener.
         print_stderr(f"cannot reply to {message.topic!r}: {error}")
         return ExitCode.FAILED
     return ExitCode.DONE
 
 
 def _report_gaps(stream: Iterable["Message | Gap"], *, whole: bool) -> Iterator["Message"]:
-    """Yield the messages, and print a line for each gap between them."""
+    """Yield the stream's messages, and print a line wherever messages may have been lost."""
     from gossipnode.client import Gap
 
     for item in stream:
@@ -193,6 +194,6 @@ def _described(message: "Message") -> str:
 def _value(argument: str | None, *, parse: bool) -> Any:
     warn_of_dash(argument)
     if argument is None:
-        # Many messages need no value, so a terminal is not asked for one.
+        # Don't wait for input from a terminal, because many messages don't need a value.
         argument = "" if sys.stdin.isatty() else read_input()
     return parsed(argument) if parse else argument

@@ -47,19 +47,19 @@ Parse: TypeAlias = Annotated[
 ]
 
 MAX_COMPLETIONS: Final = 50
-"""Keys that completion offers at once."""
+"""The maximum number of keys that shell completion offers."""
 COMPLETION_TIMEOUT: Final = 1.0
 """Seconds that completion waits for a node."""
 
 
 def complete_key(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Return keys that begin with `incomplete`, for shell completion; none without a node.
+    """Return the keys that begin with `incomplete`, or an empty list if the request fails.
 
-    The shell inserts them unquoted, so a key that it would not read as one plain word is left out.
+    The shell inserts completions unquoted, so keys that would need quoting are left out.
     """
     from gossipnode.client import Client, ClientError
 
-    # These options may also stand before the command.
+    # `--url` and `--token` may also be given before the subcommand.
     before = ctx.find_root().params
     url = ctx.params.get("url") or before.get("url")
     token = ctx.params.get("token") or before.get("token")
@@ -75,7 +75,7 @@ Key: TypeAlias = Annotated[str, typer.Argument(metavar="KEY", autocompletion=com
 
 
 def parsed_copies(given: str | None) -> "Copies | None":
-    """Return the value of `--copies` for the client. Raises `Failure`."""
+    """Parse `--copies` as a positive number or `all`. Raises `Failure` if it is invalid."""
     if given is None:
         return None
     if given == "all":
@@ -88,7 +88,7 @@ def parsed_copies(given: str | None) -> "Copies | None":
 def global_options(
     ctx: typer.Context,
     version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False,
-    # Without `envvar`: some commands must distinguish the option from the variable.
+    # Don't set `envvar` here, because some commands treat `--url` differently from GOSSIP_URL.
     url: Annotated[
         str | None, typer.Option(help="The URL of the node. Overrides GOSSIP_URL.")
     ] = None,
@@ -97,7 +97,7 @@ def global_options(
     ] = None,
 ) -> None:
     """Run a node, or work with the keys, members and messages of a cluster."""
-    # The options of each command read these variables.
+    # Pass the options on as environment variables, which the subcommands' own options read.
     given = {"GOSSIP_URL": url, "GOSSIP_TOKEN": token}
     os.environ.update({name: text for name, text in given.items() if text})
     if version:

@@ -1,6 +1,6 @@
 """Input and output of the commands: values, lines, progress and tables.
 
-Control sequences from a node never reach a terminal.
+Control characters in data from a node are always escaped before they reach a terminal.
 """
 
 import json
@@ -19,15 +19,19 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 LONGEST_INPUT: Final = 4 * 1_048_576
-"""Bytes of a value from a pipe: room for the largest value as JSON with escapes and indentation."""
+"""The maximum bytes to read from a pipe. This fits the largest value as escaped, indented JSON."""
 PROGRESS_STEP: Final = 1_000
-"""Items between two updates of the progress. Fewer arrive too quickly to need one."""
+"""The progress display is updated after this many items, and isn't shown for fewer."""
 MAX_ROWS: Final = 1_000
-"""Most rows of a table, which measures all before it shows the first. More are shown as lines."""
+"""The maximum number of rows in a table. Longer results are printed as plain lines, because a table
+has to measure every row before it can print the first.
+"""
 CELL: Final = 256
-"""Characters that a table shows of a value: `gossipnode get` prints all of it."""
+"""Tables truncate values to this many characters. `gossipnode get` prints the whole value."""
 NARROW: Final = 40
-"""Columns of the narrowest terminal on which two cells wrap side by side."""
+"""The minimum terminal width at which a two-column table wraps its cells. On narrower terminals,
+each cell is printed on its own line.
+"""
 GAP: Final = 2
 """Spaces between two columns."""
 
@@ -36,24 +40,24 @@ Row = tuple[str, ...]
 
 
 def read_input() -> str:
-    """Return standard input. Raises `Failure`."""
+    """Return standard input as a string. Raises `Failure` if it is too large or isn't UTF-8."""
     return decoded(sys.stdin.buffer.read(LONGEST_INPUT + 1), "the input")
 
 
 def warn_of_dash(value: str | None) -> None:
-    """Say how to read piped input if the value is `-`, which many other commands take for it.
+    """Print a hint if the value is `-` and input is piped, since `-` often means "read stdin".
 
-    The dash stays the value: in a loop of a shell, the input belongs to the loop.
+    We still use the dash literally. Inside a shell loop, standard input belongs to the loop.
     """
     if value != "-" or sys.stdin is None:
         return
-    # Terminals and `/dev/null` are character devices.
+    # Skip the hint for terminals and `/dev/null`, which are both character devices.
     if not stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode):
         print_stderr("the value is a dash; to read it from standard input, leave VALUE out")
 
 
 def decoded(read: bytes, source: str) -> str:
-    """Return the text that came from a pipe. Raises `Failure`."""
+    """Decode bytes from a pipe. Raises `Failure` if they are too long or aren't UTF-8."""
     if len(read) > LONGEST_INPUT:
         raise Failure(f"{source} is too large for a value", ExitCode.USAGE)
     try:
@@ -63,17 +67,18 @@ def decoded(read: bytes, source: str) -> str:
 
 
 def parsed(text: str) -> Any:
-    """Return the value that a node keeps of a JSON text, and warn of changes. Raises `Failure`.
+    """Parse JSON as a node would store it, and warn if that changes the value.
 
-    The node cannot warn for us: it never sees a repeated name, and says nothing for a query.
+    Raises `Failure` if the value is invalid. We can't rely on the node's own warnings, because the
+    node never sees a duplicate field name, and returns no warnings for a query.
     """
-    # Only `--parse` needs these, and every command loads this module.
+    # Imported here, because every command loads this module and only `--parse` needs these.
     from gossip.core.errors import EntryFault
     from gossip.core.limits import Limits
     from gossip.core.replica.canonical_json import losses, normalise
 
     try:
-        # Python's errors name the line and the column.
+        # Parse with `json` first, because its errors include the line and column.
         value = json.loads(text)
         given = text.encode()
         kept = normalise(given, Limits())
@@ -88,12 +93,12 @@ def parsed(text: str) -> Any:
 
 
 def as_json(value: object) -> str:
-    """Return JSON in one line. It has control characters only in strings, which allow escapes."""
+    """Return the value as one line of JSON, with any control characters in strings escaped."""
     return in_line(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
 
 
 def as_text(value: Any) -> str:
-    """Return a value for people: a text as it is, all else as JSON."""
+    """Format a value for display: a string as it is, and anything else as JSON."""
     return value if isinstance(value, str) else as_json(value)
 
 
@@ -103,30 +108,30 @@ def tab_line(*cells: str) -> str:
 
 
 def tag_list(tags: Mapping[str, str]) -> str:
-    """Return tags for people, in the form of `GOSSIP_TAGS`."""
+    """Format tags as `name=value` pairs separated by commas, as in `GOSSIP_TAGS`."""
     return ",".join(f"{name}={value}" for name, value in sorted(tags.items()))
 
 
 def print_line(line: str) -> None:
-    """Write a line to standard output now: a script may wait for it."""
+    """Write a line to standard output and flush it, because a script may be waiting for it."""
     sys.stdout.write(for_stream(f"{line}\n", sys.stdout))
     sys.stdout.flush()
 
 
 def print_value(value: Any) -> None:
-    """Write a value to standard output: exactly in a pipe, with escapes on a terminal."""
+    """Print a value. Control characters are escaped on a terminal, but not in a pipe."""
     print_line(as_text(value))
 
 
 def print_stderr(line: str) -> None:
-    """Write a line for people to standard error."""
+    """Print a message on standard error, as one line with the prefix `gossipnode:`."""
     sys.stderr.write(f"gossipnode: {in_line(line)}\n")
     sys.stderr.flush()
 
 
 @contextmanager
 def waiting(text: str) -> Iterator[Callable[[str], None]]:
-    """Show what the command waits for; the function that this yields changes the text."""
+    """Show a spinner with `text` if stderr is a terminal. Yields a function to update the text."""
     if not sys.stderr.isatty():
         yield lambda _text: None
         return
@@ -134,7 +139,7 @@ def waiting(text: str) -> Iterator[Callable[[str], None]]:
     from rich.progress import Progress, SpinnerColumn, TextColumn
 
     columns = SpinnerColumn(), TextColumn("{task.description}", markup=False)
-    # A redirection would show output on the terminal that belongs to a file.
+    # Turn off Rich's redirection, which would send output that is meant for a file to the terminal.
     with Progress(
         *columns,
         console=Console(stderr=True),
@@ -147,7 +152,7 @@ def waiting(text: str) -> Iterator[Callable[[str], None]]:
 
 
 def counted(items: Iterable[T], text: str) -> Iterator[T]:
-    """Yield the items; if they go to a file, show their number so far."""
+    """Yield the items, and show a running count on stderr if stdout is redirected."""
     left = iter(items)
     if sys.stdout.isatty():
         yield from left
@@ -161,7 +166,7 @@ def counted(items: Iterable[T], text: str) -> Iterator[T]:
 
 
 def show(headings: Row, rows: Iterable[Row]) -> None:
-    """Show rows: on a terminal as a table, else as lines with whole values."""
+    """Print rows as a table on a terminal, or else as tab-separated lines without truncation."""
     left = iter(rows)
     if sys.stdout.isatty():
         first = list(islice(left, MAX_ROWS + 1))
@@ -195,7 +200,7 @@ def _draw(headings: Row, rows: list[Row]) -> None:
     if sum(widths) <= room:
         console.print(_table(headings, rows, widths))
     elif len(widths) == 2 and console.width >= NARROW:
-        # Each column may take half of the room, and what the other leaves.
+        # Each column gets up to half of the width, plus any space that the other doesn't need.
         first = min(widths[0], max(room // 2, room - widths[1]))
         console.print(_table(headings, rows, [first, room - first]))
     else:
@@ -206,20 +211,20 @@ def _table(headings: Row, rows: list[Row], widths: list[int]) -> "Table":
     from rich.table import Table
     from rich.text import Text
 
-    # The gaps are empty columns: Rich 13 would reserve padding after the last column too.
+    # Use empty columns as gaps, because Rich 13 would also reserve padding after the last column.
     table = Table(box=None, padding=0, header_style="bold")
     for heading, width in zip(headings, widths, strict=True):
         if table.columns:
             table.add_column(width=GAP)
         table.add_column(heading, overflow="fold", width=width)
     for row in rows:
-        # `Text` knows no markup, so brackets in a key stay brackets.
+        # Wrap cells in `Text`, so that Rich doesn't interpret brackets in a key as markup.
         table.add_row(*[Text(part) for cell in row for part in ("", cell)][1:])
     return table
 
 
 def _print_records(headings: Row, rows: list[Row]) -> None:
-    """Give each cell a line. The terminal wraps a long one, so an id can still be copied whole."""
+    """Print each cell on its own line. The terminal wraps long lines, so IDs stay copyable."""
     width = max(map(len, headings)) + GAP
     for number, row in enumerate(rows):
         if number:

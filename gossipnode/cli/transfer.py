@@ -1,4 +1,4 @@
-"""`gossipnode import` and `export` with `--url`: the same files, but through a running node."""
+"""Implements `gossipnode import` and `export` with `--url`, using a running node's HTTP API."""
 
 import json
 import time
@@ -47,16 +47,17 @@ from gossipnode.client.batches import Checked, check
 from gossipnode.client.endpoints import json_text
 
 FEW: Final = 100
-"""Up to this many keys are read one by one. A listing of their range could have a million other
-keys between them."""
+"""If an import has at most this many keys, look up each one instead of listing their prefix, which
+could include a million other keys.
+"""
 _LONGEST_TTL: Final = 3_155_760_000
-"""Seconds that a node takes at most."""
+"""The longest TTL that a node accepts, in seconds (100 years)."""
 _FORMER_TEXTS: Final = {
     "damaged": "is damaged, and no peer has replaced it yet",
     "owner": "belongs to the node whose id is in it",
     "version": "is too far ahead",
 }
-"""How earlier nodes, whose responses have no `reason`, word these refusals."""
+"""The error messages that identify each reason on older nodes, which send no `reason` field."""
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -73,13 +74,17 @@ def transfer(name: str, given: Namespace) -> None:
         raise Failure(str(error), ExitCode.FAILED) from error
     except OSError as error:
         if given.file == STDIO or isinstance(error, BrokenPipeError):
-            # The caller reports an error of standard output.
+            # Let the caller report errors on standard input and output.
             raise
         raise Failure(f"{given.file}: {error.strerror}", ExitCode.FAILED) from error
 
 
 def _export(client: Client, file: str, prefix: str) -> str:
-    """Write an export. If the nodes lack keys, write only a new file, and raise `Unavailable`."""
+    """Export the node's data to a file, and return a summary.
+
+    If the node is missing keys, this raises `Unavailable`. An existing file is then left unchanged,
+    but a new file still receives the keys that the node has.
+    """
     why = None
     try:
         lines = _begun(client.export(prefix))
@@ -87,7 +92,7 @@ def _export(client: Client, file: str, prefix: str) -> str:
         if refusal.retry_after is not None:
             # The request was throttled, which says nothing about missing keys.
             raise
-        # This fails too, unless missing keys were the cause.
+        # Retry, accepting incomplete data. If missing keys weren't the cause, this fails too.
         lines, why = _begun(client.export(prefix, partial=True)), refusal
     if why and would_replace(file):
         raise Unavailable(not_replaced(file, why))
@@ -104,7 +109,7 @@ def _export(client: Client, file: str, prefix: str) -> str:
 
 
 def _begun(lines: Iterator[bytes]) -> Iterator[bytes]:
-    """Return the lines once the first has come."""
+    """Fetch the first line now so that request errors are raised early. Return all the lines."""
     return chain([next(lines)], lines)
 
 
@@ -114,7 +119,8 @@ def _is_entry(line: bytes) -> bool:
 
 def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
     if not plan.spool:
-        # A wrong URL is an error even with nothing to write.
+        # Contact the node anyway, so that a wrong URL is reported even if there is nothing to
+        # write.
         client.health()
     elif plan.options.dry_run:
         client.check_writable(merge=plan.merges, copies=copies)
@@ -133,7 +139,7 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
 
 
 def _check_merge(client: Client, plan: ImportPlan) -> None:
-    """Drop the entries that are not newer, and raise what the node would refuse."""
+    """Dry-run a merge: skip entries that aren't newer, and raise if the node would reject one."""
     if (unsigned := _compare_versions(client, plan)) is None:
         return
     if (checked := _check(client, [])) is None:
@@ -143,7 +149,7 @@ def _check_merge(client: Client, plan: ImportPlan) -> None:
 
 
 def _check_writes(client: Client, plan: ImportPlan) -> None:
-    """Drop the entries that would not be written, and raise what the node would refuse."""
+    """Dry-run new writes: skip entries that wouldn't be written, and raise if one is forbidden."""
     _compare_values(client, plan)
     for keys in in_batches(json_text(entry.key) for entry in plan.spool):
         if (checked := _check(client, keys)) is None:
@@ -157,22 +163,24 @@ def _check(client: Client, keys: list[bytes]) -> Checked | None:
     return client._call(check(keys))  # noqa: SLF001  # only this command needs the request
 
 
-# A node before version 0.4 has no `check`. It shows the scope of a token and its mode of admission
-# only by refusing a write. So it gets writes with a version that no node ever takes or holds.
+# Nodes before version 0.4 don't support the `check` request. The only way to learn a token's scope
+# or their admission mode is to see whether they reject a write. So the probes below send writes
+# that can never succeed, using a version that no node accepts or stores.
 
 
 def _probe_merge(client: Client, key: str) -> None:
     try:
         client.merge([encode_entry(Entry(key, MAX_VERSION, b"null"))], copies=1)
     except (BadRequest, Unavailable) as error:
-        # A node looks at the signature first. So this node requires none.
+        # The node checks the signature before the version, so a version error means that it doesn't
+        # require signatures.
         if not _has_reason(error, "version"):
             raise
 
 
 def _probe_writes(client: Client, plan: ImportPlan) -> None:
     for batch in in_batches(_impossible_write(entry.key) for entry in plan.spool):
-        # A node checks the scope of all keys first.
+        # The node checks the token's scope for every key before it evaluates the conditions.
         try:
             with suppress(ConditionFailed):
                 client.batch(batch)
@@ -199,7 +207,7 @@ def _impossible_write(key: str) -> Write:
 
 
 def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
-    """Drop the entries that are not newer. Return a key that lacks the signature of its owner."""
+    """Skip entries that aren't newer. Return a key that needs its owner's signature, if any."""
     forged, wall = None, int(time.time() * 1_000)
     lines = client.export(_common_prefix(*plan.spool.span()), partial=True)
     for line in Progress("compared").through(lines):
@@ -262,16 +270,16 @@ class _Sender:
         self._progress = Progress("imported", len(plan.spool))
         self._done = 0
         self._last = ""
-        """The greatest key that the node has acknowledged."""
+        """The last key, in sort order, that the node has acknowledged."""
         self._in_flight = 0
-        """Entries in the request that waits for its response."""
+        """The number of entries in the request that is waiting for its response."""
 
     def send_all(self) -> int:
         """Send all entries; return how many keys have changed."""
         return self._merge() if self._plan.merges else self._write()
 
     def describe_failure(self, error: BaseException) -> str:
-        """Return a message that says what the node has after this failure."""
+        """Return a message that says how much was imported before this error."""
         message = "nothing was imported"
         if self._done:
             total = len(self._plan.spool)
@@ -295,7 +303,8 @@ class _Sender:
         return newer
 
     def _write(self) -> int:
-        # A node refuses the keys of other nodes, and the whole batch with them.
+        # Send each owner's keys separately, because one key that belongs to another node makes the
+        # node reject the whole batch.
         for owner, writes in groupby(self._writes(), lambda write: owner_of(write.key)):
             try:
                 for batch in in_batches(writes):
@@ -317,10 +326,11 @@ class _Sender:
                 if len(rest) == len(batch):
                     raise
                 if isinstance(error, ConditionFailed):
-                    # Somebody has written the key since the comparison.
+                    # Someone else wrote this key after we compared the values, so keep their value.
                     self._plan.keep(cast("str", error.key))
                 elif _has_reason(error, "damaged"):
-                    # A listing omits a damaged key, so the comparison may have missed it.
+                    # Listings omit corrupt keys, so the earlier comparison may have missed this
+                    # one.
                     self._plan.note_damaged(cast("str", error.key))
                 else:
                     raise

@@ -22,28 +22,36 @@ if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Member
 
 LONGEST_QUIET: Final = 3_600.0
-"""Seconds of the longest `--debounce`: a greater number was probably meant as milliseconds."""
+"""The maximum `--debounce`, in seconds. A greater number was probably meant as milliseconds."""
 LONGEST_BURST: Final = 10
-"""A burst ends at the latest after this many times the quiet time, so that a steady stream of
-changes is reported too."""
+"""Changes are reported after at most this many times the `--debounce` interval, even if they never
+pause.
+"""
 MAX_BURST_ITEMS: Final = 100_000
-"""Items of a burst. Beyond it the watch pauses, and later reads what it has missed."""
+"""The maximum number of items in a burst. At this limit, the watch pauses, and catches up later."""
 FIRST_DELAY: Final = 1.0
-"""Seconds before a rendering program runs again after a failure. Each failure doubles them."""
+"""Seconds before a failed `--exec` program is retried, with `--current` and `--debounce`. The delay
+doubles with each failure.
+"""
 LONGEST_DELAY: Final = 60.0
 
 T = TypeVar("T")
 
 
 class Debouncer(Generic[T]):
-    """Groups items into bursts: the last item of each subject, in the order of their arrival.
+    """Groups items that arrive close together into a list, which is called a burst.
 
-    A thread reads the items, because a watch blocks until its next change. It also reads while the
-    caller handles a burst, so all changes of that time form the next one.
+    A burst has only the last item for each subject, such as a key, in order of arrival.
+
+    A separate thread reads the items, because a watch blocks until its next change. That thread
+    keeps reading while the caller handles a burst, and those items form the next burst.
     """
 
     def __init__(self, subject: Callable[[T], str], quiet: float, *, held: bool = False) -> None:
-        """A burst ends when no item came for `quiet` seconds. `held`: not before `release`."""
+        """Create a debouncer that ends a burst when no item has arrived for `quiet` seconds.
+
+        If `held` is true, the first burst waits for a call to `release`.
+        """
         self._is_held = held
         self._subject = subject
         self._quiet = quiet
@@ -51,13 +59,13 @@ class Debouncer(Generic[T]):
         self._burst: dict[str, T] = {}
         self._first = self._last = 0.0
         self._due = math.inf
-        """When the next burst begins, even if no item comes."""
+        """The monotonic time at which to yield a burst even if no new item has arrived."""
         self._failed: list[T] = []
         self._has_ended = False
         self._error: Exception | None = None
 
     def of(self, items: Iterable[T]) -> Iterator[list[T]]:
-        """Yield the bursts. An error of the items is raised after the last one."""
+        """Yield the items in bursts. If reading fails, raise the error after the last burst."""
         threading.Thread(target=self._gather, args=(items,), daemon=True).start()
         while (burst := self._next()) is not None:
             yield burst
@@ -65,7 +73,7 @@ class Debouncer(Generic[T]):
             raise self._error
 
     def release(self, *, even_empty: bool) -> None:
-        """Let the first burst end: it has all items that belong together."""
+        """Allow the first burst to be yielded. With `even_empty`, yield it even without items."""
         with self._changed:
             self._is_held = False
             if even_empty:
@@ -73,9 +81,10 @@ class Debouncer(Generic[T]):
             self._changed.notify_all()
 
     def repeat(self, failed: list[T], after: float) -> None:
-        """Begin the next burst with these items, unless it has later ones of their subjects.
+        """Retry the `failed` items in the next burst, except those that newer items replace.
 
-        If no item comes for `after` seconds, they are that burst, even if there are none.
+        If no new item arrives within `after` seconds, the failed items are yielded on their own,
+        even if the list is empty.
         """
         with self._changed:
             self._due, self._failed = time.monotonic() + after, failed
@@ -93,7 +102,7 @@ class Debouncer(Generic[T]):
             again = [item for item in self._failed if self._subject(item) not in self._burst]
             burst = [*again, *self._burst.values()]
             if len(burst) > MAX_BURST_ITEMS:
-                # Only a program that keeps failing gets here.
+                # A burst can exceed the limit only if failed items have piled up.
                 print_stderr(
                     f"the oldest {len(burst) - MAX_BURST_ITEMS:,} changes are not repeated"
                 )
@@ -113,7 +122,7 @@ class Debouncer(Generic[T]):
         try:
             for item in items:
                 self._add(item)
-        except Exception as error:  # noqa: BLE001  # the caller's thread raises it
+        except Exception as error:  # noqa: BLE001  # `of` raises it in the caller's thread
             self._error = error
         with self._changed:
             self._has_ended = True
@@ -183,14 +192,15 @@ def watch(
     program = None if command is None else Program(command, "GOSSIP_WATCH_")
     bursts = None
     if debounce is not None:
-        # The present values are one burst, however long their pages take.
+        # With `--current`, report all current values in one burst, however long they take to load.
         bursts = Debouncer[Report](attrgetter("subject"), debounce, held=current)
-    # With these options a program renders the state, so its result must exist and stay current.
+    # With these options, the program is assumed to render the data, for example to a file. So run
+    # it even if there are no keys, and retry it if it fails.
     renders = current and program is not None and bursts is not None
     on_synced = partial(bursts.release, even_empty=renders) if bursts and current else None
     with node(url, token) as client:
         if members:
-            # It reports only changes of status and tags anyway.
+            # `--changed-only` has no effect here, because only status and tag changes are reported.
             found = client.watch_members(current=current, on_synced=on_synced)
             reports = (_of_member(member, whole=json) for member in found)
         else:
@@ -204,7 +214,7 @@ def watch(
 
         def deliver_burst(burst: list[Report]) -> int:
             nonlocal delay
-            # A burst of one exact key is its last change, so the program still gets the value.
+            # With `--exact`, report only the last change, so the program receives the plain value.
             report = _last_of(burst, prefix, whole=json) if exact else _of_burst(burst)
             if (status := deliver(report, program)) == 0:
                 delay = FIRST_DELAY
@@ -245,7 +255,7 @@ def _changed_values(
     exact: bool,
     on_synced: Callable[[], object] | None,
 ) -> Iterator["Change"]:
-    """Watch like `client.watch`, but leave out the changes after which a value is as before."""
+    """Watch like `client.watch`, but skip writes that don't change the key's value."""
     digests: dict[str, bytes] = {}
     is_reporting = current
 
@@ -255,7 +265,7 @@ def _changed_values(
         if on_synced is not None:
             on_synced()
 
-    # Only the present values tell whether the first write of a key is a renewal.
+    # Always fetch the current values, so that we can tell whether a key's first write changes it.
     for change in client.watch(prefix, current=True, exact=exact, on_synced=synced):
         before = digests.pop(change.key, None)
         if not change.deleted:

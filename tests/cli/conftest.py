@@ -1,4 +1,4 @@
-"""A node, and `gossipnode` as a script calls it."""
+"""Fixtures that start a node and run `gossipnode` against it, as a script would."""
 
 from pathlib import Path
 
@@ -13,5 +13,5 @@ __all__ = ["node"]
 
 @pytest.fixture
 def script(node: NodeProcess, tmp_path: Path) -> Script:
-    """Runs `gossipnode` outside the checkout."""
+    """A callable that runs `gossipnode` against the node, from a temporary directory."""
     return Script(url(node), tmp_path)

@@ -85,7 +85,7 @@ def check(example: Command, process: "subprocess.Popen[bytes]", log: Path) -> No
     assert example.shows(log.read_text()), f"{example}\n{log.read_text()}"
 
 
-def test_every_command_has_an_example() -> None:
+def test_every_command_has_documented_example() -> None:
     registered = {command.name for command in application().registered_commands}
     assert {name_of(example) for example in EXAMPLES} - {None} == registered
 

@@ -1,4 +1,4 @@
-"""The commands and programs for keys work as shown, and the command's reference is complete."""
+"""Tests that the examples in keys.md work, and that cli.md lists every command and exit code."""
 
 import re
 import shlex
@@ -39,7 +39,7 @@ def first_column(heading: str) -> Iterator[str]:
 
 
 @pytest.mark.full
-def test_every_command_of_the_clients_page_prints_what_it_shows(
+def test_keys_page_commands_print_documented_output(
     installed: dict[str, str], tmp_path: Path
 ) -> None:
     variables = ""
@@ -62,7 +62,7 @@ def test_every_command_of_the_clients_page_prints_what_it_shows(
             variables = text
 
 
-def test_every_program_of_the_clients_page_prints_what_it_shows(installed: dict[str, str]) -> None:
+def test_keys_page_python_examples_print_documented_output(installed: dict[str, str]) -> None:
     for program in PROGRAMS:
         expected = re.findall(r"print\(.*\)  # (.*)$", program, re.MULTILINE)
         assert expected
@@ -74,10 +74,10 @@ def test_every_program_of_the_clients_page_prints_what_it_shows(installed: dict[
             process.kill()
 
 
-def test_the_reference_lists_every_command() -> None:
+def test_cli_reference_lists_every_command() -> None:
     listed = {name for cell in first_column("Command") for name in re.findall(r"`([a-z]+)", cell)}
     assert listed == {command.name for command in application().registered_commands}
 
 
-def test_the_reference_lists_every_exit_code() -> None:
+def test_cli_reference_lists_every_exit_code() -> None:
     assert [int(code) for code in first_column("Code")] == list(ExitCode)

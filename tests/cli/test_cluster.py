@@ -12,7 +12,7 @@ from tests.support.command import Ended, Script, on_terminal
 from tests.support.waiting import eventually
 
 
-def test_members_and_health_show_the_other_node_until_it_stops(tmp_path: Path) -> None:
+def test_members_lists_both_nodes_and_health_fails_after_peer_stops(tmp_path: Path) -> None:
     with Cluster(tmp_path, 2) as cluster:
         first, second = cluster
         ids = [node.client.node_id() for node in cluster]
@@ -36,7 +36,7 @@ def test_members_and_health_show_the_other_node_until_it_stops(tmp_path: Path) -
 
 
 @pytest.mark.full
-def test_a_lost_member_degrades_health_until_one_node_forgets_it(tmp_path: Path) -> None:
+def test_lost_member_degrades_health_until_forgotten(tmp_path: Path) -> None:
     quick = {
         "GOSSIP_HEARTBEAT_INTERVAL": "500",
         "GOSSIP_SUSPICION_TIMEOUT": "2000",
@@ -63,7 +63,7 @@ def test_a_lost_member_degrades_health_until_one_node_forgets_it(tmp_path: Path)
         eventually(lambda: second.client.statuses().get(ids[2]) == "active")
 
 
-def test_a_name_means_the_replaced_member_and_not_its_replacement(tmp_path: Path) -> None:
+def test_forget_by_shared_name_selects_suspected_member(tmp_path: Path) -> None:
     with Cluster(tmp_path, 3, settings={"GOSSIP_NODE_NAME": "twin"}) as cluster:
         first, _, third = cluster
         script, gone = Script(url(first), tmp_path), third.client.node_id()
@@ -76,7 +76,7 @@ def test_a_name_means_the_replaced_member_and_not_its_replacement(tmp_path: Path
         eventually(lambda: first.client.statuses()[gone] == "active")
 
 
-def test_forget_takes_the_address_by_which_health_names_a_member(tmp_path: Path) -> None:
+def test_forget_accepts_address_shown_in_health_output(tmp_path: Path) -> None:
     with Cluster(tmp_path, 2, settings={"GOSSIP_CLEANUP_TIMEOUT": "1000"}) as cluster:
         first, second = cluster
         script, gone = Script(url(first), tmp_path), second.client.node_id()

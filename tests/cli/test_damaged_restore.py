@@ -1,4 +1,4 @@
-"""A restore goes on past damaged keys, and names them."""
+"""Tests that a restore skips corrupt keys, lists them, and restores the rest."""
 
 import shutil
 import sqlite3
@@ -38,12 +38,12 @@ def damaged(backup: Path, copy: Path, change: str = "value = '0'") -> Path:
     ("change", "named"),
     [
         ("value = '0'", repr(BAD)),
-        # One bit moves the key out of the prefix.
+        # Flipping one bit turns `k` into `j`, so the key no longer matches the prefix.
         ("key = 'j/few/bad'", repr(BAD)),
         ("key = CAST(x'ffff' AS TEXT)", "an unreadable key"),
     ],
 )
-def test_a_key_that_is_damaged_in_the_backup_is_named_and_the_others_are_restored(
+def test_restore_reports_corrupt_backup_key_and_restores_other_keys(
     backup: Path, node: NodeProcess, script: Script, change: str, named: str
 ) -> None:
     damaged(backup, script.directory / "copy", change)
@@ -54,7 +54,7 @@ def test_a_key_that_is_damaged_in_the_backup_is_named_and_the_others_are_restore
     assert f"damaged in the backup: 1 key ({named})" in done.errors
 
 
-def test_a_local_restore_and_a_dry_run_name_it_too_unless_it_is_outside_the_prefix(
+def test_local_restore_and_dry_run_report_corrupt_key_only_within_prefix(
     backup: Path, tmp_path: Path
 ) -> None:
     damaged(backup, tmp_path / "copy")
@@ -66,12 +66,12 @@ def test_a_local_restore_and_a_dry_run_name_it_too_unless_it_is_outside_the_pref
     assert local("import", "copy", "--prefix", "k/1").code == 0
 
 
-def test_a_key_that_is_damaged_at_the_node_is_named_and_written_only_on_request(
+def test_restore_reports_key_corrupt_on_node_and_replaces_only_with_overwrite(
     backup: Path, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), damaged(backup, tmp_path / "node")) as node:
         script = Script("", tmp_path, GOSSIP_DATA_DIR=str(node.data_dir))
-        # The node has moved the row aside, so its backup has no damaged row, but lacks the key.
+        # The node has quarantined the corrupt row, so a backup of the node is missing the key.
         assert script("backup", "lacking").code == 1
         tried = script("import", "lacking", "--dry-run")
         assert (tried.code, f"in the backup: 1 key ({BAD!r})" in tried.errors) == (1, True)

@@ -11,15 +11,13 @@ from tests.support.process import NodeProcess
 
 
 @pytest.mark.parametrize("text", ["", '{"a": 1.10}', "$(id) `id` ü\n\x1b"])
-def test_get_prints_a_text_exactly_as_set_stored_it(
-    script: Script, node: NodeProcess, text: str
-) -> None:
+def test_get_prints_string_exactly_as_set(script: Script, node: NodeProcess, text: str) -> None:
     assert script("set", "text", "--", text) == Ended(0, "")
     assert node.client.read("text").json["data"] == text
     assert script("get", "text") == Ended(0, f"{text}\n")
 
 
-def test_set_reads_the_value_from_standard_input(script: Script) -> None:
+def test_set_reads_value_from_stdin(script: Script) -> None:
     assert script("set", "long", given="x" * 131_000).code == 0
     assert len(script("get", "long").output) == 131_001
     for text in ("{", "[" * 100_000):
@@ -29,14 +27,16 @@ def test_set_reads_the_value_from_standard_input(script: Script) -> None:
 
 
 @pytest.mark.parametrize("value", ["-1", "-0.5", "-----BEGIN KEY-----"])
-def test_the_error_for_a_value_with_a_dash_says_how_to_write_it(script: Script, value: str) -> None:
+def test_error_for_value_starting_with_dash_suggests_double_dash(
+    script: Script, value: str
+) -> None:
     done = script("set", "minus", value)
     assert (done.code, "`gossipnode set KEY -- -1`" in done.errors) == (2, True)
     assert script("set", "minus", "--", value) == Ended(0, "")
     assert script("get", "minus").output == f"{value}\n"
 
 
-def test_a_dash_stays_a_dash_and_piped_input_gets_a_hint(script: Script) -> None:
+def test_dash_value_is_stored_literally_with_hint_if_stdin_is_piped(script: Script) -> None:
     for command in ("set", "send"):
         done = script(command, "dash", "-", given="piped")
         assert (done.code, "leave VALUE out" in done.errors) == (0, True)
@@ -44,7 +44,7 @@ def test_a_dash_stays_a_dash_and_piped_input_gets_a_hint(script: Script) -> None
     assert on_terminal(script.environment, "set", "dash", "-") == Ended(0, "")
 
 
-def test_json_output_has_all_fields_of_an_entry(script: Script) -> None:
+def test_json_output_includes_all_entry_fields(script: Script) -> None:
     written = script("set", "entry", "--parse", '{"a": [1, null]}', "--ttl", "60", "--json")
     entry = json.loads(written.output)
     assert list(entry) == ["key", "value", "version", "expiresAt"]
@@ -56,7 +56,7 @@ def test_json_output_has_all_fields_of_an_entry(script: Script) -> None:
     assert script("get", "entry").output == '{"a":[1,null]}\n'
 
 
-def test_list_prints_one_line_for_each_key(script: Script) -> None:
+def test_list_prints_one_line_per_key(script: Script) -> None:
     for key, value in (("list/b", "two\nlines"), ("list/a", "1"), ("list/\t", "tab")):
         script("set", key, value)
     assert script("list", "list/").output.splitlines() == [
@@ -67,13 +67,13 @@ def test_list_prints_one_line_for_each_key(script: Script) -> None:
     assert script("list", "nothing/") == Ended(0, "")
 
 
-def test_the_node_may_be_named_before_the_command(script: Script, tmp_path: Path) -> None:
+def test_url_option_is_accepted_before_subcommand(script: Script, tmp_path: Path) -> None:
     away = Script(f"http://127.0.0.1:{CLOSED}", tmp_path)
     script("set", "named", "here")
     assert away("--url", script.environment["GOSSIP_URL"], "get", "named") == Ended(0, "here\n")
 
 
-def test_each_kind_of_error_has_its_exit_code_and_one_line(script: Script, tmp_path: Path) -> None:
+def test_errors_print_one_line_with_specific_exit_code(script: Script, tmp_path: Path) -> None:
     version = json.loads(script("set", "codes", "1", "--json").output)["version"]
     away = Script(f"http://127.0.0.1:{CLOSED}", tmp_path)
     for done, code, line in (
@@ -93,14 +93,14 @@ def test_each_kind_of_error_has_its_exit_code_and_one_line(script: Script, tmp_p
     assert script("delete", "codes") == Ended(0, "")
 
 
-def test_in_a_django_project_an_unreachable_node_points_to_the_shell(tmp_path):
+def test_unreachable_error_in_django_project_suggests_manage_py_shell(tmp_path):
     away = Script(f"http://127.0.0.1:{CLOSED}", tmp_path)
     assert "manage.py shell" not in away("get", "key").errors
     (tmp_path / "manage.py").touch()
     assert "manage.py shell" in away("get", "key").errors
 
 
-def test_delete_with_a_prefix_has_a_dry_run_and_never_takes_every_key(script: Script) -> None:
+def test_delete_prefix_supports_dry_run_and_rejects_empty_prefix(script: Script) -> None:
     for key in ("tree", "tree/a", "tree/b"):
         script("set", key, "1")
     listed = script("delete", "--prefix", "tree/", "--dry-run")

@@ -31,7 +31,7 @@ class Installed(NodeProcess):
             )
 
 
-def test_a_node_runs_without_a_checkout_is_backed_up_and_exports_its_state(tmp_path: Path) -> None:
+def test_run_backup_export_and_import_work_without_checkout(tmp_path: Path) -> None:
     port = free_port()
     node = Installed(port, tmp_path / "node", settings={"GOSSIP_URL": f"http://localhost:{port}"})
     node.start()
@@ -45,7 +45,7 @@ def test_a_node_runs_without_a_checkout_is_backed_up_and_exports_its_state(tmp_p
         assert exported.code == 0
         assert "exported 1 entries" in exported.errors
         assert node.stop() == 0
-        # The node does not warn of `GOSSIP_URL`, a variable for clients.
+        # `GOSSIP_URL` is meant for clients, so the node must not warn that it is unknown.
         assert "GOSSIP_URL" not in node.tail()
     finally:
         node.kill()
@@ -64,7 +64,7 @@ def test_key_identity_and_simulate_print_their_results(script: Script) -> None:
 
 
 @pytest.mark.parametrize("name", DJANGO_COMMANDS)
-def test_each_command_has_the_help_of_its_management_command(
+def test_management_command_help_shows_gossipnode_usage(
     name: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit) as end:
@@ -76,7 +76,7 @@ def test_each_command_has_the_help_of_its_management_command(
 @pytest.mark.parametrize(
     "arguments", [["run", "--nowhere"], ["export"], ["simulate", "--nodes", "x"]]
 )
-def test_a_wrong_option_prints_one_line(
+def test_invalid_option_prints_one_line_error(
     arguments: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(arguments) == 2
@@ -85,6 +85,6 @@ def test_a_wrong_option_prints_one_line(
     assert len(errors.splitlines()) == 1
 
 
-def test_a_wrong_setting_prints_one_line(script: Script) -> None:
+def test_invalid_setting_prints_one_line_error(script: Script) -> None:
     wrong = Script("", script.directory, PORT="x")("run")
     assert (wrong.code, len(wrong.errors.splitlines())) == (1, 1)

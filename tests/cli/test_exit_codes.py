@@ -28,7 +28,7 @@ from gossipnode.client import (
         (WaitTimeout, 124),
     ],
 )
-def test_each_error_of_the_client_has_its_exit_code(error: type[ClientError], code: int) -> None:
+def test_client_errors_map_to_exit_codes(error: type[ClientError], code: int) -> None:
     with pytest.raises(Failure, match="what happened") as failure, node(None, None):
         raise error("what happened")
     assert failure.value.code == code

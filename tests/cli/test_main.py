@@ -33,7 +33,7 @@ def loaded(script: Script, *arguments: str) -> set[str]:
     return set(done.stderr.split())
 
 
-def test_a_command_loads_only_the_packages_it_needs(script: Script, node: NodeProcess) -> None:
+def test_commands_do_not_import_unneeded_packages(script: Script, node: NodeProcess) -> None:
     node.client.set("quick", 1)
     assert {"django", "httpx"} & loaded(script, "--version") == set()
     assert {"django", "httpx"} & loaded(script, "get", "quick", "--json") == {"httpx"}
@@ -42,7 +42,7 @@ def test_a_command_loads_only_the_packages_it_needs(script: Script, node: NodePr
 
 
 @pytest.mark.parametrize("key", ["plain/a", "plain/none", "", "plain/\x1b ü", "k" * 5000])
-def test_a_plain_get_ends_as_it_would_through_the_parser(
+def test_get_fast_path_gives_same_result_as_full_parser(
     script: Script, node: NodeProcess, key: str
 ) -> None:
     node.client.set("plain/a", {"a": [1]})
@@ -53,7 +53,7 @@ def test_a_plain_get_ends_as_it_would_through_the_parser(
         assert script("get", key, f"--url={url}") == script("get", f"--url={url}", "--", key)
 
 
-def test_the_package_installs_the_command() -> None:
+def test_pyproject_script_entry_point_is_main() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     module, _, name = project["scripts"]["gossipnode"].partition(":")
     assert getattr(import_module(module), name) is main
@@ -67,7 +67,7 @@ def test_help_and_version_are_printed(script: Script) -> None:
 
 
 @pytest.mark.parametrize("columns", ["60", "200"])
-def test_the_list_of_commands_has_a_whole_sentence_for_each(
+def test_help_shows_untruncated_summary_for_each_command(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, columns: str
 ) -> None:
     monkeypatch.setenv("COLUMNS", columns)
@@ -91,7 +91,7 @@ def test_the_list_of_commands_has_a_whole_sentence_for_each(
         (["members", "--status", "x"], "Invalid value for '--status': 'x' is not one of "),
     ],
 )
-def test_a_wrong_command_line_prints_one_line(
+def test_invalid_arguments_print_one_line_error(
     capsys: pytest.CaptureFixture[str], arguments: list[str], line: str
 ) -> None:
     assert main(arguments) == 2
@@ -101,7 +101,7 @@ def test_a_wrong_command_line_prints_one_line(
     assert errors.count("\n") == 1
 
 
-def test_a_full_disk_prints_one_line(script: Script, node: NodeProcess) -> None:
+def test_full_disk_on_stdout_prints_one_line_error(script: Script, node: NodeProcess) -> None:
     node.client.set("full", 1)
     with Path("/dev/full").open("w") as full:
         done = subprocess.run(
@@ -128,7 +128,7 @@ def test_a_full_disk_prints_one_line(script: Script, node: NodeProcess) -> None:
         ("gossipnode get complete/", ["complete/a", "complete/b"]),
     ],
 )
-def test_a_shell_completes_commands_options_and_keys(
+def test_shell_completion_offers_commands_options_and_keys(
     script: Script, node: NodeProcess, typed: str, offered: list[str]
 ) -> None:
     # The completion leaves out keys that a shell would not read as one word.

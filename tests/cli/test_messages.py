@@ -13,7 +13,7 @@ from tests.support.process import NodeProcess
 
 @contextmanager
 def listening(script: Script, *arguments: str) -> Iterator["subprocess.Popen[str]"]:
-    """Start `listen`, wait until it says that it listens, and kill it in the end."""
+    """Start `listen`, wait until it prints "listening", and kill it when the block ends."""
     with script.start("listen", *arguments) as process:
         try:
             assert process.stderr is not None
@@ -23,7 +23,9 @@ def listening(script: Script, *arguments: str) -> Iterator["subprocess.Popen[str
             process.kill()
 
 
-def test_tags_are_set_printed_and_found(script: Script, node: NodeProcess) -> None:
+def test_tag_command_sets_and_prints_tags_and_members_filters_by_tag(
+    script: Script, node: NodeProcess
+) -> None:
     assert script("tag", "url=http://a/?b=c") == script("tag", "empty", "") == Ended(0, "")
     assert script("tag", "url").output == "http://a/?b=c\n"
     tags = {"empty": "", "url": "http://a/?b=c"}
@@ -35,7 +37,7 @@ def test_tags_are_set_printed_and_found(script: Script, node: NodeProcess) -> No
     assert script("tag", "absent").code == 3
 
 
-def test_options_that_cannot_be_followed_are_refused(script: Script) -> None:
+def test_invalid_option_combinations_are_rejected(script: Script) -> None:
     for arguments in (
         ("tag", "--delete"),
         ("tag", "name", "--ttl", "5"),
@@ -54,7 +56,7 @@ def test_listen_prints_each_message_in_one_line(script: Script, node: NodeProces
         assert (process.communicate(timeout=30)[0], process.returncode) == (line, 0)
 
 
-def test_the_output_is_the_reply_and_no_shell_reads_a_message(
+def test_listen_exec_replies_with_program_output_without_shell_expansion(
     script: Script, node: NodeProcess
 ) -> None:
     text = "$(touch made); `touch made` '\""
@@ -62,16 +64,16 @@ def test_the_output_is_the_reply_and_no_shell_reads_a_message(
     with listening(script, "echo", "--exec", program), Client(url(node)) as client:
         asked = script("ask", f"echo{text}", text, "--to", node.client.node_id(), "--json")
         assert json.loads(asked.output)["value"] == f"echo{text}|{text}"
-        # More than a pipe holds, in both directions.
+        # The value exceeds the pipe buffer, for both the program's input and its output.
         with client.ask("echo", "x" * 131_000) as replies:
             assert next(replies).value == "echo|" + "x" * 131_000
     assert not (script.directory / "made").exists()
 
 
-def test_a_program_that_fails_gives_no_reply_and_the_listener_goes_on(
+def test_failed_exec_program_sends_no_reply_and_listener_continues(
     script: Script, node: NodeProcess
 ) -> None:
-    # Here the operator wants the messages to be code.
+    # `--exec sh` deliberately runs each message as a shell script.
     with listening(script, "run", "--exec", "sh", "--parse"), Client(url(node)) as client:
         failures = (
             "echo 1; exit 9",
@@ -86,14 +88,14 @@ def test_a_program_that_fails_gives_no_reply_and_the_listener_goes_on(
         assert [list(replies) for replies in failed] == [[]] * len(failures)
 
 
-def test_count_wants_different_members(script: Script, node: NodeProcess) -> None:
+def test_ask_count_ignores_second_reply_from_same_member(script: Script, node: NodeProcess) -> None:
     with listening(script, "twice", "--exec", "cat"), listening(script, "twice", "--exec", "cat"):
         asked = script("ask", "twice", "v", "--count", "2", "--wait", "1")
     refusal = "gossipnode: only 1 of 2 members replied in time\n"
     assert asked == Ended(124, f"{node.client.node_id()}\tv\n", refusal)
 
 
-def test_a_child_that_outlives_the_program_holds_up_nothing_and_lives_on(
+def test_exec_background_child_keeps_running_without_delaying_replies(
     script: Script, node: NodeProcess
 ) -> None:
     daemon = "for _ in $(seq 300); do [ -e go ] && break; sleep 0.1; done; echo late; echo later"

@@ -1,4 +1,4 @@
-"""The commands and the example for tags and messages work as shown, in a cluster with keys."""
+"""Tests that the examples in discovery.md and messages.md work in an authenticated cluster."""
 
 import re
 import shlex
@@ -36,7 +36,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield nodes
 
 
-def test_every_command_of_the_page_prints_what_it_shows(cluster: Cluster, tmp_path: Path) -> None:
+def test_documented_commands_print_documented_output(cluster: Cluster, tmp_path: Path) -> None:
     installed = tmp_path / "gossipnode"
     installed.write_text(f'#!/bin/sh\nexec {shlex.join(COMMAND)} "$@"\n')
     installed.chmod(0o700)
@@ -74,7 +74,7 @@ def test_python_example_prints_documented_output(cluster: Cluster, page: str) ->
     assert printed == expected
 
 
-def test_three_signatures_are_collected_while_one_signer_is_dead_and_one_answers_nonsense(
+def test_signing_example_collects_three_signatures_despite_dead_and_faulty_signers(
     cluster: Cluster,
 ) -> None:
     honest = PROGRAMS["signer.py"]
@@ -112,7 +112,8 @@ def test_three_signatures_are_collected_while_one_signer_is_dead_and_one_answers
             key = Ed25519PublicKey.from_public_bytes(bytes.fromhex(keys[signer]))
             key.verify(bytes.fromhex(signature), b"block 17")
 
-        # With two honest signers left, the nonsense is certain to be read, and does not count.
+        # With only two honest signers left, the collector has to read the invalid signature, and
+        # must ignore it.
         signers[3].kill()
         collect = start(asker, PROGRAMS["collect.py"].replace("wait=5", "wait=2"), "block 18")
         refusal = f"ignoring {ids[0]}\nonly 2 of 3 signatures\n"

@@ -1,4 +1,4 @@
-"""A table shows every character of its cells, or says that it does not."""
+"""Tests that tables show every character of their cells, or say that a value was truncated."""
 
 import re
 import sys
@@ -16,7 +16,7 @@ MEMBER = ("active", "東京-prod-01", "http://gossip-01.prod.localhost:28304", "
 
 @pytest.fixture
 def draw(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Draw:
-    """Shows rows on a terminal of some width; returns the output and the errors."""
+    """A function that prints rows on a terminal of a given width, and returns stdout and stderr."""
 
     def draw(width: int, headings: Row, rows: list[Row]) -> tuple[str, str]:
         monkeypatch.setenv("COLUMNS", str(width))
@@ -29,24 +29,24 @@ def draw(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) ->
     return draw
 
 
-def test_each_cell_of_a_member_can_be_copied_at_every_width(draw: Draw) -> None:
+def test_member_cells_are_never_split_at_any_terminal_width(draw: Draw) -> None:
     for width in range(1, 140):
         shown, _ = draw(width, HEADINGS, [MEMBER])
         assert all(cell in shown for cell in MEMBER), width
         assert len(shown.splitlines()) == (2 if width >= 127 else 4), width
 
 
-def test_keys_and_values_wrap_and_lose_nothing(draw: Draw) -> None:
+def test_wrapped_keys_and_values_lose_no_characters(draw: Draw) -> None:
     for width in range(1, 140):
         shown, errors = draw(width, ("KEY", "VALUE"), [("鍵" * 40 + "k", "v" * CELL), ("k", "v")])
         assert [shown.count(each) for each in "鍵kv"] == [40, 2, CELL + 1], width
         assert errors == ""
 
 
-def test_a_cut_value_is_marked_and_explained(draw: Draw) -> None:
+def test_truncated_value_has_ellipsis_and_json_hint(draw: Draw) -> None:
     shown, errors = draw(80, ("KEY", "VALUE"), [("k", "v" * (CELL + 1))])
     assert (shown.count("v"), "v…" in shown, "--json" in errors) == (CELL, True, True)
 
 
-def test_spaces_at_the_ends_of_a_key_are_shown(draw: Draw) -> None:
+def test_trailing_space_in_key_is_shown_escaped(draw: Draw) -> None:
     assert r"k\u0020" in draw(80, ("KEY", "VALUE"), [("k ", "v")])[0]

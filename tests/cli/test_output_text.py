@@ -22,12 +22,12 @@ def test_control_characters_are_printed_as_escapes(text: str) -> None:
     assert json.loads(as_json(text)) == text
 
 
-def test_other_text_is_printed_unchanged() -> None:
+def test_printable_unicode_is_not_escaped() -> None:
     assert in_line("[red] ü 𝄞 שלום") == "[red] ü 𝄞 שלום"
     assert as_json(["ü"]) == '["ü"]'
 
 
-def test_no_command_sends_control_characters_of_keys_or_values_to_a_terminal(
+def test_commands_escape_control_characters_on_terminal(
     node: NodeProcess,
 ) -> None:
     key = f"hostile/{HOSTILE}"
@@ -50,9 +50,7 @@ def test_no_command_sends_control_characters_of_keys_or_values_to_a_terminal(
         assert [control for control in OBEYED if control in shown] == []
 
 
-def test_exports_and_errors_about_files_are_escaped_on_a_terminal_and_exact_in_a_pipe(
-    node, tmp_path
-):
+def test_exports_and_file_errors_are_escaped_on_terminal_but_not_in_pipe(node, tmp_path):
     node.client.set(f"exported/{HOSTILE}", HOSTILE)
     local = Script("", tmp_path, GOSSIP_DATA_DIR=str(node.data_dir))
     named = str(tmp_path / HOSTILE.replace("/", ""))
@@ -68,7 +66,7 @@ def test_exports_and_errors_about_files_are_escaped_on_a_terminal_and_exact_in_a
 
 
 @pytest.mark.parametrize("command", [["set"], ["send"], ["ask", "--wait", "0.1"]])
-def test_a_command_warns_once_of_each_change_to_a_parsed_value(
+def test_parse_warns_once_about_rounding_and_duplicate_field(
     script: Script, command: list[str]
 ) -> None:
     errors = script(*command, "changed", "--parse", '{"a": 1, "a": 9007199254740993}').errors
@@ -76,13 +74,13 @@ def test_a_command_warns_once_of_each_change_to_a_parsed_value(
     assert errors.count("The name 'a' is repeated") == 1
 
 
-def test_a_parsed_value_is_what_a_node_would_keep(capsys: pytest.CaptureFixture[str]) -> None:
+def test_parsed_value_is_normalized_like_stored_value(capsys: pytest.CaptureFixture[str]) -> None:
     assert parsed('{"a": 1.5, "b": "9007199254740993"}') == {"a": 1.5, "b": "9007199254740993"}
     assert capsys.readouterr().err == ""
     assert parsed('{"a": 1, "a": 9007199254740993}') == {"a": 2**53}
 
 
 @pytest.mark.parametrize("text", ['{"a": NaN, "a": 1}', '"\udc80"', "1e999", "9" * 400])
-def test_a_parsed_value_that_no_node_takes_is_an_error(text: str) -> None:
+def test_parse_rejects_values_that_nodes_cannot_store(text: str) -> None:
     with pytest.raises(Failure):
         parsed(text)

@@ -1,4 +1,4 @@
-"""Every way to import agrees on a key that belongs to another node."""
+"""Tests that local, `--url` and dry-run imports all treat another node's keys the same way."""
 
 import json
 
@@ -37,7 +37,7 @@ def local(strict, tmp_path):
 
 
 @pytest.mark.parametrize("dry", [[], ["--dry-run"]])
-def test_an_unsigned_entry_is_refused_locally_and_by_url(strict, local, dry):
+def test_unsigned_owned_key_is_rejected_locally_and_by_url(strict, local, dry):
     for way in ([], ["--url", url(strict)]):
         done = local("import", "-", *way, *dry, given=UNSIGNED)
         assert done.code != 0
@@ -46,7 +46,7 @@ def test_an_unsigned_entry_is_refused_locally_and_by_url(strict, local, dry):
     assert "value" not in local("export", "-").output
 
 
-def test_a_signed_entry_is_imported_locally(strict, local):
+def test_signed_owned_key_is_imported_locally(strict, local):
     own = Script("", local.directory, GOSSIP_DATA_DIR=str(strict.data_dir))
     key = f"@{own('identity').output.split()[0]}/status"
     assert local("--url", url(strict), "set", key, "signed", "--ttl", "600").code == 0
@@ -54,13 +54,13 @@ def test_a_signed_entry_is_imported_locally(strict, local):
     assert "1 were newer" in local("import", "-", "--prefix", key, given=export).errors
 
 
-def test_a_dry_run_of_a_restore_leaves_out_what_the_restore_leaves_out(strict, local):
+def test_restore_dry_run_skips_keys_owned_by_other_nodes(strict, local):
     for way in ([], ["--url", url(strict)]):
         done = local("import", "-", "--restore", "--dry-run", *way, given=UNSIGNED)
         assert (done.output, "only their own node" in done.errors) == ("plain\n", True)
 
 
-def test_a_dry_run_sends_no_write_and_keeps_the_keys_of_the_node_itself(strict, local):
+def test_dry_run_sends_no_writes_and_includes_keys_owned_by_target_node(strict, local):
     own = f"@{strict.client.node_id()}/new"
     before = strict.client.stats()["writesRefused"]
     asked = ("import", "-", "--dry-run", "--url", url(strict))
@@ -72,7 +72,9 @@ def test_a_dry_run_sends_no_write_and_keeps_the_keys_of_the_node_itself(strict, 
 
 @pytest.mark.full
 @pytest.mark.parametrize("admission", ["accept", "require"])
-def test_a_dry_run_finds_the_same_at_a_node_that_has_no_check(strict, local, tmp_path, admission):
+def test_dry_run_gives_same_result_on_release_0_3_and_current_node(
+    strict, local, tmp_path, admission
+):
     settings = strict.settings | {"GOSSIP_ADMISSION": admission}
     old, new = (NodeProcess(free_port(), tmp_path / name, settings=settings) for name in "ab")
     released.run_from(old, released.checkout(tmp_path / "code", released.RELEASE_0_3))
@@ -86,7 +88,7 @@ def test_a_dry_run_finds_the_same_at_a_node_that_has_no_check(strict, local, tmp
 
 
 @pytest.mark.parametrize("how", [[], ["--restore"]])
-def test_a_dry_run_passes_where_nobody_asks_for_signatures_and_writes_nothing(node, script, how):
+def test_dry_run_accepts_unsigned_key_if_signatures_are_not_required(node, script, how):
     asked = ("import", "-", "--dry-run", *how, "--url", url(node))
     done = script(*asked, given=UNSIGNED)
     assert (done.code, done.output) == (0, f"{KEY}\nplain\n")

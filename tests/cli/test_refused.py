@@ -8,7 +8,7 @@ from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 
 
-def test_the_token_comes_from_the_option_or_the_environment(tmp_path: Path) -> None:
+def test_token_is_read_from_option_or_environment(tmp_path: Path) -> None:
     with NodeProcess(
         free_port(), tmp_path / "node", settings={"GOSSIP_API_TOKENS": "secret"}
     ) as node:

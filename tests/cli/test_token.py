@@ -18,7 +18,7 @@ def command(tmp_path):
     return Script("", tmp_path)
 
 
-def test_tables_can_be_appended_to_one_file_which_has_no_token(command):
+def test_appended_token_tables_are_valid_toml_and_contain_only_hashes(command):
     made = {name: command("token", name) for name in ("shop", "web-2")}
     tokens = {name: done.errors.splitlines()[-1] for name, done in made.items()}
     text = "# a last line without its end" + "".join(done.output for done in made.values())
@@ -36,12 +36,12 @@ def test_token_is_printed_after_one_line_notice(command):
 
 
 @pytest.mark.parametrize("name", ["", "a.b]", "a\n", "x" * 65])
-def test_a_name_that_would_break_the_file_is_refused(command, name):
+def test_invalid_token_name_is_rejected(command, name):
     done = command("token", name)
     assert (done.code, done.output, "ASCII letters" in done.errors) == (2, "", True)
 
 
-def test_no_token_is_made_if_it_would_land_in_the_file(tmp_path):
+def test_token_is_not_created_if_stdout_and_stderr_go_to_same_file(tmp_path):
     file = tmp_path / "tokens.toml"
     with file.open("a") as both:
         command = [*COMMAND, "token", "shop"]
@@ -50,7 +50,7 @@ def test_no_token_is_made_if_it_would_land_in_the_file(tmp_path):
     assert (code, line.endswith("redirect only standard output")) == (1, True)
 
 
-def test_a_node_takes_the_token_and_a_dry_run_refuses_what_its_scope_does(tmp_path):
+def test_generated_token_scope_is_enforced_for_import_and_dry_run(tmp_path):
     file = tmp_path / "tokens.toml"
     settings = {"GOSSIP_TOKENS_FILE": str(file)}
     made = Script("", tmp_path, **settings)("token", "shop")

@@ -30,7 +30,7 @@ def run(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp
     """Runs the command in this process, in the directory of the test."""
     monkeypatch.chdir(tmp_path)
     for name in ("GOSSIP_URL", "GOSSIP_TOKEN"):
-        # The command sets them, and the fixture takes them away afterwards.
+        # `main` sets these variables. Setting them here makes monkeypatch restore them afterwards.
         monkeypatch.setenv(name, "")
 
     def run(*arguments: str) -> Ended:
@@ -50,7 +50,7 @@ def export_of(*entries: dict[str, Any]) -> list[Any]:
 
 
 @pytest.mark.parametrize("form", ["export", "list", "object"])
-def test_an_import_names_the_keys_whose_values_change(
+def test_import_warns_about_rounded_integers_and_duplicate_fields(
     run: Run, node: NodeProcess, form: str
 ) -> None:
     values = {f"{form}/big": 2**53 + 1, f"{form}/twice": {"a": 1, "b": 2}, f"{form}/fine": 10**18}
@@ -64,13 +64,13 @@ def test_an_import_names_the_keys_whose_values_change(
     assert repeated.endswith(f"only its last value: 1 key ('{form}/twice')")
 
 
-def test_a_version_that_no_clock_reaches_is_a_bad_request(node: NodeProcess) -> None:
+def test_merge_with_far_future_version_raises_bad_request(node: NodeProcess) -> None:
     with Client(url(node)) as client, pytest.raises(BadRequest, match="in milliseconds") as raised:
         client.merge([b'{"key":"late","value":1,"version":%d}' % 2**52])
     assert (raised.value.key, raised.value.reason) == ("late", "version")
 
 
-def test_an_export_merges_by_url_with_its_versions_deletes_and_expiries(
+def test_import_by_url_merges_export_keeping_versions_deletes_and_expiries(
     run: Run, node: NodeProcess, tmp_path: Path
 ) -> None:
     old = node.client.set("merge/gone", 1)
@@ -94,7 +94,7 @@ def test_an_export_merges_by_url_with_its_versions_deletes_and_expiries(
 
 
 @pytest.mark.parametrize("count", [2, FEW + 1_000])
-def test_other_formats_write_only_absent_keys_unless_told_to_overwrite(
+def test_object_import_skips_existing_keys_unless_overwrite_is_set(
     run: Run, node: NodeProcess, count: int
 ) -> None:
     prefix = f"absent{count}/"
@@ -112,7 +112,7 @@ def test_other_formats_write_only_absent_keys_unless_told_to_overwrite(
 
 
 @pytest.mark.parametrize("source", ["export", "backup"])
-def test_one_command_brings_a_deleted_prefix_back(
+def test_import_restore_recovers_deleted_prefix(
     run: Run, node: NodeProcess, script: Script, source: str
 ) -> None:
     lost, other = f"{source}/lost/", f"{source}/other"
@@ -132,7 +132,7 @@ def test_one_command_brings_a_deleted_prefix_back(
     assert found["lease"].expires_at == pytest.approx(ends, abs=60_000)
 
 
-def test_a_fault_in_the_last_line_leaves_the_node_unchanged(run: Run, node: NodeProcess) -> None:
+def test_error_in_last_line_imports_nothing(run: Run, node: NodeProcess) -> None:
     good = [{"key": f"fault/{number}", "value": 1} for number in range(1_500)]
     done = run("import", saved(*good, {"key": "fault/x"}), "--url", url(node))
     assert done.code == ExitCode.FAILED
@@ -148,7 +148,7 @@ def test_a_fault_in_the_last_line_leaves_the_node_unchanged(run: Run, node: Node
         (["given.json", "--prefix", "typo/"], "no key begins with 'typo/'"),
     ],
 )
-def test_a_source_without_keys_is_an_error(
+def test_import_fails_for_missing_source_or_unmatched_prefix(
     run: Run, node: NodeProcess, arguments: list[str], expected: str
 ) -> None:
     saved({"a": 1})
@@ -158,7 +158,10 @@ def test_a_source_without_keys_is_an_error(
 
 @contextmanager
 def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[Any]]]:
-    """Yield the URL of a server with these answers, and the bodies that it gets. None hangs up."""
+    """Start a fake node that sends `answers` in order, and yield its URL and the bodies it gets.
+
+    An answer of None closes the connection without a response.
+    """
     left, bodies = list(answers), []
 
     class Handler(BaseHTTPRequestHandler):
@@ -198,7 +201,7 @@ def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[A
         ),
     ],
 )
-def test_a_node_that_fails_halfway_leaves_an_account_of_what_was_written(
+def test_import_reports_progress_if_node_fails_halfway(
     run: Run, failure: Any, code: ExitCode, doubt: str
 ) -> None:
     entries = [{"key": f"{number:04}", "value": 1, "version": 1} for number in range(2_500)]
@@ -212,7 +215,7 @@ def test_a_node_that_fails_halfway_leaves_an_account_of_what_was_written(
     ("key", "status", "expected"),
     [("a", 409, "skipped 1 that have a value"), (f"@0x{'0' * 64}/a", 403, "only their own node")],
 )
-def test_a_key_that_was_taken_meanwhile_or_belongs_to_another_node_is_skipped(
+def test_import_skips_concurrently_written_key_and_other_nodes_key(
     run: Run, key: str, status: int, expected: str
 ) -> None:
     absent = [(404, {"success": False, "message": f"Key '{k}' not found"}) for k in (key, "b")]
@@ -229,7 +232,7 @@ def test_a_key_that_was_taken_meanwhile_or_belongs_to_another_node_is_skipped(
     assert bodies[-1] == {"writes": [{"key": "b", "value": 2, "ifVersion": 0}]}
 
 
-def test_an_export_that_breaks_off_leaves_the_old_file(run: Run) -> None:
+def test_interrupted_export_keeps_existing_file(run: Run) -> None:
     Path("out").write_text("before")
     cut = b'{"format":"gossipnode-state","release":1}\n{"key":"a","value":1,"version":1}\n'
     with failing_node((200, cut)) as (address, _):
@@ -237,7 +240,9 @@ def test_an_export_that_breaks_off_leaves_the_old_file(run: Run) -> None:
     assert (done.code, Path("out").read_text()) == (ExitCode.UNREACHABLE, "before")
 
 
-def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_path: Path) -> None:
+def test_import_without_url_writes_local_database_and_warns_about_gossip_url(
+    tmp_path: Path,
+) -> None:
     directory = tmp_path / "local"
     local = Script(f"http://localhost:{free_port()}", tmp_path, GOSSIP_DATA_DIR=str(directory))
     tried = local("import", "-", "--dry-run", given='{"a": 1}')
@@ -276,7 +281,7 @@ def test_without_url_an_import_is_local_says_so_and_follows_the_same_rules(tmp_p
     ],
     ids=" ".join,
 )
-def test_no_command_ignores_a_url_or_token(
+def test_unusable_url_or_token_option_is_usage_error(
     run: Run, arguments: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("GOSSIP_URL", f"http://127.0.0.1:{free_port()}")
@@ -285,7 +290,7 @@ def test_no_command_ignores_a_url_or_token(
     assert "--url" in done.errors or "--token" in done.errors
 
 
-def test_an_import_refuses_an_empty_prefix(run: Run) -> None:
+def test_import_rejects_empty_prefix(run: Run) -> None:
     nobody = f"http://127.0.0.1:{free_port()}"
     done = run("import", saved({"a": 1}), "--overwrite", "--prefix", "", "--url", nobody)
     assert done.code == ExitCode.USAGE
@@ -303,7 +308,7 @@ def test_an_import_refuses_an_empty_prefix(run: Run) -> None:
     ],
     ids=" ".join,
 )
-def test_every_command_that_writes_takes_copies(
+def test_all_write_commands_support_copies_option(
     run: Run, node: NodeProcess, command: list[str]
 ) -> None:
     saved(
@@ -319,7 +324,7 @@ def test_every_command_that_writes_takes_copies(
     assert node.client.data("copies/") == ({} if "delete" in command else {"copies/k": "new"})
 
 
-def test_a_delete_by_prefix_that_lacks_copies_says_that_it_has_deleted(run: Run) -> None:
+def test_delete_prefix_reports_keys_deleted_with_too_few_copies(run: Run) -> None:
     listed = {"success": True, "state": {"data": {"a": {"value": 1, "version": 1}}}}
     late = {"success": False, "message": "The write is made", "copies": 1}
     with failing_node((200, listed), (504, late)) as (address, bodies):
@@ -328,6 +333,6 @@ def test_a_delete_by_prefix_that_lacks_copies_says_that_it_has_deleted(run: Run)
     assert "and 1 with too few copies" in done.errors
 
 
-def test_a_local_import_refuses_copies(run: Run) -> None:
+def test_local_import_rejects_copies_option(run: Run) -> None:
     done = run("import", saved({"a": 1}), "--copies", "2")
     assert (done.code, "--copies needs --url" in done.errors) == (ExitCode.USAGE, True)

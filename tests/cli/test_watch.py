@@ -1,4 +1,4 @@
-"""`gossipnode watch` and `wait`: which changes end the wait of a script."""
+"""Tests for `gossipnode watch` and `wait`, including the programs that `--exec` runs."""
 
 import itertools
 import json
@@ -25,11 +25,11 @@ from tests.support.waiting import eventually
 def waiting(
     script: Script, node: NodeProcess, *arguments: str
 ) -> Iterator["subprocess.Popen[str]"]:
-    """Start a command, wait until it watches the node, and kill it in the end.
+    """Start a command, wait until the node counts it as a watcher, and kill it afterwards.
 
-    A command that asked the node again and again would not be among its watchers.
+    This also checks that the command doesn't poll, because it would then not count as a watcher.
     """
-    # The node may still count the command of the last test.
+    # Wait until the node has noticed that the previous test's command is gone.
     eventually(lambda: node.client.stats()["watchers"] == 0)
     with script.start(*arguments) as process:
         try:
@@ -46,7 +46,7 @@ def test_watch_once_ends_after_one_change(script: Script, node: NodeProcess) -> 
         assert process.returncode == 0
 
 
-def test_wait_ends_with_a_value_a_newer_version_or_a_timeout(
+def test_wait_exits_on_existing_value_newer_version_or_timeout(
     script: Script, node: NodeProcess
 ) -> None:
     version = node.client.set("version", "old")
@@ -73,7 +73,7 @@ def test_watch_prints_each_change_in_one_line(script: Script, node: NodeProcess)
         assert process.returncode == -signal.SIGINT
 
 
-def test_a_terminated_watch_ends_its_program(
+def test_sigterm_to_watch_stops_exec_program(
     script: Script, node: NodeProcess, tmp_path: Path
 ) -> None:
     begun = tmp_path / "pid"
@@ -97,7 +97,7 @@ def test_watch_with_json_prints_each_change_as_json(script: Script, node: NodePr
         assert json.loads(process.stdout.readline()) == expected
 
 
-def test_watch_passes_key_and_value_to_its_program_as_data(
+def test_watch_passes_key_and_value_to_exec_without_shell_expansion(
     script: Script, node: NodeProcess, tmp_path: Path
 ) -> None:
     program = tmp_path / "program"
@@ -120,14 +120,14 @@ def test_watch_passes_key_and_value_to_its_program_as_data(
     assert list(tmp_path.iterdir()) == [program]
 
 
-def test_watch_refuses_a_missing_program_at_once(script: Script) -> None:
+def test_watch_rejects_missing_exec_program_at_startup(script: Script) -> None:
     for command in ("", "no-such-program", "'"):
         done = script("watch", "--exec", command)
         assert done.code == 2
         assert len(done.errors.splitlines()) == 1
 
 
-def test_watch_names_a_program_that_cannot_run(
+def test_watch_reports_exec_program_that_cannot_run(
     script: Script, node: NodeProcess, tmp_path: Path
 ) -> None:
     node.client.set("broken/a", 1)
@@ -139,7 +139,7 @@ def test_watch_names_a_program_that_cannot_run(
     assert done.errors == f"gossipnode: --exec cannot run '{program}': Exec format error\n"
 
 
-def test_watch_with_json_gives_its_program_json(script: Script, node: NodeProcess) -> None:
+def test_watch_json_passes_json_to_exec_program(script: Script, node: NodeProcess) -> None:
     node.client.set("whole/a", 1)
     options = ("--current", "--once", "--json", "--exec", "cat")
     printed = json.loads(script("watch", "whole/", *options).output)
@@ -149,9 +149,7 @@ def test_watch_with_json_gives_its_program_json(script: Script, node: NodeProces
 
 
 @pytest.mark.full
-def test_a_waiting_command_survives_a_restart_of_the_node(
-    script: Script, node: NodeProcess
-) -> None:
+def test_wait_survives_node_restart(script: Script, node: NodeProcess) -> None:
     with waiting(script, node, "wait", "after-restart") as process:
         node.kill()
         assert process.stderr is not None
@@ -169,7 +167,9 @@ def test_watch_exact_ignores_longer_keys(script: Script, node: NodeProcess) -> N
         assert process.communicate(timeout=30) == ("set\tlimit\t3\n", "")
 
 
-def test_watch_runs_its_program_once_for_a_burst(script: Script, node: NodeProcess) -> None:
+def test_watch_debounce_runs_exec_once_for_several_changes(
+    script: Script, node: NodeProcess
+) -> None:
     for key in ("burst/a", "burst/b"):
         node.client.set(key, 1)
     program = "sh -c 'echo $GOSSIP_WATCH_COUNT; cat'"
@@ -178,12 +178,12 @@ def test_watch_runs_its_program_once_for_a_burst(script: Script, node: NodeProce
     assert script("watch", "burst/a", "--exact", *options) == (0, "\n1", "")
 
 
-def test_watch_members_begins_with_the_node_itself(script: Script, node: NodeProcess) -> None:
+def test_watch_members_reports_local_node_first(script: Script, node: NodeProcess) -> None:
     printed = json.loads(script("watch", "--members", "--current", "--once", "--json").output)
     assert (printed["event"], printed["nodeId"]) == ("active", node.client.node_id())
 
 
-def test_watch_refuses_options_that_it_cannot_follow(script: Script) -> None:
+def test_watch_rejects_invalid_options(script: Script) -> None:
     for options in (("--members", "a"), ("--exact",), ("--debounce", "0"), ("--debounce", "nan")):
         assert script("watch", *options).code == 2
 
@@ -197,7 +197,7 @@ def is_running(pid_file: Path) -> bool:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
-def test_a_stop_lets_the_children_of_the_program_clean_up(
+def test_stop_signal_lets_exec_program_children_clean_up(
     script: Script, node: NodeProcess, tmp_path: Path, number: int
 ) -> None:
     (tmp_path / "child").write_text(
@@ -211,7 +211,7 @@ def test_a_stop_lets_the_children_of_the_program_clean_up(
         assert (tmp_path / "cleaned").exists()
 
 
-def test_a_stop_kills_children_that_ignore_it(
+def test_exec_children_ignoring_sigterm_are_killed(
     script: Script, node: NodeProcess, tmp_path: Path
 ) -> None:
     (tmp_path / "child").write_text("trap '' TERM; echo $$ > new; mv new pid; exec sleep 60")
@@ -223,11 +223,11 @@ def test_a_stop_kills_children_that_ignore_it(
         eventually(lambda: not is_running(tmp_path / "pid"))
 
 
-def test_a_stop_does_not_wait_for_ended_orphans_in_a_container(
+def test_watch_as_container_init_does_not_wait_for_zombie_orphans(
     script: Script, node: NodeProcess
 ) -> None:
     node.client.set("orphan/a", 1)
-    # With PR_SET_CHILD_SUBREAPER the command adopts orphans, as the first process does.
+    # PR_SET_CHILD_SUBREAPER makes the command adopt orphans, as PID 1 does in a container.
     adopt = "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)"
     words = [sys.executable, "-c", f"{adopt}; os.execv(sys.argv[1], sys.argv[1:])", *COMMAND]
     is_awaited = "grep -q ^State:.S /proc/$PPID/status"
@@ -243,11 +243,11 @@ def test_a_stop_does_not_wait_for_ended_orphans_in_a_container(
     assert (done.returncode, done.stderr) == (128 + signal.SIGTERM, b"")
 
 
-def test_a_program_can_ask_at_the_terminal(script: Script, node: NodeProcess) -> None:
+def test_exec_program_can_read_from_terminal(script: Script, node: NodeProcess) -> None:
     node.client.set("terminal/a", 1)
     program = "sh -c 'read word < /dev/tty; echo got $word'"
     screen, side = pty.openpty()
-    # setsid(1) makes the terminal the command's own, as a shell's job has it.
+    # setsid(1) makes the pseudo-terminal the command's controlling terminal, as in a shell.
     words = ["setsid", "-wc", *COMMAND, "watch", "terminal/", "--current", "--once"]
     os.write(screen, b"secret\n")
     try:
@@ -265,14 +265,14 @@ def test_a_program_can_ask_at_the_terminal(script: Script, node: NodeProcess) ->
     assert (done.returncode, done.stdout) == (0, b"got secret\n")
 
 
-def test_a_rendering_program_runs_at_the_start_without_keys(script: Script) -> None:
+def test_exec_with_current_and_debounce_runs_even_without_keys(script: Script) -> None:
     program = "sh -c 'echo $GOSSIP_WATCH_EVENT $GOSSIP_WATCH_COUNT; wc -c'"
     options = ("--current", "--once", "--debounce", "0.1", "--exec", program)
     assert script("watch", "nothing/", *options) == (0, "burst 0\n0\n", "")
     assert script("watch", "nothing", "--exact", *options) == (0, "deleted\n0\n", "")
 
 
-def test_the_first_burst_has_all_present_values(script: Script) -> None:
+def test_first_debounced_report_includes_all_current_values(script: Script) -> None:
     with Client(script.environment["GOSSIP_URL"]) as client:
         for part in range(5):
             client.batch(Write(f"pages/{part}/{number}", 1) for number in range(500))
@@ -281,7 +281,7 @@ def test_the_first_burst_has_all_present_values(script: Script) -> None:
     assert script("watch", *options).output.count("\n") == 2500
 
 
-def test_a_rendering_program_runs_again_until_it_succeeds(
+def test_failed_exec_with_current_and_debounce_is_retried_with_backoff(
     script: Script, node: NodeProcess
 ) -> None:
     node.client.set("render/a", 1)
@@ -297,7 +297,9 @@ def test_a_rendering_program_runs_again_until_it_succeeds(
 
 
 @pytest.mark.parametrize("current", [True, False])
-def test_changed_only_leaves_out_renewals(script: Script, node: NodeProcess, current: bool) -> None:
+def test_changed_only_skips_writes_of_same_value(
+    script: Script, node: NodeProcess, current: bool
+) -> None:
     prefix = f"renewed/{current}/"
     node.client.set(f"{prefix}a", 1)
     options = ["--changed-only"] + ["--current"] * current
@@ -305,7 +307,8 @@ def test_changed_only_leaves_out_renewals(script: Script, node: NodeProcess, cur
         if current:
             assert process.stdout.readline() == f"set\t{prefix}a\t1\n"
         else:
-            # Only a reported change shows that the command has read the present values.
+            # Keep writing until the command prints a change. That is the only sign that it has
+            # finished reading the current values.
             numbers = itertools.count()
             eventually(
                 lambda: (
@@ -342,7 +345,7 @@ runpy.run_module("gossipnode", run_name="__main__")
 
 
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 143), (signal.SIGINT, -2)])
-def test_a_signal_during_the_start_of_the_program_ends_it_too(script, node, number, status):
+def test_signal_while_exec_child_is_starting_terminates_child(script, node, number, status):
     code = SIGNAL_DURING_START.format(name=number.name)
     command = [sys.executable, "-c", code, "watch", "starting/", "--exec", "sleep 60"]
     eventually(lambda: node.client.stats()["watchers"] == 0)

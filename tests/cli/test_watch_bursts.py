@@ -1,4 +1,4 @@
-"""How `watch --debounce` gathers changes."""
+"""Tests for how `watch --debounce` groups changes."""
 
 import itertools
 import queue
@@ -12,7 +12,7 @@ from gossipnode.cli.watch import Debouncer
 from gossipnode.client import Refused
 
 
-def test_a_burst_has_the_last_change_of_each_key_and_an_error_follows_it() -> None:
+def test_debouncer_yields_last_change_per_key_before_raising_error() -> None:
     def changes() -> Iterator[str]:
         yield from ("a1", "b1", "a2")
         raise Refused("no more")
@@ -23,7 +23,7 @@ def test_a_burst_has_the_last_change_of_each_key_and_an_error_follows_it() -> No
         next(found)
 
 
-def test_a_part_of_the_present_values_is_no_burst() -> None:
+def test_debouncer_discards_incomplete_initial_values_on_error() -> None:
     def changes() -> Iterator[str]:
         yield "a"
         raise Refused("no more")
@@ -32,19 +32,19 @@ def test_a_part_of_the_present_values_is_no_burst() -> None:
         next(Debouncer(str, 60, held=True).of(changes()))
 
 
-def test_changes_that_never_pause_are_reported_too() -> None:
+def test_debouncer_flushes_during_continuous_changes() -> None:
     seen: list[list[str]] = []
     changes = itertools.takewhile(lambda _: not seen, itertools.repeat("a"))
     seen.append(next(Debouncer(str, 0.05).of(changes)))
     assert seen == [["a"]]
 
 
-def test_a_burst_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_debouncer_flushes_at_item_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "MAX_BURST_ITEMS", 2)
     assert list(Debouncer(str, 60).of("abc")) == [["a", "b"], ["c"]]
 
 
-def test_failed_items_come_again_unless_later_ones_replace_them() -> None:
+def test_debouncer_retries_failed_items_unless_replaced_by_newer_ones() -> None:
     items: queue.Queue[str] = queue.Queue()
     gathering = Debouncer(itemgetter(0), 0.01, held=True)
     found = gathering.of(iter(items.get, "end"))
@@ -52,7 +52,7 @@ def test_failed_items_come_again_unless_later_ones_replace_them() -> None:
     assert next(found) == []
     gathering.repeat(["a1", "b1"], 0.01)
     assert next(found) == ["a1", "b1"]
-    # A new item does not wait for the pause.
+    # A new item triggers the retry early, without waiting for the 3600-second delay.
     gathering.repeat(["a1", "b1"], 3600)
     items.put("a2")
     assert next(found) == ["b1", "a2"]

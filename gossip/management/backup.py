@@ -1,7 +1,7 @@
-"""Copies the directory of a node, which may run: for a backup, and for `rungossip --offline`.
+"""Copies a node's data directory for a backup or for `rungossip --offline`, even while it runs.
 
-A copy has all that a start needs: the database, the node's key and Django's signing key. Only its
-owner has access, whatever the umask.
+The copy has everything that the node needs to start: the database, the node's private key and
+Django's `SECRET_KEY`. Only the file owner can access the copy, regardless of the umask.
 """
 
 import atexit
@@ -30,17 +30,19 @@ _OTHER_FILES: Final = (KEY_FILE, SECRET_FILE)
 
 
 def back_up(directory: str) -> str:
-    """Copy the node's directory to a new one, completely or not at all.
+    """Copy the node's data directory to a new directory, atomically.
 
-    Returns a message for the operator. Raises `ConfigurationError` and `OSError`; the first also
-    for a copy that lacks keys or has damaged rows. It stays, because all its other rows are of use.
+    Returns a message for the operator, and raises `ConfigurationError` or `OSError` on failure.
+    `ConfigurationError` is also raised if the copy is missing keys or has corrupt rows. That copy
+    is kept, because its other rows are still useful.
     """
     target = Path(directory)
     if target.exists():
         raise ConfigurationError(f"{target} exists: name a new directory for each backup")
     target.parent.mkdir(parents=True, exist_ok=True)
     try:
-        # Before the copy: afterwards the node may have caught up.
+        # Check before copying. If the node catches up during the copy, a later check would wrongly
+        # report the copy as complete.
         why = missing_keys()
     except ConfigurationError as error:
         why = str(error)
@@ -56,7 +58,7 @@ def back_up(directory: str) -> str:
         except BaseException:
             shutil.rmtree(made, ignore_errors=True)
             raise
-    # A directory that we may write to but not list cannot be flushed.
+    # Syncing a directory needs read permission, and we may have only write permission.
     with suppress(PermissionError):
         sync_path(target.parent)
     copied = f"copied {settings.GOSSIP.data_dir} to {target}"
@@ -68,7 +70,7 @@ def back_up(directory: str) -> str:
 
 
 def left_out() -> str:
-    """Return what a backup lacks."""
+    """Return a message that lists what a backup doesn't include."""
     others = [alias for alias in settings.DATABASES if alias != settings.GOSSIP.database_alias]
     text = "a backup leaves out your settings, cluster keys and uploaded files"
     if others:
@@ -77,17 +79,17 @@ def left_out() -> str:
 
 
 def go_offline() -> None:
-    """Make the node of this process show a copy of its directory, and contact no peer.
+    """Switch this process to a temporary copy of the data directory, with no peers.
 
-    The directory itself may be in use, or be a backup that must not change. The copy is deleted
-    when the process ends. Raises `ConfigurationError` and `OSError`.
+    We use a copy because the original may be in use, or may be a backup that must not change. The
+    copy is deleted when the process exits. Raises `ConfigurationError` or `OSError` on failure.
     """
     node = settings.GOSSIP
     copy = Path(tempfile.mkdtemp(prefix="gossipnode-offline-"))
     atexit.register(shutil.rmtree, copy, ignore_errors=True)
     _copy(node, copy)
     with closing(sqlite3.connect(copy / SQLITE_FILE)) as database, database:
-        # Otherwise the node would dial them at its start.
+        # Delete the stored members, or the node would connect to them when it starts.
         database.execute("DELETE FROM gossip_peer")
     connections.settings[node.database_alias]["NAME"] = copy / SQLITE_FILE
     settings.GOSSIP = dataclasses.replace(
@@ -117,14 +119,15 @@ def _copy(node: NodeSettings, target: Path) -> None:
 
 
 def _copy_files(database_file: Path, data_dir: Path, target: Path) -> None:
-    # SQLite would create a file that others can read.
+    # Create the file first with private permissions. SQLite would let other users read it.
     (target / SQLITE_FILE).touch(mode=0o600)
     with (
         closing(sqlite3.connect(uri_to_read(database_file), uri=True)) as database,
         closing(sqlite3.connect(target / SQLITE_FILE)) as copy,
     ):
         database.backup(copy)
-        # In WAL mode, which the copy inherits, readers need to write beside the file.
+        # The copy inherits WAL mode, in which even readers have to create files in the directory.
+        # Switch it off, so that the backup can be read without write access.
         copy.execute("PRAGMA journal_mode=DELETE")
     for name in _OTHER_FILES:
         if (data_dir / name).exists():
@@ -133,13 +136,16 @@ def _copy_files(database_file: Path, data_dir: Path, target: Path) -> None:
 
 
 def _damage(copy: Path) -> str | None:
-    """Return what is damaged in the copy of a database, if anything. It may be of any release."""
+    """Return a description of any corruption in the copied database, or None.
+
+    The database may have been written by any release.
+    """
     # Imported here: models need Django's apps, which are loaded once a command runs.
     from gossip.stores.damage import named
     from gossip.stores.row_scan import lenient
     from gossip.stores.rows import ENTRY_COLUMNS
 
-    # The first release has no column for signatures.
+    # Select NULL as the signature, because the first release has no such column.
     query = f"SELECT {', '.join(ENTRY_COLUMNS)}, NULL FROM gossip_entry"  # noqa: S608
     keys = []
     with closing(sqlite3.connect(copy)) as database:

@@ -1,7 +1,7 @@
-"""Lists which member accepts which cluster keys: `manage.py gossip keys`, beside a running node.
+"""Implements `manage.py gossip keys`, which lists the cluster keys that each member accepts.
 
-The list shows when the next step of a key change is safe. That step keeps out every member without
-the new key, even one that is away now.
+The list shows when it is safe to take the next step of a key rotation. That step locks out every
+member that doesn't have the new key, including members that are currently offline.
 """
 
 import json
@@ -17,14 +17,14 @@ from gossip.core.errors import GossipError
 from gossip.utils.escaping import in_line
 
 ABSENT: Final = "absent"
-"""The status of a member that left gracefully, and that other lists show no more."""
+"""The status of a member that shut down cleanly so long ago that other listings omit it."""
 _HTTP_TIMEOUT: Final = 10.0
-"""Seconds for a response over HTTP."""
-_WILDCARD_HOSTS: Final = {"0.0.0.0", "::", ""}  # noqa: S104  # addresses that are bound, not one to bind
+"""The timeout for HTTP requests to the node, in seconds."""
+_WILDCARD_HOSTS: Final = {"0.0.0.0", "::", ""}  # noqa: S104  # only compared, never bound
 
 
 class KeyHolder(NamedTuple):
-    """One member, and the names of its keys."""
+    """A member, with the names of the cluster keys that it accepts."""
 
     keys: Sequence[str]
     status: str
@@ -33,15 +33,20 @@ class KeyHolder(NamedTuple):
 
 
 def holders() -> Iterator[str]:
-    """Yield a line for each member: names of its keys, status, id, name. Raises `GossipError`."""
+    """Yield one line per member, with the names of its cluster keys, its status, ID and name.
+
+    Raises `GossipError` if the local node can't be asked.
+    """
     try:
         found = _from_services()
     except services.NoEngine as missing:
-        # The command may know only the port of the node, and not its data directory.
+        # Fall back to HTTP, because the command may have the node's port but not its data
+        # directory.
         found = _over_http(missing)
-    # A member that becomes absent between the two requests is in both responses.
+    # Remove duplicates. A member that becomes absent between the two requests is in both responses.
     for holder in sorted({holder.node_id: holder for holder in found}.values(), key=_order):
-        # A node that starts knows only the address of a member that it has not found yet.
+        # After a restart, the node knows only a lost member's address until it reaches that member,
+        # so show its keys as "unknown".
         keys = ",".join(holder.keys) or ("unknown" if holder.status == "lost" else "none")
         yield "\t".join(map(in_line, (keys, holder.status, holder.node_id, holder.name or "-")))
 
@@ -66,7 +71,7 @@ def _over_http(missing: GossipError) -> list[KeyHolder]:
         raise missing from None
     if not listed.get("success"):
         raise GossipError(f"the node does not say: {listed.get('message')}")
-    # A node of an earlier release refuses the second request.
+    # Earlier releases reject `status=absent`, so that response may have no `peers`.
     peers = [*listed["peers"], *(peer | {"status": ABSENT} for peer in absent.get("peers", ()))]
     return [
         KeyHolder(peer.get("clusterKeys", []), peer["status"], peer["nodeId"], peer.get("name", ""))

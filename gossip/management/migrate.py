@@ -1,6 +1,6 @@
 """`manage.py migrate` of a standalone node.
 
-It is not in `commands/`, where it would replace the command of a host project too.
+This module isn't in `commands/`, because it would then also replace `migrate` in sites.
 """
 
 from contextlib import suppress
@@ -23,7 +23,7 @@ class Command(migrate.Command):
     """Django's command, with one transaction around the migrations of the node."""
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Apply our migrations as a start does, and the owner's as Django does."""
+        """Apply the node's migrations as at startup, and those of added apps as Django would."""
         alias = settings.GOSSIP.database_alias
         if alias == ALIAS:
             self._name_tables_left_behind()
@@ -43,18 +43,20 @@ class Command(migrate.Command):
             if pending.ours and options["verbosity"]:
                 self.stdout.write(f"Applied {len(pending.ours)} migrations of the node's apps.")
         if connection.vendor == "postgresql":
-            # The node's time-outs would end a slow migration.
+            # Reconnect without the node's short timeouts, which would abort a slow migration.
             connection.close()
             connection.settings_dict["OPTIONS"] = usual_options(connection.settings_dict)
         super().handle(*args, **options)
 
     def _name_tables_left_behind(self) -> None:
-        # Whoever migrates one database may have no access to the other.
+        # Ignore database errors, because the user who migrates one database may not be able to
+        # access the other.
         with suppress(DatabaseFailure):
             try:
                 warnings = list(left_behind(ALIAS))
             except ConfigurationError as error:
-                # An import of the keys may need this command first.
+                # Only warn, because the fix may be to import the keys, which can need `migrate`
+                # first.
                 warnings = [str(error)]
             for warning in warnings:
                 self.stderr.write(f"gossipnode: {warning}")

@@ -1,8 +1,9 @@
-"""`manage.py`: Django's commands, with messages for the operator of a node.
+"""Runs a standalone node's `manage.py`: Django's commands, with friendlier messages.
 
-While the node shares `default` with the project, a command names that database on standard error as
-soon as it connects. An error of it is one line; `--traceback` shows the traceback instead. Neither
-applies to the owner's code, which runs as in any Django project.
+If the node's tables are in the `default` database, a command prints which database it uses on
+standard error when it first connects. Database errors are printed as one line, unless you pass
+`--traceback`. Neither applies to `shell`, `test` or commands of added apps, which behave as in any
+Django project.
 """
 
 import gc
@@ -26,16 +27,20 @@ from gossip.stores.files import prepare_directory
 from gossip.utils.escaping import for_stream
 
 SILENT: Final = {"makemigrations", "rungossip", "runserver"}
-"""`makemigrations` writes source files; a node checks its database itself, and logs it."""
+"""Commands that don't print which database they use. `makemigrations` only writes source files, and
+the other two start a node, which checks and logs its database itself.
+"""
 RUN_OWNERS_CODE: Final = {"shell", "test"}
 USER_COMMANDS: Final = {"changepassword", "createsuperuser"}
-"""Without tables, these commands would first print advice on migrations."""
+"""Commands for which we check first that the tables exist. Otherwise, Django would print its advice
+about unapplied migrations before our error message.
+"""
 HARMS: Final = {
     "flush": "`flush` deletes the node's keys and members, with the users and all other rows",
     "loaddata": "rows of the app `gossip` in a fixture replace the node's keys, also at its peers:"
     " `--exclude gossip` skips them",
 }
-"""What Django's commands do to a node that shares their database."""
+"""Warnings about Django commands that can damage the node's data in a shared database."""
 
 
 class _Commands(ManagementUtility):
@@ -47,7 +52,8 @@ class _Commands(ManagementUtility):
         if subcommand in HARMS and _shares_database():
             _print_stderr(HARMS[subcommand])
         if subcommand == "makemigrations" and _shares_database():
-            # It opens the database, and warns if SQLite cannot create the file.
+            # Create the data directory, because `makemigrations` opens the database and warns if
+            # SQLite can't create the file.
             with suppress(GossipError):
                 prepare_directory(settings.GOSSIP.data_dir)
         if subcommand not in {"migrate", "runserver"}:
@@ -55,13 +61,14 @@ class _Commands(ManagementUtility):
             is_added = package not in {"django", "gossip"}
             self.runs_owners_code = is_added or subcommand in RUN_OWNERS_CODE
             return super().fetch_command(subcommand)
-        # Imported here: every other command would wait for Django's migrations or the node to load.
+        # Import these two lazily, so that other commands don't have to load Django's migration
+        # framework or the node.
         command: BaseCommand = import_module(f"gossip.management.{subcommand}").Command()
         return command
 
 
 def run(arguments: list[str]) -> None:
-    """Run the command of these arguments; the first argument is the program."""
+    """Run a management command. `arguments` is like `sys.argv`, starting with the program name."""
     name = arguments[1] if len(arguments) > 1 else ""
     commands = _Commands(arguments)
 
@@ -73,7 +80,8 @@ def run(arguments: list[str]) -> None:
     if name not in SILENT:
         connection_created.connect(on_connection, weak=False)
     if name == "rungossip":
-        # Imports leave little garbage. The command enables the collector once they are done.
+        # Start faster by disabling garbage collection during imports, which create little garbage.
+        # `run_node` enables it again.
         gc.disable()
     try:
         if name == "runserver":
@@ -88,7 +96,7 @@ def run(arguments: list[str]) -> None:
             raise
         sys.exit(for_stream(f"gossipnode: {_explained(error)}", sys.stderr))
     except SystemExit as exit_error:
-        # The settings end a command this way, and may quote a file.
+        # Invalid settings exit with a message that may quote a file, so escape it for the terminal.
         if isinstance(exit_error.code, str):
             exit_error.code = for_stream(exit_error.code, sys.stderr)
         raise
@@ -119,7 +127,7 @@ def _report_database(*, needs_tables: bool) -> None:
 
 
 def _explained(error: Exception) -> str:
-    # Needs the settings, which are loaded by now: only a command raises these errors.
+    # Imported here because it needs the settings. They are loaded by the time a command has failed.
     from gossip.stores.errors import database_error
 
     return str(error if isinstance(error, GossipError) else database_error("default", error))

@@ -1,9 +1,9 @@
-"""`manage.py runserver` of a standalone node, which Django's own server cannot serve.
+"""`manage.py runserver` for a standalone node, which Django's development server can't serve.
 
-It is not in `commands/`, where it would replace the command of a host project too.
+This module isn't in `commands/`, because it would then also replace `runserver` in sites.
 
-Django's reloader ends its server abruptly, and kills it at SIGTERM. So we use only the part that
-watches files. After an edit the node leaves, and the process replaces itself.
+Django's autoreloader stops its server abruptly, and kills it on SIGTERM, so we use only its file
+watcher. After an edit, the node leaves the cluster cleanly and the process restarts with `execv`.
 """
 
 import os
@@ -49,9 +49,9 @@ class Command(BaseCommand):
         )
 
     def execute(self, *args: Any, **options: Any) -> None:
-        """Run the command. If the project has a mistake, show it and wait for an edit."""
+        """Run the command. If the project is broken, print the error and wait for an edit."""
         try:
-            # Django holds back an error of its setup for this command.
+            # For `runserver`, Django defers errors from `django.setup()`. Raise any such error now.
             autoreload.raise_last_exception()
             autoreload.check_errors(super().execute)(*args, **options)
         except Exception as error:
@@ -74,7 +74,7 @@ def _with_request_log(application: Application) -> Application:
     async def serve(scope: Scope, receive: Receive, send: Send) -> None:
         async def sending(message: Message) -> None:
             if message["type"] == "http.response.start":
-                # The query stays out, because it may hold a token.
+                # Don't log the query string, because it may contain a token.
                 status = int(message["status"])
                 _log.info("request", method=scope["method"], path=scope["path"], status=status)
             await send(message)
@@ -85,7 +85,8 @@ def _with_request_log(application: Application) -> Application:
 
 
 async def _run_until_edit(runner: "Runner") -> int:
-    # Imported here, because after a failed setup our models would raise an error of their own.
+    # Imported here, because if Django's setup failed, importing our models would raise a different
+    # error.
     from gossip.host.runner import run_command
 
     edit = in_thread(_wait_for_edit)
@@ -98,7 +99,8 @@ async def _run_until_edit(runner: "Runner") -> int:
 
 
 def _wait_for_edit() -> None:
-    # The reloader would wait for a thread that sets Django up, and it reports an edit by an exit.
+    # Pass a thread that was never started, so that the reloader doesn't wait for Django's setup.
+    # The reloader signals an edit by raising `SystemExit`.
     with suppress(SystemExit):
         autoreload.get_reloader().run(threading.Thread())
 

@@ -9,8 +9,8 @@ from contextlib import contextmanager
 
 @contextmanager
 def exit_at_sigterm() -> Iterator[None]:
-    """Turn SIGTERM into `SystemExit`; by default it ends the process without any clean-up."""
-    # A program that calls the command in a thread, or handles the signal itself, decides alone.
+    """Turn SIGTERM into `SystemExit`, so that cleanup code runs before the process exits."""
+    # Leave the signal alone if we're not in the main thread, or if the caller already handles it.
     in_main = threading.current_thread() is threading.main_thread()
     if not in_main or signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
         yield

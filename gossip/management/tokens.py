@@ -1,4 +1,4 @@
-"""Makes a token with a scope, and its table for the file that `GOSSIP_TOKENS_FILE` names."""
+"""Generates a scoped API token, and the TOML table to add to `GOSSIP_TOKENS_FILE`."""
 
 import re
 import secrets
@@ -7,9 +7,9 @@ from hashlib import sha256
 from typing import Final
 
 _NAME: Final = re.compile("[A-Za-z0-9_-]{1,64}")
-"""TOML takes such a name without quotes."""
+"""Matches the names that are valid in a TOML table header without quotes."""
 
-# The first line break ends the last line of a file that lacks one.
+# The table starts with a line break, in case it is appended to a file without a final newline.
 _TABLE: Final = """
 [{name}]
 sha256 = "{digest}"
@@ -22,14 +22,14 @@ tags = []    # names of tags that it may set
 
 
 def token_name(given: str) -> str:
-    """Return the name of a token. Raises `ArgumentTypeError`."""
+    """Validate a token name for argparse. Raises `ArgumentTypeError` if it is invalid."""
     if not _NAME.fullmatch(given):
         raise ArgumentTypeError("it must be 1 to 64 ASCII letters, digits, `-` or `_`")
     return given
 
 
 def new_token(name: str) -> tuple[str, str]:
-    """Return a new token, and a table that knows it by its hash and gives it no right yet."""
-    # Hexadecimal, so that it never begins with a dash, as an option does.
+    """Return a new token, and a TOML table with the token's hash and no permissions yet."""
+    # Use hexadecimal, so that the token never starts with a dash and looks like an option.
     token = secrets.token_hex(32)
     return token, _TABLE.format(name=name, digest=sha256(token.encode()).hexdigest())

@@ -1,4 +1,4 @@
-"""`manage.py gossip`: the operator's tasks besides running a node."""
+"""`manage.py gossip`: backs up, exports and imports data, and manages cluster keys and tokens."""
 
 import os
 from argparse import ArgumentParser
@@ -51,7 +51,7 @@ KEYS = (
 
 
 class Command(BaseCommand):
-    """Writes the state of a node to files and reads it, and prints keys and identities."""
+    """Administrative subcommands for the node on this machine."""
 
     help = (
         "Back up, export or import the data of a node, and manage its cluster keys and tokens. To"
@@ -88,7 +88,7 @@ class Command(BaseCommand):
         )
 
     def handle(self, *_args: Any, verb: str, file: str = STDIO, **options: Any) -> None:
-        """Run the subcommand. An error is one line on standard error, and exit status 1."""
+        """Run the subcommand. An error is printed as one line, and the exit status is then 1."""
         try:
             match verb:
                 case "backup":
@@ -141,11 +141,11 @@ class Command(BaseCommand):
         self.stderr.write(token, str)
 
     def _has_one_file(self) -> bool:
-        """Return whether both outputs lead to the same file or pipe, as after `2>&1`."""
+        """Return True if stdout and stderr go to the same file or pipe, as they do after `2>&1`."""
         try:
             same = os.path.sameopenfile(self.stdout.fileno(), self.stderr.fileno())
         except (OSError, AttributeError):
-            # A program that calls the command may give it streams without a descriptor.
+            # A caller of `call_command` may pass streams that have no file descriptor.
             return False
         return same and not self.stdout.isatty()
 
@@ -164,9 +164,9 @@ class Command(BaseCommand):
 
     def _print(self, line: str) -> None:
         self.stdout.write(for_stream(line, self.stdout))
-        # Raises an error for a full disk here, and not when the process ends.
+        # Flush now, so that a full disk raises an error here and not when the process exits.
         self.stdout.flush()
 
     def _print_stderr(self, text: str) -> None:
-        # On standard error, because standard output may be the exported file.
+        # Use standard error, because the export itself may be going to standard output.
         self.stderr.write(for_stream(text, self.stderr), self.style.SUCCESS)

@@ -1,4 +1,4 @@
-"""`manage.py simulategossip`: simulates a cluster before it exists, in virtual time."""
+"""`manage.py simulategossip`: simulates a cluster in virtual time, to help choose its settings."""
 
 import math
 import os
@@ -22,14 +22,14 @@ PRESETS = {
     "lan": Conditions(latency=0.000_5, jitter=0.001),
     "wan": Conditions(latency=0.04, jitter=0.02),
 }
-"""One machine, one site, several sites."""
+"""Typical network delays on one machine, within one data center, and between data centers."""
 RESEND = 0.2
-"""Seconds after which TCP resends lost data, at least."""
+"""The minimum time in seconds before TCP retransmits lost data."""
 SETTINGS = (
     *("interval", "heartbeat_interval", "probe_interval", "suspicion_timeout", "cleanup_timeout"),
     "fanout",
 )
-"""Fields of `Config`, set and checked as the variables `GOSSIP_…` of these names."""
+"""The `Config` fields that have an option. Each is parsed like its `GOSSIP_…` variable."""
 
 
 class Command(BaseCommand):
@@ -43,7 +43,7 @@ class Command(BaseCommand):
     requires_system_checks = ()
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Add the options. Times are in milliseconds, like those of the variables."""
+        """Add the options. Delays and timeouts are in milliseconds, as in the node's settings."""
         plan = StudyPlan()
         parser.add_argument(
             "--nodes",
@@ -119,7 +119,7 @@ class Command(BaseCommand):
         )
 
     def handle(self, *_args: Any, **options: Any) -> None:
-        """Simulate, with progress on standard error and the figures on standard output."""
+        """Run the simulation. Progress goes to standard error, and results to standard output."""
         plan = _plan(options)
         began = time.monotonic()
 
@@ -168,23 +168,26 @@ def _plan(options: dict[str, Any]) -> StudyPlan:
 
 
 def _check_picture(path: Path | None) -> None:
-    """Refuse an unwritable path before the simulation, not after it."""
+    """Raise `CommandError` if the chart can't be written, before the simulation wastes time."""
     if path is not None and not os.access(path if path.exists() else path.parent, os.W_OK):
         raise CommandError(f"{path}: cannot be written")
 
 
 def _settings(options: dict[str, Any]) -> dict[str, Any]:
-    """Return the settings as a node reads them. Raises `CommandError` if a node refuses them."""
+    """Parse the options as a node would, and return the `Config` fields that they change.
+
+    Raises `CommandError` if a node would reject them.
+    """
     given = {field: options[field] for field in SETTINGS if options[field] is not None}
     environ = {_variable(field): str(value) for field, value in given.items()}
     try:
         config = conf.load(environ, Path.cwd()).core("", "")
     except ConfigurationError as error:
-        # The error names variables, but the operator gave options.
+        # Replace the variable names in the error with the options that the user actually typed.
         raise CommandError(
             re.sub(r"GOSSIP_(\w+)", lambda name: _flag(name[1].lower()), str(error))
         ) from None
-    # One variable may change several fields.
+    # Compare the whole `Config` with the defaults, because one option can change several fields.
     usual = asdict(conf.load({}, Path.cwd()).core("", ""))
     return {name: each for name, each in asdict(config).items() if each != usual[name]}
 

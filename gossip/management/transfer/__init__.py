@@ -1,6 +1,7 @@
-"""What `import` and `export` share, on a local database and by URL. Nothing needs Django's apps.
+"""Code that local and `--url` imports and exports share. It doesn't need Django to be set up.
 
-An import has two steps. First `files.plan_import` reads the whole source into a spool, and refuses
-it at the first fault. Only then do the entries go to the database (`gossip.management.archiving`)
-or to a running node (`gossipnode.cli.transfer`).
+An import has two steps. Start reading at `files.plan_import`, which copies the whole source into a
+temporary database (a `Spool`) and stops at the first error. Only then are the entries written to
+the node's database (`gossip.management.archiving`) or sent to a running node
+(`gossipnode.cli.transfer`).
 """

@@ -28,8 +28,8 @@ from gossip.utils.escaping import in_text
 from gossip.utils.texts import Undecodable, lines
 
 _MAGIC: Final = b"SQLite format 3\0"
-# The first release has no column for signatures, and a restore needs none. All rows are read,
-# whatever the prefix: the damage may be in a key, or in the index.
+# Select NULL as the signature: the first release has no such column, and a restore doesn't need it.
+# Read every row regardless of the prefix, because a key or the index may be corrupt.
 _ROWS: Final = """
     SELECT key, version, value, expires_at, timestamp, origin, value_hash, entry_hash, NULL
     FROM gossip_entry NOT INDEXED
@@ -48,11 +48,11 @@ _FORMAT_NAMES: Final = {
     Format.CONSUL: "an export of Consul",
 }
 _PART: Final = 1_000_000
-"""Characters of a long line that are read at once."""
+"""Long lines are read in chunks of this many characters."""
 
 
 class Damaged(NamedTuple):
-    """A key whose value the backup has lost."""
+    """A key whose value is corrupt or missing in the backup."""
 
     key: str | None
     """None if the key itself is unreadable."""
@@ -60,7 +60,10 @@ class Damaged(NamedTuple):
 
 @contextmanager
 def plan_import(file: str, options: Options) -> Iterator[ImportPlan]:
-    """Yield the plan for a source without a fault. Raises `GossipError` and `OSError`."""
+    """Read and validate the whole source, and yield its `ImportPlan`.
+
+    Raises `GossipError` if the source is invalid, or `OSError` if it can't be read.
+    """
     try:
         with closing(Spool()) as spool:
             yield _plan(file, options, spool)
@@ -111,19 +114,22 @@ def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPl
 @contextmanager
 def _reading(file: str) -> Iterator[BufferedReader]:
     if file == STDIO:
-        yield sys.stdin.buffer  # type: ignore[misc]  # it is one
+        yield sys.stdin.buffer  # type: ignore[misc]  # it is a BufferedReader
     else:
         with Path(file).open("rb") as source:
             yield source
 
 
 def database_of(path: Path) -> Path | None:
-    """Return the database if the path names a backup or its database. Raises `ArchiveFault`."""
+    """Return the SQLite file if `path` is a backup directory or an SQLite file, or else None.
+
+    Raises `ArchiveFault` if `path` is a directory that isn't a backup.
+    """
     if path.is_dir():
         if not (path / SQLITE_FILE).exists():
             raise ArchiveFault(f"it is a directory, but no backup: it has no {SQLITE_FILE}")
         return path / SQLITE_FILE
-    # A pipe would lose what is read here.
+    # Don't inspect a pipe, because the bytes that we read here couldn't be read again.
     if not path.is_file():
         return None
     with path.open("rb") as file:
@@ -150,7 +156,7 @@ def _checked(row: Row) -> Entry | Damaged:
 
 
 def _moved_aside(database: sqlite3.Connection) -> Iterator[Damaged]:
-    """Yield the keys that the node had found damaged, and still lacked at the backup."""
+    """Yield the keys that the node had found corrupt, and hadn't repaired before the backup."""
     # Earlier releases have no such table.
     if database.execute("SELECT 1 FROM sqlite_master WHERE name = 'gossip_damaged'").fetchone():
         yield from (Damaged(str(key)) for [key] in database.execute(_MOVED_ASIDE))
@@ -158,9 +164,10 @@ def _moved_aside(database: sqlite3.Connection) -> Iterator[Damaged]:
 
 @contextmanager
 def atomic_write(file: str) -> Iterator[BinaryIO]:
-    """Yield a new file, which replaces the old one once it is complete and on disk.
+    """Open a temporary file for writing, which replaces `file` once it is complete and on disk.
 
-    A link stays, and leads to the new file. A device or a pipe, such as `/dev/stdout`, stays too.
+    If `file` is a symbolic link, its target is replaced. A device or a pipe, such as `/dev/stdout`,
+    is written to directly.
     """
     if file == STDIO:
         yield sys.stdout.buffer
@@ -174,14 +181,14 @@ def atomic_write(file: str) -> Iterator[BinaryIO]:
     path = path.resolve()
     with NamedTemporaryFile(dir=path.parent, prefix=f".{path.name}.", delete=False) as new:
         try:
-            yield new  # type: ignore[misc]  # writes as a file does
+            yield new  # type: ignore[misc]  # a file-like wrapper
             new.flush()
             sync(new.fileno())
             Path(new.name).replace(path)
         except BaseException:
             Path(new.name).unlink(missing_ok=True)
             raise
-    # A directory that we may write to but not list cannot be flushed.
+    # Syncing a directory needs read permission, and we may have only write permission.
     with suppress(PermissionError):
         sync_path(path.parent)
 
@@ -192,14 +199,14 @@ def would_replace(file: str) -> bool:
 
 
 def not_replaced(file: str, why: object) -> str:
-    """Return the message for a file that stays, because its export would lack keys."""
+    """Return the error message for an existing file that an incomplete export didn't replace."""
     return f"{file} was not replaced: {why}; name a new file to save what the node has"
 
 
 def writer(target: BinaryIO) -> Callable[[bytes], object]:
-    """Return a function that writes export lines: exactly, or with more escapes on a terminal.
+    """Return a function that writes export lines, escaping control characters on a terminal.
 
-    JSON allows some control characters in a string. Their escapes mean the same.
+    JSON allows some control characters in strings. Escaping them doesn't change the values.
     """
     if not target.isatty():
         return target.write

@@ -75,7 +75,7 @@ of a newer delete.
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """How to import; `add_import_options` explains each."""
+    """The options of an import. The help texts in `add_import_options` explain each one."""
 
     prefix: str = ""
     format: Format | None = None
@@ -85,7 +85,7 @@ class Options:
 
     @classmethod
     def parsed(cls, given: Mapping[str, Any]) -> Self:
-        """Return the options among the results of a parser."""
+        """Build the options from argparse's parsed arguments, ignoring unrelated ones."""
         known = {field.name: given[field.name] for field in fields(cls)}
         known["prefix"] = given["prefix"] or ""
         return cls(**known | {"format": given["format"] and Format(given["format"])})
@@ -148,12 +148,12 @@ def _describe(parser: ArgumentParser, description: str, notes: str) -> None:
 
 
 def prefix(given: str) -> str:
-    """Return the prefix of an import. An unset variable in a script must not select every key."""
+    """Validate `--prefix`. Reject "", so that an unset shell variable doesn't select every key."""
     if not given:
         raise ArgumentTypeError("it is empty: leave the option out to import every key")
     return text(given)
 
 
 def text(given: str) -> str:
-    """Return an argument, unless it has bytes that are not UTF-8. Raises `ValueError`."""
+    """Return the argument unchanged, or raise `ValueError` if it isn't valid UTF-8."""
     return given.encode().decode()

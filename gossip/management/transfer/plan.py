@@ -16,7 +16,7 @@ from gossip.management.transfer.options import Options
 from gossip.utils.escaping import in_line
 
 PROGRESS_INTERVAL: Final = 1.0
-"""Seconds between two messages of progress."""
+"""The minimum number of seconds between progress messages."""
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
 _LOSSES: Final[dict[Reason, str]] = {
@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 
 class Progress:
-    """Reports progress on standard error now and then, but not for a quick operation."""
+    """Prints progress on stderr at most once a second, so quick operations print nothing."""
 
     def __init__(self, done: str, total: int | None = None) -> None:
         self._done = done
@@ -36,66 +36,72 @@ class Progress:
         self._due = time.monotonic() + PROGRESS_INTERVAL
 
     def at(self, count: int) -> None:
-        """Report that so many entries are done, if a message is due."""
+        """Print that `count` entries are done, if it is time for the next message."""
         if time.monotonic() >= self._due:
             self._due = time.monotonic() + PROGRESS_INTERVAL
             sys.stderr.write(f"{self._done} {count:,}{self._of} entries\n")
 
     def through(self, items: Iterable[T]) -> Iterator[T]:
-        """Yield the items, and report their number."""
+        """Yield the items, while reporting how many have been processed."""
         for count, item in enumerate(items, start=1):
             yield item
             self.at(count)
 
 
 class ImportPlan:
-    """The checked entries of a source, less those that the import skips."""
+    """The validated entries that an import will write, and counts of those that it skips."""
 
     def __init__(self, spool: Spool, options: Options, source: str, *, merges: bool) -> None:
-        """`source` says what kind of source it is."""
+        """`source` describes the input for messages, for example "a backup"."""
         self.spool = spool
         self.options = options
         self.merges = merges
-        """Whether the entries keep their versions. Otherwise their values are written anew."""
+        """Whether the entries keep their versions. If not, their values become new writes."""
         self.left_out = Counter[str]()
-        """What the source holds and the import does not write, counted by kind."""
+        """Counts the items in the source that won't be written, by kind."""
         self.damaged_in_source = NamedKeys()
         self._damaged_at_node = NamedKeys()
         self._source = source
         self._began = int(time.time() * 1_000)
         self._kept = 0
-        """Keys for which the node's entry stays."""
+        """The number of entries that were skipped in favor of the node's existing entry."""
         self._replaced = 0
 
     def add(self, entry: Entry, line: int) -> None:
-        """Take an entry of the source. Raises `ArchiveFault`."""
+        """Add an entry from the source. Deleted and expired entries are kept only in a merge.
+
+        Raises `ArchiveFault` if a source that isn't merged has two different values for a key.
+        """
         if self.merges or entry.lasts(self._began):
             self.spool.add(entry, line, by_version=self.merges)
         else:
             self.left_out[_ENDED] += 1
 
     def compare(self, entry: Entry, held: Entry) -> None:
-        """Drop an entry if the one that the node holds is to stay."""
+        """Skip the source's `entry` if the node's existing entry, `held`, should be kept."""
         if self.merges and not entry.supersedes(held):
             self.keep(entry.key)
         elif not self.merges and held.lasts(self._began):
             self.note_value(entry.key)
 
     def note_value(self, key: str) -> None:
-        """Note that the node has a value for a key that is to be written anew."""
+        """Handle a key that already exists on the node: skip it, unless `--overwrite` is set."""
         if self.options.overwrite:
             self._replaced += 1
         else:
             self.keep(key)
 
     def note_damaged(self, key: str) -> None:
-        """Note that the node's row of a key is damaged: a peer may still have a value."""
+        """Handle a key that is corrupt on the node: skip it, unless `--overwrite` is set.
+
+        A peer may still have a valid value for the key.
+        """
         if not self.options.overwrite:
             self.spool.drop(key)
             self._damaged_at_node.add(key)
 
     def keep(self, key: str) -> None:
-        """Drop an entry in favour of the node's."""
+        """Skip the source's entry for this key, so that the node keeps its own."""
         self.spool.drop(key)
         self._kept += 1
 
@@ -112,7 +118,10 @@ class ImportPlan:
                 self.left_out[_OWNED] += 1
 
     def print_dry_run(self) -> str:
-        """Print the keys that would change, and return the message as `finish` does."""
+        """Print the keys that would change, and return a summary.
+
+        Like `finish`, this raises `GossipError` if corrupt keys were skipped.
+        """
         sys.stdout.writelines(f"{in_line(entry.key)}\n" for entry in self.spool)
         sys.stdout.flush()
         count = len(self.spool)
@@ -125,14 +134,16 @@ class ImportPlan:
         return self._result(*parts, "this dry run wrote nothing")
 
     def finish(self, changed: int) -> str:
-        """Return the message for the operator after an import that changed so many keys.
+        """Return the summary of an import that changed `changed` keys.
 
-        Raises it as a `GossipError` if damaged keys were left out: a script must notice that.
+        If corrupt keys were skipped, the summary is raised as a `GossipError`, so that scripts
+        notice.
         """
         if not self.merges:
             return self._result(f"wrote {counted(changed)} from {self._source}", *self._notes())
         if changed < len(self.spool):
-            # A line of its own: scripts read the result of a merge from the last one.
+            # Print this hint on a separate line, because scripts parse the last line for the
+            # result.
             sys.stderr.write("gossipnode: a merge undoes no later write or delete: see --restore\n")
         return f"imported {len(self.spool):,} entries: {changed:,} were newer than what was here"
 
@@ -157,6 +168,6 @@ class ImportPlan:
 
 
 def warn_of_changes(changed: Mapping[Reason, NamedKeys]) -> None:
-    """Name the keys of a source whose values a node cannot hold as they are."""
+    """Print a warning that lists the keys whose values a node can't store exactly."""
     for reason, keys in changed.items():
         sys.stderr.write(f"gossipnode: warning: {_LOSSES[reason]}: {keys}\n")

@@ -1,11 +1,15 @@
-"""gossipnode: services that find each other, watch each other and share a replicated state.
+"""A Django app that lets services find and monitor each other, and share replicated data.
 
-In a Django site, add "gossip" to `INSTALLED_APPS`. Then `gossip.services` writes and reads keys, as
-in `services.set("sale", True)` and `services.get_value("sale")`. A template reads one with
-`{% load gossip %}{{ "sale"|gossip_value }}`. In production, run `manage.py rungossip --no-web`
-beside the site.
+In a Django site, add "gossip" to `INSTALLED_APPS`. Then use `gossip.services` to write and read
+keys, as in `services.set("sale", True)` and `services.get_value("sale")`. A template can read a key
+with `{% load gossip %}{{ "sale"|gossip_value }}`. In production, run `manage.py rungossip --no-web`
+in addition to the site.
 
-PYTEST_DONT_REWRITE: or pytest warns if a site imports this package before pytest loads our plugin.
+To read the source, start with `gossip.services` (the public API), and then `gossip.core` (the
+protocol) and `gossip.runtime` (which runs the core on an event loop).
+
+PYTEST_DONT_REWRITE: without this marker, pytest warns if a site imports this package before pytest
+loads our plugin.
 """
 
 from typing import TYPE_CHECKING
@@ -51,7 +55,7 @@ def embed(application: "A") -> "A":
 
             application = gossip.embed(get_asgi_application())
     """
-    # Imported here, so that reading the version needs no Django.
+    # Imported here, so that `import gossip` doesn't load Django just to read the version.
     from django.apps import apps
     from django.core.exceptions import ImproperlyConfigured
 
@@ -102,5 +106,5 @@ def start_signals(**_: object) -> None:
 
 
 def load_tests(_loader: object, tests: object, _pattern: object) -> object:
-    """Keep `manage.py test` out of this package, where it would import our plugin for pytest."""
+    """Stop `manage.py test` from searching this package, which would import our pytest plugin."""
     return tests

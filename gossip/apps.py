@@ -14,21 +14,23 @@ from gossip.runtime import registry
 
 
 class GossipConfig(AppConfig):
-    """A node of a gossip cluster."""
+    """The Django app that adds a gossip node to a project."""
 
     name = "gossip"
     default_auto_field = "django.db.models.BigAutoField"
 
     def __init__(self, app_name: str, app_module: Any) -> None:
         super().__init__(app_name, app_module)
-        # Here, before any app loads its models, which may use the databases.
+        # Set up the node's database here and not in `ready()`, because other apps may use the
+        # databases while their models load.
         django_project.configure(settings)
-        # Also before the models load: a models module may read a key at import.
+        # This must also happen before the models load, because a models module may read a key.
         registry.set_fallback(Lookup())
 
     def ready(self) -> None:
         checks.register_all()
-        # Our own admin site registers the tables itself, when it loads.
+        # Skip this for a standalone node's own admin site, which registers our models when it
+        # loads.
         sites = {getattr(app, "default_site", None) for app in apps.get_app_configs()}
         if settings.GOSSIP.embedded or "gossip.admin.site.NodeAdminSite" not in sites:
             django_project.register()

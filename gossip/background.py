@@ -1,4 +1,4 @@
-"""Background jobs that a project runs beside its node, for as long as the process serves."""
+"""Runs a project's background jobs alongside its node, for as long as the process is serving."""
 
 import asyncio
 import inspect
@@ -17,7 +17,7 @@ Job: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
 J = TypeVar("J", bound=Job)
 
 FIRST_PAUSE: Final = 1.0
-"""Seconds before a failed job runs again; doubles with each failure."""
+"""Seconds to wait before restarting a failed job. The delay doubles with each failure."""
 LONGEST_PAUSE: Final = 60.0
 
 _jobs: Final[list[Job]] = []
@@ -63,20 +63,24 @@ def run_in_background(job: J) -> J:
 
 
 def start(tasks: Tasks) -> None:
-    """Start the jobs of this process. The runner of the node calls this."""
+    """Start all registered jobs. The node's runner calls this when the process starts serving."""
     tasks.start(_start_with_own_thread(tasks))
 
 
 async def _start_with_own_thread(tasks: Tasks) -> None:
-    # The jobs inherit this context, so their synchronous calls wait for no synchronous consumer.
-    # Nobody exits it, because an exit waits for the thread, in which a receiver may hang.
+    # Give the jobs their own thread for `sync_to_async` calls, so that those don't queue behind
+    # synchronous consumers. The context is never exited, because exiting waits for that thread, and
+    # a signal receiver may be stuck in it.
     await AsyncExitStack().enter_async_context(ThreadSensitiveContext())
     for job in _jobs:
         tasks.start(keep_running(job))
 
 
 class WithJobs:
-    """Deprecated: a node runs the jobs by itself. Runs them around the steps of another object."""
+    """Wraps a lifecycle object so that the jobs start after `begin` and stop before `finish`.
+
+    Deprecated, because a node now runs the jobs itself.
+    """
 
     def __init__(self, lifecycle: Any) -> None:
         self._lifecycle = lifecycle
@@ -98,7 +102,7 @@ class WithJobs:
 
 
 def _is_cancelled() -> bool:
-    """Whether this task was cancelled itself, rather than another that it waited for."""
+    """Return True if the current task was cancelled, rather than a task that it was awaiting."""
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0
 
@@ -117,7 +121,7 @@ async def keep_running(job: Job) -> None:
             _log.warning("job_failed", job=name, detail="what it waited for was cancelled")
         except GossipError as error:
             _log.warning("job_failed", job=name, detail=str(error))
-        except Exception as error:  # noqa: BLE001  # the project's code: other jobs go on
+        except Exception as error:  # noqa: BLE001  # a project's job can raise anything
             _log.error("job_failed", job=name, exc_info=error)
         else:
             return

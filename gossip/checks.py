@@ -1,4 +1,4 @@
-"""System checks: what a host project must provide, and warnings about its settings.
+"""Django system checks for the settings of the project that contains the node.
 
 | id | what |
 |---|---|
@@ -7,7 +7,7 @@
 | `gossip.E004` | pages or their fragments are cached in `GossipCache` |
 | `gossip.E005` | django-constance is too old for our backend |
 | `gossip.E006` | the node's database is neither SQLite nor PostgreSQL |
-| `gossip.I001` | the node ignores a variable of the host project; only with `check --deploy` |
+| `gossip.I001` | the node ignores a variable meant for the site; only with `check --deploy` |
 | `gossip.W001` | a variable has a value that probably does not do what was intended |
 | `gossip.W002` | SQLite may lose acknowledged writes, or fail when another connection is writing |
 | `gossip.W003` | SQLite may damage the database when two connections write |
@@ -17,7 +17,7 @@
 | `gossip.W007` | django-waffle or django-constance caches its objects in `GossipCache` |
 | `gossip.W008` | consumers on `RedisChannelLayer` fail after a few seconds without a message |
 | `gossip.W009` | django-cachalot or django-dbbackup also uses the node's database |
-| `gossip.W010` | a setting of a standalone project does not have the effect that it suggests |
+| `gossip.W010` | a setting of a standalone project doesn't work with the node as expected |
 | `gossip.W011` | the tables of a standalone project are in the node's database |
 | `gossip.W012` | a standalone project with an added app keeps its sessions in cookies |
 | `gossip.W013` | a standalone project with an added app or origin validator allows the host `*` |
@@ -69,17 +69,17 @@ _OUR_BACKEND = "gossip.constance.GossipBackend"
 _OLDEST_CONSTANCE = (4, 1, 3)
 _WAL = re.compile(r"journal_mode\s*[=(]\s*'?wal", re.IGNORECASE)
 _FULL = re.compile(r"synchronous\s*[=(]\s*'?(full|extra|2|3)\b", re.IGNORECASE)
-# The first version of each release line without https://sqlite.org/wal.html#walresetbug.
+# The first release in each SQLite series that fixes https://sqlite.org/wal.html#walresetbug.
 _SOUND = ((3, 44, 6), (3, 50, 7), (3, 51, 3))
 
 
 def node_settings(**_: Any) -> list[CheckMessage]:
-    """Return W001 for each warning about the variables."""
+    """Return W001 for each warning that was produced while loading the node's settings."""
     return [CheckWarning(warning, id="gossip.W001") for warning in settings.GOSSIP.warnings]
 
 
 def ignored_variables(**_: Any) -> list[CheckMessage]:
-    """Return I001 for each variable that the node leaves to the host project."""
+    """Return I001 for each invalid variable that a site's node ignores, such as `HOST`."""
     hint = "To give the node its own value, set the variable in the GOSSIP dictionary."
     return [
         Info(
@@ -94,8 +94,9 @@ def ignored_variables(**_: Any) -> list[CheckMessage]:
 def host_header(**_: Any) -> list[CheckMessage]:
     """Return E002 if nothing checks the `Host` header.
 
-    Writes from loopback need no token, so a web page could write by DNS rebinding. A host project
-    has `ALLOWED_HOSTS`, and `gossip.api.permissions` checks the header too.
+    Writes from localhost may need no token, so a web page could write by using DNS rebinding. A
+    site doesn't need our middleware: it has `ALLOWED_HOSTS`, and `gossip.api.permissions` checks
+    the header too.
     """
     if HOST_CHECK in settings.MIDDLEWARE or settings.GOSSIP.embedded:
         return []
@@ -104,7 +105,7 @@ def host_header(**_: Any) -> list[CheckMessage]:
 
 
 def project_settings(**_: Any) -> list[CheckMessage]:
-    """Return W010 for each edit of a standalone project's settings that the node cannot follow."""
+    """Return W010 for each setting of a standalone project that doesn't work with the node."""
     edits = () if settings.GOSSIP.embedded or is_tested() else _futile_edits(settings.GOSSIP)
     return [CheckWarning(text, hint=hint, id="gossip.W010") for text, hint in edits]
 
@@ -138,11 +139,11 @@ def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
 
 
 def _hidden_routes(patterns: Iterable[Any], start: str = "") -> Iterator[str]:
-    """Yield the routes of the project that lead to a view of the node, such as those in `v1/`."""
+    """Yield the project's routes that are shadowed by one of the node's, such as those in `v1/`."""
     for each in patterns:
         route = start + str(each.pattern).strip("^$")
         if isinstance(each, URLResolver):
-            # To read the admin's patterns would load it.
+            # Skip the admin, because reading its patterns would import it, and it is loaded lazily.
             yield from () if each.app_name == "admin" else _hidden_routes(each.url_patterns, route)
         elif not hasattr(each.callback, "guard"):
             with suppress(Resolver404):
@@ -153,7 +154,7 @@ def _hidden_routes(patterns: Iterable[Any], start: str = "") -> Iterator[str]:
 def shared_database(**_: Any) -> list[CheckMessage]:
     """Return W011 if a standalone project uses the node's database for more than the admin."""
     node = settings.GOSSIP
-    # A test runner has replaced the database.
+    # Skip this check in tests, because the test runner has replaced the database.
     if node.embedded or is_tested() or not _shares_database(node):
         return []
     text = (
@@ -184,7 +185,10 @@ def _shares_database(node: NodeSettings) -> bool:
 
 
 def cookie_sessions(**_: Any) -> list[CheckMessage]:
-    """Return W012 if an app that the owner has added may put secrets into readable sessions."""
+    """Return W012 if a standalone project has an added app but keeps sessions in cookies.
+
+    The app may store secrets in the session, and users can read their cookies.
+    """
     if settings.GOSSIP.embedded or is_tested():
         return []
     if settings.SESSION_ENGINE != _COOKIE_SESSIONS or not has_added_app():
@@ -202,7 +206,7 @@ def cookie_sessions(**_: Any) -> list[CheckMessage]:
 
 
 def wildcard_host(**_: Any) -> list[CheckMessage]:
-    """Return W013 if code that the owner has added may take our `*` for every host."""
+    """Return W013 if added code may treat the `*` in `ALLOWED_HOSTS` as allowing every host."""
     if settings.GOSSIP.embedded or is_tested():
         return []
     if "*" not in settings.ALLOWED_HOSTS or not (has_added_app() or _validates_origins()):
@@ -220,21 +224,24 @@ def wildcard_host(**_: Any) -> list[CheckMessage]:
 
 
 def _validates_origins() -> bool:
-    """Whether a consumer may rely on Channels' validator. Any other ignores `ALLOWED_HOSTS`."""
-    # A server reports the mistake, and other commands do not need the module.
+    """Return True if the WebSocket routes may use one of Channels' origin validators.
+
+    We look only for those, because other validators don't use `ALLOWED_HOSTS`.
+    """
+    # Ignore import errors. A server reports them itself, and other commands don't need the module.
     with suppress(ImportError):
         import_string("gossipnode.routing.websocket_urlpatterns")
     return "channels.security.websocket" in sys.modules
 
 
 def supported_database(**_: Any) -> list[CheckMessage]:
-    """Return E006 if the node's own database is of another kind, such as MySQL."""
+    """Return E006 if the node's database is neither SQLite nor PostgreSQL."""
     why = unsupported(settings.GOSSIP.database_alias)
     return [Error(f"{why}.", id="gossip.E006")] if why else []
 
 
 def durable_sqlite(**_: Any) -> list[CheckMessage]:
-    """Return W002 if the SQLite options of the node's database are unsafe for the journal."""
+    """Return W002 if the SQLite options of the node's database could lose or reject writes."""
     database = connections.settings[settings.GOSSIP.database_alias]
     if not database["ENGINE"].endswith("sqlite3"):
         return []
@@ -257,7 +264,7 @@ def durable_sqlite(**_: Any) -> list[CheckMessage]:
 def sound_sqlite(
     *, version: tuple[int, ...] = sqlite3.sqlite_version_info, **_: Any
 ) -> list[CheckMessage]:
-    """Return W003 if this SQLite has the bug that `gossip.stores.sqlite` describes and avoids."""
+    """Return W003 if SQLite has the WAL-reset bug, and `gossip.stores.sqlite` isn't avoiding it."""
     database = connections.settings[settings.GOSSIP.database_alias]
     sound = version >= _SOUND[-1] or any(
         version[:2] == first[:2] and version >= first for first in _SOUND
@@ -277,7 +284,7 @@ def sound_sqlite(
 
 
 def admission(**_: Any) -> list[CheckMessage]:
-    """Return W004 if other machines reach the node and any node may join."""
+    """Return W004 if other machines can reach the node and join without authenticating."""
     if not settings.GOSSIP.admits_strangers:
         return []
     text = "Anyone who can reach this node can join the cluster and write data."
@@ -288,7 +295,7 @@ def admission(**_: Any) -> list[CheckMessage]:
 def runserver(*, arguments: Sequence[str] = sys.argv, **_: Any) -> list[CheckMessage]:
     """Return W005 if this is the `runserver` of an ASGI project, without Daphne.
 
-    A WSGI project expects no node from its server: it runs `rungossip`.
+    WSGI projects aren't warned, because they run their node with `rungossip` anyway.
     """
     is_asgi = settings.GOSSIP.embedded and getattr(settings, "ASGI_APPLICATION", None)
     if not is_asgi or apps.is_installed("daphne") or launch(arguments).command != "runserver":
@@ -300,7 +307,7 @@ def runserver(*, arguments: Sequence[str] = sys.argv, **_: Any) -> list[CheckMes
 
 
 def cached_sessions(**_: Any) -> list[CheckMessage]:
-    """Return E003 if sessions are in a `GossipCache`, where every reader could take them over."""
+    """Return E003 if sessions are in a `GossipCache`, where any reader could hijack them."""
     store = f"{settings.SESSION_ENGINE}.SessionStore"
     if not (_is_replicated(settings.SESSION_CACHE_ALIAS) and _extends(store, _CACHED_SESSIONS)):
         return []
@@ -313,7 +320,7 @@ def cached_sessions(**_: Any) -> list[CheckMessage]:
 
 
 def cached_pages(**_: Any) -> list[CheckMessage]:
-    """Return E004 if pages or fragments are in a `GossipCache`: any peer could replace them."""
+    """Return E004 if pages or fragments are in a `GossipCache`, where any peer can replace them."""
     hints = []
     if _is_replicated(settings.CACHE_MIDDLEWARE_ALIAS) and any(
         _extends(middleware, _CACHED_PAGES) for middleware in settings.MIDDLEWARE
@@ -329,7 +336,7 @@ def cached_pages(**_: Any) -> list[CheckMessage]:
 
 
 def default_cache(**_: Any) -> list[CheckMessage]:
-    """Return W006 if the default cache is a `GossipCache`: no check can find all its users."""
+    """Return W006 if the default cache is a `GossipCache`, because any app may be using it."""
     if not _is_replicated("default"):
         return []
     text = (
@@ -347,7 +354,7 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
         getattr(settings, "WAFFLE_CACHE_NAME", "default")
     ):
         hints["django-waffle"] = "Set WAFFLE_CACHE_NAME to a cache with another backend."
-    # Its other backends ignore this setting.
+    # Only constance's database backend uses `CONSTANCE_DATABASE_CACHE_BACKEND`.
     if (
         apps.is_installed("constance")
         and _is_replicated(getattr(settings, "CONSTANCE_DATABASE_CACHE_BACKEND", ""))
@@ -364,7 +371,7 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
 
 
 def all_databases(**_: Any) -> list[CheckMessage]:
-    """Return W009 for each known app that works on all databases, and so on the node's."""
+    """Return W009 for each known app that works on all databases, including the node's."""
     harms = {
         "cachalot": "caches the node's queries, so pages may show stale values or another node's",
         "dbbackup": "also backs up the node's database, and fails where no node has run",
@@ -399,9 +406,10 @@ def old_constance(**_: Any) -> list[CheckMessage]:
 
 
 def layer_timeouts(**_: Any) -> list[CheckMessage]:
-    """Return W008 for each host of a `RedisChannelLayer` whose sockets time out while it blocks.
+    """Return W008 for each `RedisChannelLayer` host whose socket timeout is too short.
 
-    The layer blocks for five seconds at a time, and that is the default timeout of redis-py 8.
+    The layer waits for messages with blocking reads of five seconds. The default socket timeout in
+    redis-py 8 is also five seconds, so an idle consumer fails.
     """
     messages: list[CheckMessage] = []
     for alias, layer in getattr(settings, "CHANNEL_LAYERS", {}).items():
@@ -424,15 +432,16 @@ def layer_timeouts(**_: Any) -> list[CheckMessage]:
 
 
 def _socket_timeouts(backend: type, config: Any) -> list[object]:
-    """Return the timeout of each host of a layer. Nothing connects.
+    """Return the socket timeout for each host of a channel layer, without connecting.
 
-    It builds the layer, because the timeout depends on a host's form, its URL and library versions.
+    This instantiates the layer, because the timeout depends on how the host is specified, on its
+    URL and on library versions.
     """
     try:
         layer = backend(**config)
         pools = map(layer.create_pool, range(len(layer.hosts)))
         return [pool.make_connection().socket_timeout for pool in pools]
-    except Exception:  # noqa: BLE001  # the layer raises it at its first use; commands must still run
+    except Exception:  # noqa: BLE001  # raised again when the layer is used; don't break commands
         return []
 
 
@@ -446,7 +455,10 @@ def _extends(path: str, bases: Sequence[str]) -> bool:
 
 
 def _class(path: Any) -> type:
-    """Import a class. Returns `object` for a function, and for a mistake, which Django reports."""
+    """Import a class by its dotted path, or return `object` if it isn't an importable class.
+
+    Import errors are ignored, because Django reports them itself.
+    """
     try:
         found = import_string(path)
     except ImportError:

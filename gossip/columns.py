@@ -1,7 +1,7 @@
-"""Columns that store every text that the core accepts, in each database.
+"""Model fields that can store any string, including NUL characters, in SQLite and PostgreSQL.
 
-PostgreSQL refuses U+0000, which keys and names may contain. There, and only there, U+0000 is
-stored as U+0001 U+0001, and U+0001 as U+0001 U+0002. This is reversible and keeps the sort order.
+PostgreSQL rejects U+0000, which keys and names may contain. So on PostgreSQL only, U+0000 is stored
+as U+0001 U+0001, and U+0001 as U+0001 U+0002. This is reversible and keeps the sort order.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -11,14 +11,15 @@ from django.db import models
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 if TYPE_CHECKING:
-    # Generic for the type checker alone; a column may be nullable or not.
+    # `TextField` is generic only for the type checker. Use `Any`, because some columns are
+    # nullable.
     _TextField = models.TextField[Any, Any]
 else:
     _TextField = models.TextField
 
 
 def refuses_nul(connection: BaseDatabaseWrapper) -> bool:
-    """Return whether this database refuses U+0000, so that texts are stored escaped."""
+    """Return True if this database rejects U+0000, so that strings must be stored escaped."""
     return connection.vendor == "postgresql"
 
 
@@ -30,55 +31,58 @@ def escaped(text: str) -> str:
 
 
 def unescaped(text: str) -> str:
-    """Return the original of an escaped text."""
+    """Reverse `escaped`, and return the original string."""
     if "\x01" in text:
         return text.replace("\x01\x01", "\x00").replace("\x01\x02", "\x01")
     return text
 
 
 class AnyText(_TextField):
-    """A column for any text. Look up whole texts or ranges: patterns match the escaped text."""
+    """A text field that accepts any string, including NUL characters.
+
+    Use only exact and range lookups, because pattern lookups would match the escaped text.
+    """
 
     def deconstruct(self) -> Any:
-        """Appear as Django's field in migrations, because the column is the same."""
+        """Appear as a plain `TextField` in migrations, because the column type is the same."""
         name, _, arguments, options = super().deconstruct()
         return name, "django.db.models.TextField", arguments, options
 
     def get_db_prep_value(
         self, value: Any, connection: BaseDatabaseWrapper, prepared: bool = False
     ) -> Any:
-        """Return the text as it is stored."""
+        """Escape the string if the database can't store NUL characters."""
         value = super().get_db_prep_value(value, connection, prepared)
         return escaped(value) if isinstance(value, str) and refuses_nul(connection) else value
 
     def get_db_converters(self, connection: BaseDatabaseWrapper) -> list[Any]:
-        """Add a converter only where texts are escaped: a start reads a hundred thousand rows."""
+        """Add the unescaping converter only if needed, because startup may read 100,000 rows."""
         own = [_from_database] if refuses_nul(connection) else []
         return [*super().get_db_converters(connection), *own]
 
 
 class Words(models.JSONField):
-    """A column for a list of any texts."""
+    """A JSON field for a list of strings, which may contain NUL characters."""
 
     def check(self, **kwargs: Any) -> list[CheckMessage]:
-        """Check the field without opening the database, which exists only after a node ran."""
-        # Since 6.1 every command would ask SQLite whether it supports JSON.
+        """Run the field's checks without opening the database, which may not exist yet."""
+        # Otherwise, since Django 6.1, every command would ask SQLite whether it supports JSON.
         return super().check(**kwargs | {"databases": []})
 
     def deconstruct(self) -> Any:
-        """Appear as Django's field in migrations, because the column is the same."""
+        """Appear as a plain `JSONField` in migrations, because the column type is the same."""
         name, _, arguments, options = super().deconstruct()
         return name, "django.db.models.JSONField", arguments, options
 
     def get_db_prep_value(
         self, value: Any, connection: BaseDatabaseWrapper, prepared: bool = False
     ) -> Any:
-        """Return the list as it is stored."""
+        """Escape each string if the database can't store NUL characters."""
         words = [escaped(word) for word in value] if refuses_nul(connection) else value
         return super().get_db_prep_value(words, connection, prepared)
 
     def from_db_value(self, value: Any, expression: Any, connection: BaseDatabaseWrapper) -> Any:
-        """Return the original list."""
+        """Unescape each string that `get_db_prep_value` escaped."""
         words = super().from_db_value(value, expression, connection)
         return [unescaped(word) for word in words] if refuses_nul(connection) else words
 

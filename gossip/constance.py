@@ -1,7 +1,8 @@
 """A backend for django-constance: `CONSTANCE_BACKEND = "gossip.constance.GossipBackend"`.
 
-Only constance imports this module. A value has the key `constance/<NAME>`. The backend writes a
-text in constance's own encoding, which keeps types such as `Decimal`, and reads plain JSON too.
+Only constance imports this module. Each setting is stored under the key `constance/<NAME>`. The
+backend writes strings in constance's own encoding, which preserves types such as `Decimal`. It can
+also read plain JSON values.
 """
 
 from collections.abc import Iterable
@@ -23,40 +24,42 @@ from gossip.utils.log import get_logger
 PREFIX: Final = "constance/"
 _ALIAS: Final = "gossip"
 _ENCODED: Final = '{"__type__"'
-"""How each text of `codecs.dumps` begins."""
+"""The prefix that identifies a string as the output of constance's `codecs.dumps`."""
 
 _log = get_logger()
 
 
 class NoEngineWhilePreparing(services.NoEngine, OperationalError):
-    """`NoEngine` for a read during a site's imports or migrations.
+    """The `NoEngine` error for a read during Django's setup, an import or a migration.
 
-    It is also an `OperationalError`, which sites catch there in case a table is missing.
+    It is also an `OperationalError`, because sites often catch that around such early reads, in
+    case constance's table doesn't exist yet.
     """
 
 
 class UnavailableWhilePreparing(services.Unavailable, OperationalError):
-    """`Unavailable` for a read during a site's imports or migrations.
+    """The `Unavailable` error for a read during Django's setup, an import or a migration.
 
-    Requests and tasks get neither of these two errors: a site's `except OperationalError` would
-    silently give them a default.
+    Like `NoEngineWhilePreparing`, it is also an `OperationalError`. Neither is raised in requests
+    or tasks, where a site's `except OperationalError` would silently fall back to a default.
     """
 
 
 class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
-    """Keeps the values of constance in the replicated state. Raises the errors of the services."""
+    """Stores constance's settings in the cluster. Errors from `gossip.services` are propagated."""
 
     def __init__(self) -> None:
         self._logged: dict[str, object] = {}
-        """The last undecodable value of each setting, so that not every request logs it again."""
+        """The last undecodable value of each setting, kept so that it is logged only once."""
 
     def mget(self, keys: Iterable[str]) -> dict[str, Any]:
-        """Return the values of those settings that have one."""
+        """Return the stored values of these settings, omitting the settings that have none."""
         names = {PREFIX + key: key for key in keys}
         try:
             found = _cache().get_many(names)
         except (services.NoEngine, services.Unavailable) as error:
-            # Otherwise a read at import would stop the very commands that bring the node up.
+            # Use the defaults while a management command is loading. Otherwise, a read at import
+            # time would break the very commands that start the node.
             loading = command_is_loading()
             if not (loading or site_is_preparing()):
                 raise
@@ -69,16 +72,18 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
 
     def get(self, key: str) -> Any:
         """Return the value of a setting, or its default."""
-        # Never report a miss: constance would write the default over a value not yet replicated.
+        # Return the default for a missing key. If we returned None, constance would write the
+        # default, and could overwrite a value that hasn't been replicated to this node yet.
         return self.mget([key]).get(key, _default(key))
 
     def set(self, key: str, value: Any) -> None:
         """Write the value of a setting, and send `config_updated` in this process."""
         old = self.get(key)
-        # constance writes a default of None at every read.
+        # Skip this write. If a setting's default is None, constance writes it on every read.
         if old is None and value is None:
             return
-        # A tuple is read back as a list anyway, and only a list is encoded with `_ENCODED`.
+        # Convert a tuple to a list, because only a list's encoding starts with `_ENCODED`. The
+        # tuple would be read back as a list anyway.
         text = codecs.dumps(list(value) if isinstance(value, tuple) else value)
         _cache().set(PREFIX + key, text, None)
         signals.config_updated.send(config, key=key, old_value=old, new_value=value)
@@ -93,11 +98,11 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         await sync_to_async(self.set)(key, value)
 
     def _decoded(self, key: str, data: Any) -> Any:
-        """Return the value that this JSON stands for; None if it cannot be decoded."""
+        """Convert a stored value to the setting's Python value. Returns None if it is invalid."""
         if not isinstance(data, str):
             return data
-        # Only text settings accept a plain string. For the others, parse it as JSON: the string
-        # "false" would switch a flag on.
+        # Use a plain string unchanged only for text settings. For other settings, parse it as JSON,
+        # because the string "false" is truthy and would switch a flag on.
         if isinstance(_default(key), str | Promise | None) and not data.startswith(_ENCODED):
             return data
         try:
@@ -122,5 +127,5 @@ def _default(key: str) -> Any:
 
 
 def _cache() -> BaseCache:
-    """Return the site's cache "gossip" if there is one, so that its key and copy options apply."""
+    """Return the site's "gossip" cache, so that its options apply, or else a default one."""
     return caches[_ALIAS] if _ALIAS in settings.CACHES else GossipCache("", {})

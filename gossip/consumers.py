@@ -1,4 +1,4 @@
-"""The Channels consumer for links that peers dial."""
+"""The Channels consumer that accepts WebSocket connections from other nodes."""
 
 import asyncio
 from typing import Final
@@ -18,10 +18,10 @@ from gossip.utils.streams import IN_REQUEST, STREAMS
 
 SERVICE_RESTART: Final = 1012
 TRY_AGAIN_LATER: Final = 1013
-"""Close codes from the registry of RFC 6455."""
+"""Standard WebSocket close codes, from the registry that RFC 6455 defines."""
 
 _NO_CLOSE_FRAME: Final = (None, 1005, 1006)
-"""What servers report for a connection that broke. They do not agree."""
+"""The close codes that ASGI servers report when a connection ends without a close frame."""
 _PRIVATE_CODES: Final = 3000
 """Added to a standard close code that the server refuses to send: 1013 becomes 4013."""
 
@@ -58,8 +58,9 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve the connection until it closes.
 
-        Channels' own loop creates a task and visits a thread for every frame, which costs far more
-        than the frame. This consumer uses no database and no channel layer, so it needs neither.
+        This replaces Channels' dispatch loop, which creates a task and switches to a thread for
+        every frame. That costs far more than handling the frame, and is unnecessary here because
+        this consumer uses neither the database nor the channel layer.
         """
         self.scope, self.base_send = scope, send
         await self.websocket_connect(await receive())
@@ -68,28 +69,35 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         code = None
         IN_REQUEST.set(True)
         try:
-            # gunicorn does not close its WebSockets when it stops, but waits for them.
+            # Close the connection ourselves at shutdown. gunicorn only waits for WebSockets to
+            # close.
             with STREAMS.opened(self._close_soon):
                 while (message := await receive())["type"] == "websocket.receive":
                     await self.websocket_receive(message)
             code = message.get("code")
         finally:
-            # A server that stops cancels this task and sends no `websocket.disconnect`.
+            # Clean up in `finally`, because a server that is stopping may cancel this task without
+            # sending `websocket.disconnect`.
             await self.disconnect(code)
 
     async def connect(self) -> None:
-        """Open a link, unless a foreign web page asks, or no node runs that admits peers."""
+        """Accept a peer's connection and hand it to the node.
+
+        The connection is closed if it comes from a web page with a disallowed origin, if no node is
+        running, or if the node was deployed with development data.
+        """
         if not _origin_is_allowed(self.scope):
             await self.close()
             return
-        # Accept even without a node: a refused handshake cannot say "try again later".
+        # Accept even if no node is running, because a rejected handshake can't carry the "try again
+        # later" close code.
         await self.accept()
         if (hub := _hub()) is None:
             await self.close(TRY_AGAIN_LATER)
         elif data_dir.is_deployed_from_development(node := settings.GOSSIP):
             detail = f"{node.data_dir} was created in development: {data_dir.remedies(node)}"
             _warnings.warn("peer_refused", detail=detail)
-            # This code tells a new node that a cluster is here, so that it founds no other.
+            # This close code tells a new node that a cluster exists, so it doesn't start its own.
             await self.close(CloseCode.NOT_ADMITTED, "this store is from development")
         else:
             self._link = hub.opened(
@@ -97,7 +105,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             )
 
     async def receive(self, text_data: str | None = None, bytes_data: bytes = b"") -> None:
-        """Give a frame to the node. Waits while too many frames of this link wait for the node."""
+        """Pass a frame to the node, and wait if too many of this connection's frames are queued."""
         link = self._link
         if link is not None and not link.received(bytes_data if text_data is None else text_data):
             await link.room()
@@ -141,8 +149,9 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         try:
             await self.base_send({"type": "websocket.send", kind: frame})
         except Exception:  # noqa: BLE001
-            # The socket has closed, and `websocket.disconnect` is on its way. ASGI asks for an
-            # `OSError` here, but uvicorn may raise a `RuntimeError`, and Daphne one of Autobahn's.
+            # The socket has closed, and `websocket.disconnect` will follow. ASGI specifies
+            # `OSError` for this, but uvicorn may raise `RuntimeError`, and Daphne an Autobahn
+            # exception.
             self._closed = True
         if close:
             await self.close(None if close is True else close)
@@ -163,7 +172,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         try:
             await super().close(code, truncate_reason(reason or ""))
         except (OSError, RuntimeError):
-            pass  # The peer was faster.
+            pass  # The peer has already closed the connection.
         except Exception:
             # Daphne raises a plain `Exception` for every code from 1001 to 2999.
             if code is None or code >= _PRIVATE_CODES:
@@ -175,7 +184,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
 
 
 def remote_is_loopback(scope: Scope) -> bool:
-    """Whether a process on this machine connected for itself, not as a proxy."""
+    """Return True if the client is on this machine and isn't a proxy that forwards for others."""
     client = scope.get("client")
     if not client:
         return False
@@ -184,15 +193,16 @@ def remote_is_loopback(scope: Scope) -> bool:
 
 
 def came_by_tls(scope: Scope) -> bool:
-    """Whether the server, or else the proxy before it, says that the peer uses TLS."""
+    """Return True if the peer uses TLS, according to the server or to `X-Forwarded-Proto`."""
     schemes = (value.lower() for name, value in scope["headers"] if name == b"x-forwarded-proto")
     return scope.get("scheme") == "wss" or any(value in (b"https", b"wss") for value in schemes)
 
 
 def _origin_is_allowed(scope: Scope) -> bool:
-    """Whether the `Origin` header, if any, is allowed. Browsers always send it; peers never do.
+    """Return True if the `Origin` header is allowed or absent. Only browsers send this header.
 
-    The request's `Host` proves nothing: a foreign site can point its name here (DNS rebinding).
+    Comparing it with the `Host` header wouldn't be safe, because another website can make its own
+    domain resolve to this node (DNS rebinding).
     """
     node = settings.GOSSIP
     local = (f"http://{host}:{node.port}" for host in ("localhost", "127.0.0.1", "[::1]"))
@@ -203,7 +213,8 @@ def _origin_is_allowed(scope: Scope) -> bool:
 
 def _hub() -> Hub | None:
     running = None if settings.GOSSIP.offline else registry.running()
-    # A thread of this process may have found a node in another one. It takes no links of our loop.
+    # The registry may return a node that runs in another process, which a thread of this process
+    # has connected to. Only a node on our own event loop can accept this connection.
     if running is None or running.port.loop is not asyncio.get_running_loop():
         return None
     return running.hub

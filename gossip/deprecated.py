@@ -1,7 +1,7 @@
-"""Former names that only older programs use. Each use gives a `DeprecationWarning`.
+"""Deprecated names that are kept for older programs. Each use emits a `DeprecationWarning`.
 
-Importing this module, as `gossip.services` does, adds the attributes to their classes. So the
-classes stay free of them, and a type checker reports a program that still uses one.
+Importing this module, as `gossip.services` does, adds the deprecated attributes to their classes.
+That keeps them out of the class definitions, so a type checker reports programs that use them.
 """
 
 import warnings
@@ -22,7 +22,7 @@ MOVED: Final = {
     "gossipnode.prefix": ("gossip.project.prefix", ["Prefixed"]),
     "gossipnode.static_files": ("gossip.host.static_files", ["AT_ONCE", "MAX_AGE", "StaticFiles"]),
 }
-"""For each former module: the module that has its names now, and those names."""
+"""Maps each old module to its replacement, and to the names that can still be imported from it."""
 
 _FORMER_LIMITS: Final = {
     "bytes_per_second": 33_554_432,
@@ -43,7 +43,7 @@ _FORMER_LIMITS: Final = {
 
 
 def moved(former: str) -> Callable[[str], Any]:
-    """Return the `__getattr__` of a module in `MOVED` (PEP 562)."""
+    """Return a module-level `__getattr__` (PEP 562) that forwards an old module's names."""
     present, names = MOVED[former]
 
     def find(name: str) -> Any:
@@ -70,7 +70,7 @@ def _add_limit(name: str, value: float) -> None:
 
 
 def _warn(name: str, advice: str) -> None:
-    # Level 3 is the line of the program that read the name.
+    # `stacklevel=3` attributes the warning to the line that used the deprecated name.
     warnings.warn(f"{name} is deprecated: {advice}", DeprecationWarning, stacklevel=3)
 
 

@@ -1,22 +1,22 @@
-"""Decides what serves reads and writes in this process. The first row that matches applies.
+"""Decides what serves `gossip.services` calls in this process. The first matching row applies.
 
-    where the code runs             a read                            a write
+    situation                       reads use                         writes use
     a test                          what the test wrote               memory, until the test ends
-    no threads, a node has run      the database                      raises
-    a node runs                     the node                          the node
-    a laptop's store in a cluster   raises                            raises
-    development                     the database, or an empty state   starts the node here
-    a stopped node                  the database                      raises
-    no node has ever run            raises                            raises
+    no threads, a node has run      the database                      (error)
+    a node is running               the node                          the node
+    development data in a cluster   (error)                           (error)
+    development                     the database, or empty data       a node started here
+    the node is stopped             the database                      (error)
+    no node has ever run            (error)                           (error)
 
-Every function of the services that is not a read of keys counts as a write. `Lookup.running` is the
-third row, and the other rows are in `Lookup.reader` and `Lookup.writer`.
+Every function of `gossip.services` counts as a write, except those that read keys. `Lookup.running`
+implements the third row, and `Lookup.reader` and `Lookup.writer` the others.
 
-Outside tests and development, this module never invents an empty result: a key that cannot be read
-may have a value on another machine. Only `gossip.constance` falls back to defaults, and only while
-a site loads.
+Outside tests and development, a read that can't be served raises an error instead of returning an
+empty result, because the key may have a value on another machine. Only `gossip.constance` falls
+back to defaults, and only while a management command is loading.
 
-The imports are in the functions, because they need our models, and most commands never need them.
+Many imports are inside functions, because they load our models and most commands don't need them.
 """
 
 import os
@@ -47,13 +47,13 @@ if TYPE_CHECKING:
     from gossip.stores.loading import Contents
 
 _PROBE_TIMEOUT: Final = 0.5
-"""Seconds to wait for a node that may be frozen. Under gevent, one read a minute probes it."""
+"""Seconds to wait for a node that may be frozen. Under gevent, one read per minute may wait."""
 
 _log = get_logger()
 
 
 class _EmptyState:
-    """The part of `NodePort` that reads entries, of which there are none."""
+    """A stand-in for the reading methods of `NodePort` that contains no entries."""
 
     loop: Final = NO_LOOP
     stale: Final = None
@@ -66,7 +66,8 @@ class _EmptyState:
         return {}
 
     async def entries(self, _prefix: str, _after: str) -> AsyncIterator[list[Entry]]:
-        # The services skip empty steps.
+        # Yield one empty chunk to make this an async generator. `gossip.services` skips empty
+        # chunks.
         yield []
 
 
@@ -74,15 +75,19 @@ _EMPTY: Final = cast("NodePort", _EmptyState())
 
 
 class Lookup(registry.Fallback):
-    """Implements the table above for a Django project."""
+    """Chooses what serves reads and writes in a Django project, as the module docstring shows."""
 
     def __init__(self) -> None:
         self._connected: dict[int, RemoteNode | None] = {}
-        """The connection by process id. Without it, an import would take a fifth of each read."""
+        """The connection to the node, cached by process ID. Without this cache, the imports in
+        `_project_node` would take a fifth of each read's time.
+        """
         self._laptop_has_entries = False
-        """Once it has, every read uses the database, so we skip `_development_store`."""
+        """Whether the development database is known to have entries. From then on, reads use the
+        database without calling `_development_store`.
+        """
         self._why_deployed = ""
-        """Why `_development_store` last found none although the settings allow development."""
+        """Why `_development_store` last ruled out development mode, if the settings allow it."""
         self._quiet_until = 0.0
         """The monotonic time until which the warning `node_missing` is not repeated."""
 
@@ -97,7 +102,8 @@ class Lookup(registry.Fallback):
         return node if node is not None and node.client.connected else None
 
     def reader(self) -> NodePort | None:
-        # A standalone node ends if it fails. A site goes on, and tries its node again.
+        # Don't read the database in a standalone node's own process, which exits if the node fails.
+        # A site keeps serving while it restarts its node, so it does need this fallback.
         if registry.has_own_node() and not settings.GOSSIP.embedded:
             return None
         if is_tested():
@@ -139,7 +145,8 @@ class Lookup(registry.Fallback):
             from gossip.testing.isolation import ISOLATION
 
             return ISOLATION.writer()
-        # The node loads the migrations of all apps, which may import their models.
+        # Don't start a node before the models are ready. The node loads every app's migrations,
+        # which may import models.
         if not apps.models_ready or self.why_refused():
             return None
         data_dir.warn_of_surprises(settings.GOSSIP)
@@ -151,13 +158,15 @@ class Lookup(registry.Fallback):
         return None if self._development_store() is None else development.start()
 
     def why_refused(self) -> str | None:
-        # A test does not use the store, and its runner turns `DEBUG` off.
+        # Skip this check in tests. They don't use the data directory, and the test runner turns
+        # `DEBUG` off, which could trigger the error.
         return None if is_tested() else data_dir.refusal(settings.GOSSIP)
 
     def why_no_node(self) -> str:
         node = settings.GOSSIP
         directory = f"GOSSIP_DATA_DIR={node.data_dir}"
-        # The site's own server has the default port, and only peers need another.
+        # The site's own server uses the default port. Suggest a second port only if the node needs
+        # one to communicate with peers.
         if node.embedded and (node.redis_url or not node.bootstrap_peers):
             command = "`manage.py rungossip --no-web`"
         else:
@@ -173,7 +182,10 @@ class Lookup(registry.Fallback):
         )
 
     def _development_store(self) -> "Contents | None":
-        """Return what the node's database holds in development. Else note why this is none."""
+        """Return a summary of the node's database in development mode, or else None.
+
+        If the database itself rules out development mode, the reason is saved in `_why_deployed`.
+        """
         stored, self._why_deployed = _judge_store() if _may_be_laptop() else (None, "")
         return stored
 
@@ -217,7 +229,7 @@ def _responds(node: NodeSettings) -> bool:
 
 
 def _database_port() -> NodePort:
-    """Return a port that reads the database of the project's node."""
+    """Return a `NodePort` that serves reads from the node's database."""
     if _can_use_thread_pools():
         from gossip.host.connect import shared_node
 
@@ -247,11 +259,13 @@ def _can_use_thread_pools() -> bool:
 
 
 def _judge_store() -> "tuple[Contents | None, str]":
-    """Return what a laptop's database holds, or else why the database is not a laptop's.
+    """Check whether the node's database is safe to use in development mode.
 
-    `DEBUG` alone is not enough. A node that knows other members must not join them from a shell,
-    and its database may lack what they have written. And a node that starts on the database of
-    another node stops that node for good.
+    Returns a summary of its contents and "", or else None and the reason why it isn't safe.
+
+    `DEBUG` alone isn't enough. A node that knows other members must not join them from a shell, and
+    its database may be missing their writes. Also, starting a node on another node's database would
+    stop that node permanently.
     """
     try:
         stored = _stored_contents()
@@ -261,7 +275,7 @@ def _judge_store() -> "tuple[Contents | None, str]":
             name = database_name(settings.GOSSIP.database_alias)
             return None, f"another data directory's node last used the database {name}"
     except (ConfigurationError, Unavailable) as error:
-        # A database that we cannot read may have members.
+        # Assume the worst, because a database that we can't read may list other members.
         return None, str(error)
     return stored, ""
 
@@ -271,12 +285,13 @@ def _may_be_laptop() -> bool:
 
 
 def _is_of_another_directory(node: NodeSettings, stored: "Contents") -> bool:
-    """Whether the database is on a server, and its last node had another data directory."""
+    """Return True if a node with another data directory last used this server database."""
     alias = node.database_alias
     if stored.node_id is None or connections[alias].vendor == "sqlite":
         return False
     if node.node_id or node.node_state_file:
-        # Every container with these settings has that id.
+        # The node ID is configured, so all containers with these settings share it. Check which
+        # database this data directory has recorded instead.
         return external_database(node.data_dir) != database_name(alias)
     from gossip.stores.identity import resolve
 

@@ -1,12 +1,13 @@
-"""The tables of a node. Only `gossip.stores` writes them; other modules read them.
+"""The node's database tables. Only `gossip.stores` writes to them.
 
-`NodeRow.epoch` decides who may write. Each start of the node raises it. Every transaction of a
-journal first locks the row, and changes nothing unless it finds the journal's own epoch there.
+`NodeRow.epoch` is a fencing token, which increases each time the node starts. Every transaction of
+the node's journal first locks that row, and writes only if the epoch is still its own. A process
+that has been replaced therefore can't write.
 
-Text columns have no maximum length, because `gossip.core` checks lengths where data enters: a row
-that the database refuses would block every write behind it.
+Text columns have no maximum length, because `gossip.core` checks lengths when data arrives. A row
+that the database rejected would block all later writes.
 """
-# ruff: noqa: DJ001  # NULL is not the empty text: a tombstone has no value, some peers no endpoint
+# ruff: noqa: DJ001  # NULL differs from "": tombstones have no value, some peers no endpoint
 
 from django.db import models
 
@@ -14,7 +15,7 @@ from gossip.columns import AnyText, Words
 
 
 class EntryRow(models.Model):
-    """One entry of the replicated state, with the hashes by which readers check it."""
+    """A replicated key with its value and version, plus hashes that reveal a corrupt row."""
 
     key = AnyText(primary_key=True)
     version = models.BigIntegerField(
@@ -42,7 +43,7 @@ class EntryRow(models.Model):
 
 
 class DamagedRow(models.Model):
-    """A row of `EntryRow` that failed its checks: see `gossip.stores.damage`."""
+    """A corrupt `EntryRow` that was moved out of its table. See `gossip.stores.damage`."""
 
     id = models.BigAutoField(primary_key=True)
     key = AnyText(null=True, help_text="Empty (NULL): the key itself is unreadable.")
@@ -59,7 +60,10 @@ class DamagedRow(models.Model):
 
 
 class HashBlockRow(models.Model):
-    """What stays of many dropped tombstones: see `gossip.stores.tombstone_hashes`."""
+    """A block of hashes of discarded tombstones, by which the node still recognizes deleted keys.
+
+    See `gossip.stores.tombstone_hashes`.
+    """
 
     id = models.BigAutoField(primary_key=True)
     signed = models.BooleanField(help_text="Whole tombstones as JSON, instead of hashes.")
@@ -100,7 +104,7 @@ class PeerRow(models.Model):
 
 
 class HistoryRow(models.Model):
-    """One record of the node's history: something that happened, or the sample of a minute."""
+    """One record in the node's history: either an event or a per-minute sample."""
 
     number = models.BigIntegerField(primary_key=True)
     at = models.BigIntegerField(help_text="Milliseconds of our clock.")
@@ -126,7 +130,7 @@ class NodeRow(models.Model):
     id = models.SmallIntegerField(primary_key=True, default=ONLY, editable=False)
     node_id = AnyText("node id")
     incarnation = models.BigIntegerField(help_text="Greater at every start of the node.")
-    # Only version 0.1 reads and writes it: an operator may go one step back.
+    # Only version 0.1 uses this column. It is kept so that an operator can downgrade.
     clock_floor = models.BigIntegerField(
         "clock floor", help_text="Milliseconds: the wall time persisted last."
     )

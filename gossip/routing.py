@@ -22,9 +22,10 @@ def websocket_application(
 ) -> Application:
     """Return the ASGI application for WebSockets.
 
-    Peers connect at the path of `GOSSIP_PUBLIC_URL`. `elsewhere` gets all other connections;
-    without it they are refused. Unless it is the application of a host site, peers may also connect
-    at `/ws`, because a proxy may remove a prefix.
+    Peers connect at the path of `GOSSIP_PUBLIC_URL`. All other connections go to `elsewhere`, or
+    are rejected if it is None. Peers can also connect at `/ws`, because a proxy may strip a path
+    prefix. The exception is a site that passes its own application as `elsewhere`, and may use
+    `/ws` itself.
     """
     public = unquote(urlsplit(settings.GOSSIP.gossip_public_url or "").path) or PATH
     paths = {public, PATH} if elsewhere is None or standalone else {public}
@@ -40,8 +41,9 @@ def websocket_application(
     others = elsewhere or refuse
 
     async def application(scope: Scope, receive: Receive, send: Send) -> None:
-        # A catch-all route would not do: `URLRouter` changes the scope, and it raises an error for
-        # a path outside `root_path`. Our paths are whole, as peers dial them.
+        # Dispatch by hand instead of using a catch-all route, because `URLRouter` modifies the
+        # scope and raises an error for a path outside `root_path`. Clear `root_path`, because our
+        # patterns match the full path that peers connect to.
         if scope["path"] in paths:
             await peers({**scope, "root_path": ""}, receive, send)
         else:
@@ -57,7 +59,7 @@ async def refuse(_scope: Scope, receive: Receive, send: Send) -> None:
 
 
 def _has_route(application: object, path: str) -> bool:
-    """Whether Channels' routers in this application lead a WebSocket at `path` to a consumer."""
+    """Return True if the application's Channels routers have a WebSocket consumer at `path`."""
     router = _url_router(application)
     for route in router.routes if router else ():
         match = route.pattern.match(path.lstrip("/"))
@@ -67,11 +69,11 @@ def _has_route(application: object, path: str) -> bool:
 
 
 def _url_router(application: object) -> URLRouter | None:
-    """Return the router for WebSockets behind any middleware, or None if there is none to see."""
+    """Unwrap any middleware and return the `URLRouter` for WebSockets, or None if none is found."""
     if application is None or isinstance(application, URLRouter):
         return application
     if isinstance(application, ProtocolTypeRouter):
         return _url_router(application.application_mapping.get("websocket"))
-    # Middleware keeps what it wraps under one of these names.
+    # ASGI middleware usually stores the wrapped application in one of these attributes.
     wrapped = (getattr(application, name, None) for name in ("inner", "application", "app"))
     return _url_router(next(filter(None, wrapped), None))

@@ -1,4 +1,7 @@
-"""The pytest plugin. Every pytest run loads it, so it imports nothing else of this package."""
+"""The pytest plugin, which isolates each test's writes and provides the `gossip` fixture.
+
+Every pytest run loads this module, so it imports nothing else from `gossip` at the top level.
+"""
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
@@ -9,12 +12,17 @@ if TYPE_CHECKING:
     from gossip.testing import MemoryNode
 
 RUNNING: Final[list[object]] = []
-"""The running test, then the scope of each fixture in its set-up: see `testing.isolation`."""
+"""A stack of pytest nodes: the running test, followed by the scope of each fixture that is being
+set up. `gossip.testing.isolation` uses it to decide how long a write should last.
+"""
 _ATTEMPT: Final = pytest.StashKey[object]()
 
 
 def scope_of(node: pytest.Item | pytest.Collector) -> object:
-    """Return the scope of a node's writes. A test that a plugin repeats has a new one each time."""
+    """Return the object that identifies a test's or collector's writes for isolation.
+
+    A test that a plugin reruns gets a new object for each attempt.
+    """
     return node.stash.get(_ATTEMPT, node)
 
 
@@ -40,7 +48,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Iterator[None]:
 
 @pytest.fixture(name="gossip")
 def gossip_fixture() -> "Iterator[MemoryNode]":
-    """A node in memory, which `gossip.services` uses during this test: see `gossip.testing`."""
+    """An in-memory node that `gossip.services` uses during this test. See `gossip.testing`."""
     from gossip.testing import memory_node
 
     with memory_node() as node:

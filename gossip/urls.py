@@ -1,4 +1,4 @@
-"""The URLs of a node: the HTTP interface, the page at its root, and the handlers for errors.
+"""The node's URLs: the HTTP API, the dashboard at its root, and the error handlers.
 
 A project may include them below a path of its own:
 
@@ -14,14 +14,15 @@ from gossip.api.urls import urlpatterns as api_patterns
 from gossip.api.views.monitoring import AliveView
 
 urlpatterns = [
-    # Not by `include`, which would cost each request a second look-up.
+    # Add the API's patterns directly, because `include` would cost each request an extra lookup.
     *api_patterns,
     path("", include("gossip.dashboard.urls")),
 ]
 if not settings.GOSSIP.embedded:
-    # The supervisors of legacy nodes probe this path. A host project may have this path for itself.
+    # Process supervisors that were set up for legacy nodes probe this path. Only a standalone node
+    # adds it, because a site may have its own `/health`.
     urlpatterns.append(unnamed_path("health", AliveView))
-    # Likewise `/v1/`.
+    # The Consul-compatible API is also standalone only, because a site may have its own `/v1/`.
     urlpatterns.append(path("", include("gossip.consul.urls")))
 
 handler400 = "gossip.api.exceptions.bad_request"
@@ -30,11 +31,11 @@ handler500 = "gossip.api.exceptions.server_error"
 
 
 def admin_urls(route: str) -> list[URLPattern | URLResolver]:
-    """Return the URLs of a standalone node's admin. A site has an admin of its own."""
+    """Return the URL patterns of a standalone node's admin. In a site, there are none."""
     if settings.GOSSIP.embedded:
         return []
     return [
         path(route, RedirectView.as_view(pattern_name="admin:index"), name="admin"),
-        # `include` returns such a tuple, but would import the module at once.
+        # Write out the tuple that `include` returns, because `include` would import the admin now.
         path(f"{route}/", ("gossip.admin.urls", "admin", "admin")),
     ]

@@ -1,4 +1,4 @@
-"""The former place of `gossip.conf.variables`, for programs that import it from here."""
+"""The old import path of `gossip.conf.variables`, kept for backward compatibility."""
 
 from gossip.conf.variables import VARIABLES, describe_variables
 from gossip.core.errors import ConfigurationError

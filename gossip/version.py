@@ -1,3 +1,3 @@
-"""The version of this release. `gossip` re-exports it; what `gossip` imports reads it here."""
+"""The release version. It has its own module so that importing it can't cause an import cycle."""
 
 __version__ = "0.8.0"

@@ -1,4 +1,4 @@
-"""`python -m gossipnode` is the command `gossipnode`."""
+"""Lets you run the `gossipnode` command as `python -m gossipnode`."""
 
 import sys
 

@@ -1,7 +1,7 @@
-"""Django's settings for this project. Edit them as in any other: see docs/django/extend.md.
+"""Django settings for a standalone node. You can edit them: see docs/django/extend.md.
 
-docs/reference/project.md has the reason for each difference from Django's template.
-The node's own settings are environment variables, which `gossip.conf` reads here once.
+docs/reference/project.md explains each difference from Django's project template. The node's own
+settings are environment variables, which are read once, below.
 """
 
 import os
@@ -22,27 +22,28 @@ BASE_DIR = Path(__file__).resolve().parent.parent
 
 try:
     GOSSIP = load(os.environ, Path.cwd())
-    # SQLite in the data directory, or DATABASE_URL. It has the node's state and the admin's users.
+    # An SQLite file in the data directory, or DATABASE_URL. It holds the node's data and admin
+    # users.
     DATABASES = {"default": settings_of(GOSSIP.database, GOSSIP.data_dir)}
 except ConfigurationError as error:
-    # manage.py, daphne and uvicorn all end with this line and exit code 1, without a traceback.
+    # Make manage.py, daphne and uvicorn print this message and exit with 1, without a traceback.
     raise SystemExit(f"gossipnode: {error}") from None
 
-# In memory, but for the cache "node" and the layer, which are in the Redis of GOSSIP_REDIS_URL if
-# that is set. The cache "gossip" is the replicated state.
+# The "gossip" cache stores its values in the cluster. The "node" cache and the channel layer use
+# Redis if GOSSIP_REDIS_URL is set. Everything else is kept in memory.
 CACHES = caches_of(GOSSIP)
 CHANNEL_LAYERS = {"default": channel_layer_of(GOSSIP)}
 
 DEBUG = False
-# Lazy: commands that sign nothing, such as `manage.py migrate`, neither create nor read a key, and
-# `rungossip --offline` has a directory of its own.
+# The key is loaded lazily, so that commands such as `manage.py migrate` don't create or read it,
+# and so that `rungossip --offline` can switch to its temporary data directory first.
 SECRET_KEY = SimpleLazyObject(lambda: secret_key(in_force.GOSSIP))
-# Here "*" stands only for the node's own hosts: IP addresses, the hosts of its public URLs, and
-# GOSSIP_ALLOWED_HOSTS. Other packages take it for every host.
+# Despite the "*", the node accepts only IP addresses, localhost, the hosts of its public URLs and
+# GOSSIP_ALLOWED_HOSTS. Other packages, however, treat "*" as allowing every host.
 ALLOWED_HOSTS = ["*"]
 
-# Before you add an app, copy the first block of docs/django/extend.md to the end of this file. It
-# gives you a database of your own, sessions that clients cannot read, and a list of hosts.
+# Before you add an app, copy the first code block of docs/django/extend.md to the end of this file.
+# It sets up a separate database, sessions that clients can't read, and a list of allowed hosts.
 INSTALLED_APPS = [
     "gossip.admin.apps.NodeAdminConfig",
     "django.contrib.auth",
@@ -52,12 +53,12 @@ INSTALLED_APPS = [
     "channels",
     "rest_framework",
     "gossip",
-    # Only for the files of the page at /api/docs.
+    # This app only provides the static files for the API documentation at /api/docs.
     "drf_spectacular_sidecar",
 ]
 
-# A middleware that you add also guards the node's views. None sees static files or WebSockets, so
-# only a cluster key keeps strangers from joining at /ws, where they can read and write all keys.
+# Middleware that you add also applies to the node's views, but not to static files or WebSockets.
+# Only a cluster key stops others from joining at /ws, where they could read and write all keys.
 MIDDLEWARE = [
     "gossip.api.middleware.HostCheck",
     "django.middleware.security.SecurityMiddleware",
@@ -69,9 +70,9 @@ MIDDLEWARE = [
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
 
-# The classes for authentication, permissions and throttles that you name here also guard the node's
-# views, on top of its tokens. They do not guard /ws either. With the authentication class
-# "gossip.api.authentication.NodeToken", a token counts as a user there, but not at your views.
+# Authentication, permission and throttle classes that you set here also apply to the node's views,
+# in addition to its tokens. They don't protect /ws. To treat a node token as an authenticated user
+# in the node's views (but not in yours), add "gossip.api.authentication.NodeToken".
 REST_FRAMEWORK: dict[str, Any] = {}
 
 ROOT_URLCONF = "gossipnode.urls"
@@ -91,14 +92,14 @@ TEMPLATES = [
         },
     }
 ]
-# `gossip.host.static_files` serves these files from the directories of the apps.
+# `gossip.host.static_files` serves static files directly from the apps' directories.
 STATIC_URL = f"{GOSSIP.path_prefix}/static/"
 
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
-# Sessions are signed cookies: no table grows, and a restart ends no login.
-# Browsers share cookies between ports, so each node on a host needs its own cookie names, the same
-# in all of its processes. They contain the port by which people reach the node.
+# Sessions are stored in signed cookies, so they need no table and survive a restart. Browsers share
+# cookies between ports, so nodes on one host need different cookie names. The names contain the
+# public port, which is the same in all of a node's processes.
 _PUBLIC_PORT = urlsplit(GOSSIP.public_url).port or "public"
 SESSION_ENGINE = "django.contrib.sessions.backends.signed_cookies"
 SESSION_COOKIE_NAME = f"gossip_session_{_PUBLIC_PORT}"
@@ -108,7 +109,7 @@ CSRF_COOKIE_NAME = f"gossip_csrf_{_PUBLIC_PORT}"
 CSRF_COOKIE_PATH = SESSION_COOKIE_PATH
 CSRF_TRUSTED_ORIGINS = [GOSSIP.public_origin]
 CSRF_FAILURE_VIEW = "gossip.admin.auth.form_refused"
-# Behind a proxy with TLS, browsers must not send the cookies without TLS.
+# If the public URL uses HTTPS, browsers must never send these cookies over plain HTTP.
 SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = GOSSIP.public_url.startswith("https:")
 AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.UserAttributeSimilarityValidator"},
@@ -125,5 +126,5 @@ USE_TZ = True
 
 SILENCED_SYSTEM_CHECKS = [
     "security.W004",  # HSTS
-    "security.W008",  # redirects to TLS; if a proxy ends TLS, both belong there
+    "security.W008",  # HTTPS redirect. If a proxy terminates TLS, configure both there.
 ]

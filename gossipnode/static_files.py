@@ -1,4 +1,4 @@
-"""Deprecated: see `gossip.deprecated`."""
+"""Deprecated. The names in this module have moved to `gossip.host.static_files`."""
 
 from gossip.deprecated import moved
 

@@ -1,6 +1,6 @@
-"""The URLs of this project. Add your own views: the node's tokens do not guard them.
+"""The project's URLs. You can add your own views, but the node's tokens don't protect them.
 
-A view reads and writes the replicated state with `get_value` and `set` of `gossip.services`.
+To read and write replicated keys in a view, use `get_value` and `set` from `gossip.services`.
 """
 
 from django.urls import include, path
@@ -8,14 +8,15 @@ from django.urls import include, path
 from gossip.urls import admin_urls
 
 urlpatterns = [
-    # The first pattern that matches wins. The node's patterns include `/`, its API below
-    # `/gossip/`, and Consul's API, which takes all below `/v1/`.
+    # The first matching pattern wins. The node's patterns include `/`, its API under `/gossip/`,
+    # and the Consul-compatible API, which matches everything under `/v1/`.
     path("", include("gossip.urls")),
     # Like `path("admin/", admin.site.urls)`, but the admin is loaded only when it is needed.
     *admin_urls("admin"),
 ]
 
-# These answer in JSON, as the node's clients expect, or with your `404.html` and its kin.
+# These handlers respond with JSON, as the node's clients expect, or with your own error templates
+# such as `404.html`.
 handler400 = "gossip.api.exceptions.bad_request"
 handler404 = "gossip.api.exceptions.not_found"
 handler500 = "gossip.api.exceptions.server_error"

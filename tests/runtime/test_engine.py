@@ -66,10 +66,9 @@ async def nobody(dial: Dial, hub: Hub) -> None:
 
 
 class World:
-    """An engine with a fake node, journal and database. Tests can log shutdown steps in `ended`."""
+    """An engine with a fake node, journal and database."""
 
     def __init__(self, script: Script = writing) -> None:
-        self.ended: list[str] = []
         self.node = ScriptedNode(script)
         self.journal = MemoryJournal()
         self.stored_state = MemoryPast()
@@ -160,7 +159,7 @@ async def test_shutdown_finishes_writes_then_leaves_then_closes_connections_and_
         return writing(event)
 
     world = World(script)
-    ended = world.ended
+    ended: list[str] = []
 
     class Wire(MemoryWire):
         async def send(self, frame: str) -> None:
@@ -199,7 +198,6 @@ async def test_finish_is_idempotent_at_every_startup_stage() -> None:
             await world.engine.begin()
         await asyncio.gather(world.engine.finish(), world.engine.finish())
         await world.engine.finish()
-        assert world.ended == []
         assert world.journal.closed == (steps > 0)
 
 
@@ -222,7 +220,7 @@ async def test_damaged_database_makes_prepare_raise() -> None:
     with pytest.raises(ConfigurationError, match="damaged"):
         await engine.prepare()
     await engine.finish()
-    assert world.ended == []
+    assert not engine.ready
 
 
 async def test_node_crash_is_logged_and_releases_resources() -> None:
@@ -247,7 +245,6 @@ async def test_node_crash_is_logged_and_releases_resources() -> None:
     assert isinstance(write.exception(), WriteRefused)
     assert wire.closed_with is not None
     assert world.journal.closed
-    assert world.ended == []
     assert StopRequested() not in world.node.events
 
 
@@ -262,7 +259,6 @@ async def test_journal_crash_stops_node() -> None:
     assert isinstance(world.engine.error, ZeroDivisionError)
     assert [line["event"] for line in logs] == ["node_failed"]
     assert StopRequested() in world.node.events
-    assert world.ended == []
 
 
 async def test_takeover_stops_engine_without_leaving_cluster_and_logs_once() -> None:
@@ -287,7 +283,6 @@ async def test_takeover_stops_engine_without_leaving_cluster_and_logs_once() -> 
     assert StopRequested() not in world.node.events
     assert wire.closed_with is not None
     assert world.journal.closed
-    assert world.ended == []
     assert running() is None
     write.cancel()
 
@@ -391,7 +386,6 @@ async def test_cancelled_startup_does_not_wait_for_slow_database() -> None:
         await asyncio.wait((preparing,))
         assert not answers.is_set()
         await engine.finish()
-        assert world.ended == []
     finally:
         answers.set()
 

@@ -303,7 +303,7 @@ async def test_takeover_waits_for_running_transaction_and_sees_its_entries(
         assert "k" in found
         await answers.wait(2)
         # The second transaction ran before the takeover and was found, or after it and was refused.
-        assert answers.committed == [1, 2] if "late" in found else [1]
+        assert answers.committed == ([1, 2] if "late" in found else [1])
         assert await stored(alias) == found
 
 

@@ -1,1 +1,4 @@
-"""Generates `gossip/api/schema/openapi.json`; that package says how to run it."""
+"""Generates `gossip/api/schema/openapi.json`. The `gossip.api.schema` docstring has the command.
+
+Start with `annotations`, which describes each endpoint.
+"""

@@ -1,6 +1,6 @@
-"""Tells drf-spectacular what it cannot see in the views: statuses, headers and bodies.
+"""Describes what drf-spectacular can't infer from the views: statuses, headers and bodies.
 
-The views have no `extend_schema`, because every node would then import drf-spectacular.
+The views don't use `extend_schema`, because every node would then have to import drf-spectacular.
 """
 
 import inspect
@@ -47,12 +47,15 @@ ERRORS: Final = {
 READ: Final = (400, 401, 503)
 WRITE: Final = (400, 401, 403, 409, 412, 415, 503, 507)
 _SECOND_KINDS: Final = {"gossip/messages/": "post", "gossip/peers/": "get"}
-"""Requests with a second kind of response. A path can have only one operation for each method, and
-generators join all its responses into a union, of which no field can be used without a cast."""
+"""Requests with a second kind of response, which is documented under the path with a final slash.
+
+OpenAPI allows only one operation for each path and method. Client generators would merge both
+responses into a union type, whose fields can't be used without a cast.
+"""
 
 
 class OperationSpec(NamedTuple):
-    """One method of one path. The summary and the query come from its view."""
+    """Describes one method of one path. The summary and query parameters come from the view."""
 
     tag: str
     responses: dict[Any, Any]
@@ -60,9 +63,9 @@ class OperationSpec(NamedTuple):
     parameters: Sequence[Any] = ()
     request: Any = None
     events: Any = None
-    """The component that describes the events of its stream."""
+    """For an event stream, the schema component that describes its events."""
     summary: str = ""
-    """Replaces that of the view."""
+    """The summary to use instead of the docstring of the view's handler method."""
 
 
 def _header(name: str, description: str, **more: Any) -> OpenApiParameter:
@@ -162,7 +165,7 @@ _EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if th
 OPERATIONS: Final = {
     "GET /gossip/data": OperationSpec("data", _ok("Data", "The values by key", data=DictField())),
     "POST /gossip/data": OperationSpec(
-        # The form is left out: clients that are generated from this should send JSON.
+        # Document only the JSON body, not the form, so that generated clients send JSON.
         "data",
         {201: _WRITTEN} | _UNCONFIRMED,
         WRITE,
@@ -323,14 +326,14 @@ OPERATIONS: Final = {
 
 
 class NodeSchema(AutoSchema):
-    """Describes a view by its attributes and by its entry in `OPERATIONS`."""
+    """Generates a view's OpenAPI schema from its attributes and its entry in `OPERATIONS`."""
 
     @property
     def operation(self) -> OperationSpec:
         return OPERATIONS[f"{self.method} {self.path}"]
 
     def get_operation_id(self) -> str:
-        # The default ignores `{key}`, so two paths would get the same id.
+        # The default operation ID ignores `{key}`, so two paths would get the same ID.
         return self.method.lower() + self.path.translate(str.maketrans("/", "_", "{}"))
 
     def get_summary(self) -> str:
@@ -347,7 +350,7 @@ class NodeSchema(AutoSchema):
         return self.operation.tag == "old"
 
     def get_auth(self) -> list[dict[str, Any]]:
-        # The settings of a node decide whether it needs the token.
+        # Document the token as optional, because the node's settings decide whether it is needed.
         view: Any = self.view
         return [] if view.needs[self.method] is AccessLevel.PROBE else [{}, {"token": []}]
 
@@ -367,16 +370,16 @@ class NodeSchema(AutoSchema):
 
     def get_response_serializers(self) -> Any:
         if self.operation.events is not None:
-            # Nothing refers to this component, so it has to be registered.
+            # Register the events component explicitly, because no other schema refers to it.
             self.resolve_serializer(self.operation.events, "response")
-        # Any request may get 413: its body is read before its path is looked up.
+        # Any request can fail with 413, because the body's size is checked before routing.
         statuses = sorted({*self.operation.errors, 413})
         errors = {status: OpenApiResponse(ErrorSerializer, ERRORS[status]) for status in statuses}
         return errors | self.operation.responses
 
 
 def complete_requests(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
-    """Add what no annotation can say. A postprocessing hook."""
+    """A postprocessing hook that marks request bodies as required and forbids unknown fields."""
     writes = ("Write", "Writes", "Entries", "Check", "BatchSet", "BatchDelete")
     for name in (*writes, "Message", "Query", "Messages"):
         result["components"]["schemas"][name]["additionalProperties"] = False
@@ -388,7 +391,7 @@ def complete_requests(result: dict[str, Any], **_kwargs: Any) -> dict[str, Any]:
 
 
 def _described(route: str) -> Any:
-    """Return the view of a route with the schema that `NodeView` hides from a host project."""
+    """Return a route's view with a schema attached. `NodeView` itself sets `schema = None`."""
     view: Any = VIEWS[route.removesuffix("/")]
     attributes: dict[str, object] = {"schema": NodeSchema()}
     if route in _SECOND_KINDS:
@@ -396,7 +399,7 @@ def _described(route: str) -> Any:
     return type(view.__name__, (view,), attributes).as_view()  # type: ignore[attr-defined]
 
 
-# The page is for people, and the link is for peers.
+# Leave out the Swagger UI page and the WebSocket endpoint, which API clients don't use.
 urlpatterns = [
     path(route, _described(route))
     for route in (*VIEWS, *_SECOND_KINDS)

@@ -1,4 +1,4 @@
-"""Describes the bodies that no serializer reads or renders: the data, and the errors."""
+"""Serializers that only document bodies which the views handle directly: data and errors."""
 
 # ruff: noqa: N815  (the fields have the names of the JSON)
 
@@ -52,7 +52,7 @@ class CopiesField(serializers.CharField):
     pass
 
 
-# DRF orders fields by their creation, so this one has to exist before the others.
+# Create the `success` field early so that it comes first. DRF orders fields by creation time.
 _SUCCESS: Final = TrueField()
 
 
@@ -68,7 +68,7 @@ def copies() -> serializers.IntegerField:
 
 
 class WarningSerializer(serializers.Serializer[Any]):
-    """The node took a value, but not exactly as it was sent."""
+    """A warning that the node accepted a value, but didn't keep it exactly as it was sent."""
 
     key = serializers.CharField(required=False)
     reason = serializers.ChoiceField(
@@ -79,7 +79,7 @@ class WarningSerializer(serializers.Serializer[Any]):
 
 
 def warnings() -> Any:
-    """Return the field of a response that says how values were changed."""
+    """Return the `warnings` field of a response, which reports values that the node changed."""
     return WarningSerializer(many=True, required=False)
 
 
@@ -145,7 +145,7 @@ class WriteOptionsSerializer(DeleteOptionsSerializer):
     examples=[OpenApiExample("A status", {"key": "node-status", "value": {"status": "active"}})]
 )
 class WriteSerializer(WriteOptionsSerializer, CopyingSerializer):
-    """Other fields are refused."""
+    """A write of one key. Unknown fields are rejected."""
 
     key = _key()
     value = serializers.JSONField()
@@ -227,7 +227,7 @@ class TagOptionsSerializer(serializers.Serializer[Any]):
 
 
 class TargetGroupSerializer(serializers.Serializer[Any]):
-    """A member for Prometheus."""
+    """A member, as a target group for Prometheus's HTTP service discovery."""
 
     targets = serializers.ListField(child=serializers.CharField())
     labels = serializers.DictField(child=serializers.CharField())
@@ -265,7 +265,7 @@ class DeferredSerializer(serializers.Serializer[Any]):
     origin = serializers.CharField(allow_null=True)
 
 
-# Not classes: there, a field `data` would hide the property of that name.
+# Use `inline_serializer`, because a field named `data` in a class would hide `Serializer.data`.
 VALUE: Final = inline_serializer(
     "ValueResponse",
     {

@@ -1,7 +1,7 @@
-"""Describes the events of the streams.
+"""Describes the server-sent events for the OpenAPI document.
 
-OpenAPI 3.1 cannot give types to the parts of a response. So each stream has a component whose
-properties are the names of its events, with the types of their data.
+OpenAPI 3.1 can't describe the individual events of a response. Instead, each stream has a schema
+component that maps the names of its events to the types of their data.
 """
 
 from typing import Any, Final
@@ -34,7 +34,7 @@ def _event(name: str, **fields: Any) -> Any:
 
 
 def _another(event: Any) -> Any:
-    """Return another field of the same component: an instance can have only one name."""
+    """Copy an event's serializer, because one instance can't be used for two fields."""
     return type(event)()
 
 

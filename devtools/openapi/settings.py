@@ -1,4 +1,4 @@
-"""Django's settings for the command that writes `openapi.json`. No node uses them."""
+"""Django settings for the command that generates `openapi.json`. Nodes don't use them."""
 
 INSTALLED_APPS = ["drf_spectacular"]
 ROOT_URLCONF = "devtools.openapi.annotations"

@@ -1,10 +1,11 @@
-"""The HTTP API: Django REST framework views over `gossip.services`, with JSON responses.
+"""The HTTP API: Django REST framework views that call `gossip.services` and respond with JSON.
 
-Start with `urls.py` and `views/base.py`. A standalone node serves the views with `handler.py`; in a
-host project they run behind the project's own handler and middleware.
+Start reading at `urls.py` and `views/base.py`. A standalone node normally serves the views with
+`handler.py`. In a Django site, they run behind the site's own handler and middleware.
 
-- Access: `middleware` (hosts, CORS), `permissions` (tokens and their scopes).
+- Access control: `middleware` (hosts, CORS), `permissions` (tokens and their scopes), `policies`
+  and `authentication` (the project's `REST_FRAMEWORK` setting).
 - Input: `requests`, `uploads`, `throttling`, `options`, `parsers`, `batches`.
 - Output: `serializers`, `responses`, `exceptions`, `warnings`, `metrics`, `schema` (OpenAPI).
-- Server-sent events: `events` (changes), `messages` (user messages).
+- Server-sent events: `events` (changes to keys and members), `messages` (application messages).
 """

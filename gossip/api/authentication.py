@@ -1,6 +1,7 @@
-"""An authentication class for `REST_FRAMEWORK` of a standalone project.
+"""An authentication class that a standalone project can list in its `REST_FRAMEWORK` setting.
 
-REST framework imports this module while it defines `APIView`, so it must not import a view.
+REST framework imports this module while it defines `APIView`, so this module must not import a
+view.
 """
 
 from django.contrib.auth.models import AnonymousUser
@@ -9,13 +10,14 @@ from rest_framework.request import Request
 
 
 class TokenUser(AnonymousUser):
-    """The holder of one of the node's tokens. It has no row, no groups and no permissions."""
+    """The user of a request with a node token. It has no database row, groups or permissions."""
 
     is_anonymous, is_authenticated, is_active = False, True, True  # type: ignore[assignment]
     is_node_token = True
 
     def __init__(self, name: str) -> None:
-        # Throttles count by `pk`. Only the tokens of GOSSIP_TOKENS_FILE have names.
+        # REST framework's throttles count requests per `pk`. Only tokens from GOSSIP_TOKENS_FILE
+        # have a name, so all other tokens share one `pk`.
         self.pk = self.username = f"node-token:{name}"  # type: ignore[assignment]
 
     def __str__(self) -> str:
@@ -23,12 +25,13 @@ class TokenUser(AnonymousUser):
 
 
 class NodeToken(BaseAuthentication):
-    """Counts a token of the node as a user, at the node's views only.
+    """Authenticates a request that has one of the node's tokens, but only for the node's views.
 
-    List it last, because the first class chooses between 401 and 403.
+    List this class last, because REST framework uses the first authentication class to choose
+    between 401 and 403.
     """
 
     def authenticate(self, request: Request) -> tuple[TokenUser, None] | None:
-        # Only the view of `gossip.api.policies` has this attribute.
+        # Only the view that `gossip.api.policies` creates has a `node_token` attribute.
         token = getattr(request.parser_context.get("view"), "node_token", None)
         return (TokenUser(token.name), None) if token and token.is_enforced else None

@@ -1,4 +1,7 @@
-"""Reads the body of `POST /gossip/batch`. The services check keys, values and their number."""
+"""Parses the body of `POST /gossip/batch`.
+
+`gossip.services` validates the keys, the values and the size of the batch.
+"""
 
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -12,25 +15,28 @@ from gossip.api import parsers, throttling
 from gossip.services import LIMITS, EntryFault
 
 MAX_BATCH: Final = LIMITS.batch_bytes
-"""Bytes of the body."""
+"""The maximum size of a batch request's body, in bytes."""
 
 
 class BatchBody(msgspec.Struct, forbid_unknown_fields=True):
-    """The body, which has exactly one of these lists."""
+    """The body of a batch request. It must have exactly one of `writes`, `entries` and `check`."""
 
     writes: list[msgspec.Raw] | None = None
     entries: list[msgspec.Raw] | None = None
-    """Lines of an export."""
+    """Entries to merge, each in the format of a line from an export file."""
     check: list[str] | None = None
-    """Keys that the client would write. This is a list of its own, because an older node might
-    ignore a flag on a write, and make the write."""
+    """For a dry run, the keys that the client wants to write.
+
+    This is a separate list rather than a flag on each write, because an older node might ignore the
+    flag and perform the write.
+    """
     copies: parsers.CopiesField = msgspec.UNSET
 
 
 class _Write(parsers.WriteOptions, forbid_unknown_fields=True, kw_only=True):
     key: str
     value: msgspec.Raw = msgspec.Raw()
-    """Empty if there is none; `null` is a value."""
+    """Empty if the write has no `value` field. JSON `null` counts as a value."""
     delete: bool = False
 
 
@@ -46,7 +52,10 @@ _decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 
 async def read(request: HttpRequest) -> BatchBody:
-    """Return the body, after throttling. Raises DRF's exceptions, and `WriteRefused`."""
+    """Parse the body of a batch request. A large request first waits for the throttle.
+
+    Raises a DRF exception if the body is invalid, and `WriteRefused` if the wait is too long.
+    """
     parsers.refuse_conditions(
         request, "A batch takes no condition in a header: give a write `ifVersion`"
     )
@@ -61,7 +70,7 @@ async def read(request: HttpRequest) -> BatchBody:
 
 
 def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
-    """Decode the writes one by one. Raises `EntryFault`, with the key if the write has one."""
+    """Decode the writes one by one. An invalid write raises `EntryFault`, with its key if known."""
     for index, text in enumerate(texts):
         try:
             parsed = _decode_write(text)
@@ -79,7 +88,10 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
 
 
 def merged_values(lines: Iterable[msgspec.Raw]) -> Iterator[tuple[str, msgspec.Raw, None]]:
-    """Yield the keys and values of lines that the services have accepted, for `warnings_field`."""
+    """Yield the keys and values of merged export lines, in the form that `warnings_field` takes.
+
+    The lines must already have been validated by `gossip.services`.
+    """
     return ((line.key, line.value, None) for line in map(_decode_keyed, lines) if line.value)
 
 

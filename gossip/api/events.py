@@ -1,10 +1,15 @@
-"""Streams changes of the data and of the members as server-sent events.
+"""Streams changes to keys and members as server-sent events.
 
-With `current`, a stream first lists the present entries. The watch begins before the listing, and
-its changes are sent after it. If they pile up, the listing pauses for them, and is then read again
-after its last key. The rest of it is thus newer than all changes taken so far, so a change of a key
-that is still to be listed need not be sent. No event before `synced` has an id: a client that is
-disconnected during the listing must not resume.
+With the `current` option, a stream first lists the existing entries, and then sends a `synced`
+event. The watch starts before the listing, so changes are queued in the meantime, and are sent
+after the listing.
+
+If too many changes are queued, the stream interrupts the listing, sends them, and starts a new
+listing after the last key that it sent. The new listing already reflects those changes, so the
+stream skips changes to keys that it hasn't listed yet.
+
+Events before `synced` have no ID, because a client that is disconnected during the listing must
+start again rather than resume.
 """
 
 import asyncio
@@ -23,23 +28,34 @@ from gossip.services.cluster import mark
 from gossip.utils.sse import end, event
 
 HEARTBEAT: Final = 15.0
-"""Seconds of silence after which a comment shows client and proxies that the stream is alive.
-Common timeouts are 30 and 60."""
+"""The number of idle seconds after which a stream sends a comment as a heartbeat.
+
+The heartbeat keeps clients and proxies from timing out, which they often do after 30 or 60 seconds.
+"""
 KEPT: Final = 2 * 1_048_576
-"""Bytes of changes whose encoded events are cached: more than the largest batch of writes."""
+"""The size limit of the encoded event cache, in bytes. The largest batch of writes fits in it."""
 BACKLOG: Final = 524_288
-"""Bytes of waiting changes that interrupt a listing: an eighth of what may wait."""
+"""A listing is interrupted when more than this many bytes of changes are queued for the client.
+
+This is an eighth of the queue size at which a slow watcher is disconnected.
+"""
 RENEW_AFTER: Final = 10.0
-"""Seconds after which a listing is continued by a new read. In a web process it comes over a
-connection to the worker, which would miss its pings while the client reads nothing."""
+"""The number of seconds after which a listing is closed, and reopened after its last key.
+
+A web process reads the listing over a connection to the worker. That connection would miss its
+pings if it stayed open while a slow client reads nothing.
+"""
 INCOMPLETE: Final = frozenset({Mark.PROVISIONAL, Mark.BEHIND, Mark.WORKER})
-"""Values of `Gossip-Stale` under which a listing must not replace what a client has."""
+"""`Gossip-Stale` values for which a listing is refused, because it may be missing entries.
+
+A client would otherwise replace its own copy of the data with the incomplete listing.
+"""
 
 _DATA_KINDS: Final = frozenset({ChangeKind.DATA_SET, ChangeKind.DATA_DELETED})
 
 
 class _EventCache:
-    """The latest encoded events, so that a change is encoded once for all its watchers."""
+    """Caches recently encoded events, so that a change is encoded only once for all watchers."""
 
     def __init__(self) -> None:
         self._by_id: dict[str, bytes] = {}
@@ -69,12 +85,14 @@ async def stream(
     beats: bool = False,
     rights: Rights = UNLIMITED,
 ) -> AsyncIterator[bytes]:
-    """Yield the lines of a stream that begins after the event with the id `after`.
+    """Yield the bytes of an event stream, resuming after the event ID `after` if possible.
 
-    With `current` it begins with the present entries, unless it can resume. Raises `EntryFault`,
-    `OutOfScope`, `WatchRefused`, `Unavailable` and `NoEngine` at the first step only.
+    With `current`, a stream that doesn't resume starts by listing the existing entries.
+    `EntryFault`, `OutOfScope`, `WatchRefused`, `Unavailable` and `NoEngine` are raised only before
+    the first item, when the view can still respond with an error status.
     """
-    # Clients watch the members alone by a prefix that matches no key.
+    # Require a readable prefix only if the stream has no member events. Clients that want only
+    # member events deliberately pass a prefix that matches no key.
     if key is None and kinds <= _DATA_KINDS:
         permissions.require_readable(rights, prefix)
     now = asyncio.get_running_loop().time
@@ -93,7 +111,8 @@ async def stream(
                     elif (
                         len(changes) == 1 and len(text := _event_cache.encoded(changes[0])) <= PIECE
                     ):
-                        # The usual case, a thousand times for each change.
+                        # Fast path for one small event. This is the usual case, and it runs once
+                        # for each of up to a thousand watchers.
                         yield text
                     else:
                         for piece in pieces(map(_event_cache.encoded, changes)):
@@ -105,9 +124,9 @@ async def stream(
 
 
 def comment(*, beats: bool = False) -> bytes:
-    """Return a heartbeat, with the value of `Gossip-Stale` while the node's data may be stale.
+    """Return a heartbeat comment, which contains the `Gossip-Stale` value if there is one.
 
-    With `beats` it is also an event, since an `EventSource` hides comments.
+    With `beats`, also add a `heartbeat` event, because a browser's `EventSource` hides comments.
     """
     stale = mark()
     text = b": %b\n\n" % stale.encode() if stale else b":\n\n"
@@ -119,7 +138,8 @@ async def _opening_events(watch: Watch, after: str | None, *, lists: bool) -> by
     if lists:
         _listing_mark()
     payload = {"nodeId": now.me.node_id, "startedAt": iso(now.started), "resumed": watch.resumed}
-    # An empty id makes an `EventSource` forget the one that it has.
+    # Before a listing, send an empty ID. That clears the last event ID of an `EventSource`, so that
+    # it doesn't try to resume from an incomplete listing.
     opened = event("hello", payload, "" if lists else watch.start)
     if after is None or watch.resumed:
         return opened
@@ -128,7 +148,7 @@ async def _opening_events(watch: Watch, after: str | None, *, lists: bool) -> by
 
 
 async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
-    """Yield the present entries, the changes of those that are listed already, and `synced`."""
+    """Yield events for the existing entries and for changes during the listing, then `synced`."""
     last_key, last_id, complete = "", watch.start, False
     now = asyncio.get_running_loop().time
     while not complete:
@@ -140,7 +160,7 @@ async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
             ):
                 yield piece
             last_key = page[-1].key
-            # If sending never has to wait, no other task would run.
+            # Let other tasks run. Sending to a fast client may never suspend this task.
             await asyncio.sleep(0)
             await watch.wait_for_turn()
             if watch.unread > BACKLOG or watch.has_ended or now() > renew_at:
@@ -162,24 +182,26 @@ async def _listing(watch: Watch, rights: Rights) -> AsyncIterator[bytes]:
 
 
 async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list[Entry]]:
-    """Yield the watched entries after this key."""
+    """Yield pages of the watched entries whose keys sort after `after`."""
     prefix, key = watch.interest.prefix, watch.interest.key
     await watch.wait_for_turn()
     if not rights.within("read", prefix):
-        # The stream has begun all the same, for the events of the members.
+        # The client may not read any of these keys. The stream was still accepted because it also
+        # carries member events.
         return
     if key is None:
         async for page in permissions.slices(rights, prefix=prefix, after=after):
             yield page
     elif key.startswith(prefix):
-        # Not a read of the key, which would end the stream if its row is damaged.
+        # Fetch the key with a listing instead of a direct read. A direct read would fail, and end
+        # the stream, if the key's stored row is corrupt.
         async for page in permissions.slices(rights, prefix=key, after=after, limit=1):
             if page[0].key == key:
                 yield page
 
 
 async def _pending_changes(watch: Watch) -> AsyncIterator[list[Change]]:
-    """Yield only the changes that are queued now: later ones could starve the listing."""
+    """Yield the changes that are already queued. Including later ones could starve the listing."""
     left = watch.unread
     while left >= 0 and (changes := await watch.batch(deadline=0)):
         left -= sum(change.size for change in changes)
@@ -187,7 +209,10 @@ async def _pending_changes(watch: Watch) -> AsyncIterator[list[Change]]:
 
 
 def _listing_mark() -> str | None:
-    """Return `Gossip-Stale` for the last listing. Raises `Unavailable` if it is `INCOMPLETE`."""
+    """Return the `Gossip-Stale` value for the last listing.
+
+    Raises `Unavailable` if that value is in `INCOMPLETE`.
+    """
     stale = mark(listing=True)
     if stale in INCOMPLETE:
         raise services.Unavailable(f"this node may lack entries of its cluster now ({stale})")

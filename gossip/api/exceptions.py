@@ -34,10 +34,13 @@ from gossip.services import (
 )
 
 RETRY_AFTER = {"Retry-After": "1"}
-"""Seconds. A restart, a full queue or a failing disk is over in seconds, or needs an operator."""
+"""Tells the client to retry after one second.
+
+A restart, a full queue or a disk failure either clears within seconds or needs an operator.
+"""
 
 EXPECTED = (APIException, GossipError)
-"""Errors that views raise on purpose. Any other is a bug and gets a 500 and a log line."""
+"""Exceptions that views raise on purpose. Any other is a bug, which is logged and causes a 500."""
 
 _BY_REASON = {
     "version": 400,
@@ -47,18 +50,18 @@ _BY_REASON = {
     "setting": 409,
     "tags": 413,
 }
-"""Refusals that need nothing but their status."""
+"""The HTTP status for each refusal reason that needs no special message or headers."""
 
 
 class BodyTooLarge(APIException):
-    """The body is larger than any value that this node takes."""
+    """The request body exceeds the size limit for this kind of request."""
 
     status_code = 413
     default_code = "too_large"
 
 
 class OutOfScope(PermissionDenied):
-    """The token lacks a right; `key` names the key for which it does."""
+    """The token's scope doesn't allow the request. `key` is the forbidden key, if there is one."""
 
     def __init__(self, detail: str, key: str | None = None) -> None:
         super().__init__(detail)
@@ -66,18 +69,19 @@ class OutOfScope(PermissionDenied):
 
 
 class CompressedBody(UnsupportedMediaType):
-    """The body has a content coding, and none is supported (RFC 9110, 15.5.16)."""
+    """The body has a `Content-Encoding`, which the node doesn't support (RFC 9110, 15.5.16)."""
 
     headers: ClassVar = {"Accept-Encoding": "identity"}
 
 
 def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse | None:
-    """Return the response to an error of `EXPECTED`, None for any other."""
+    """Return the error response for one of the `EXPECTED` exceptions, or None for any other."""
     message = str(error)
     headers: dict[str, str] = {}
     match error:
         case ValidationError():
-            # Only the fields of a query raise it, so the detail has messages by parameter.
+            # Only query serializers raise `ValidationError`, so `detail` maps the name of each
+            # parameter to its error messages.
             faults = cast("dict[str, list[str]]", error.detail)
             name, messages = next(iter(faults.items()))
             status, message = 400, f"`{name}` {messages[0]}"
@@ -96,7 +100,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
         case WriteRefused() | SendRefused() if error.reason in _BY_REASON:
             status = _BY_REASON[error.reason]
         case WriteRefused() if error.reason == "quota":
-            # Without `Retry-After`: waiting makes no room.
+            # Don't send `Retry-After`, because waiting doesn't free any of the quota.
             status, message = 507, f"The write was refused (quota): {error}"
         case SendRefused():
             status, headers = 429 if error.reason == "overloaded" else 503, RETRY_AFTER
@@ -104,7 +108,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
             status, message = 503, f"The write was refused ({error.reason}): {error}"
             headers = RETRY_AFTER
         case WriteUnconfirmed():
-            # Without `Retry-After`: the write is made.
+            # Don't send `Retry-After`, because the write is already stored on this node.
             status = 504
         case NoEngine() | Unavailable() | WriteUnanswered() | WatchRefused():
             status, headers = 503, RETRY_AFTER
@@ -114,7 +118,7 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
 
 
 def _fields(error: Exception) -> dict[str, object]:
-    """Return the copies of an unconfirmed write, or the key and the reason of a refusal."""
+    """Return the extra fields of an error response, such as `copies`, `key` and `reason`."""
     if isinstance(error, WriteUnconfirmed):
         changed = error.field if isinstance(error, warnings.Unconfirmed) else {}
         return {"copies": error.copies, **changed}
@@ -131,29 +135,33 @@ def _has_precondition(request: HttpRequest) -> bool:
 
 
 def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
-    """`handler400` of a URL configuration."""
+    """Respond to a bad request. Use this view as `handler400` in a URLconf."""
     if _has_page(request, "400.html"):
         return defaults.bad_request(request, exception)
-    # The errors of other views may name files of the server.
+    # Show the exception's text only for the node's own views. Errors from other views may reveal
+    # file paths on the server.
     return failure(400, (_is_for_node(request) and str(exception)) or "Bad request")
 
 
 def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
-    """`handler404` of a URL configuration."""
+    """Respond to a request for an unknown path. Use this view as `handler404` in a URLconf."""
     if _has_page(request, "404.html"):
         return defaults.page_not_found(request, exception)
     return failure(404, f"Cannot {request.method} {request.path}")
 
 
 def server_error(request: HttpRequest) -> HttpResponse:
-    """`handler500` of a URL configuration. The log has the rest."""
+    """Respond to an internal error, without details. Use this view as `handler500` in a URLconf."""
     if _has_page(request, "500.html"):
         return defaults.server_error(request)
     return failure(500, "Internal error: it is in the log of this node")
 
 
 def _has_page(request: HttpRequest, template: str) -> bool:
-    """Whether the project has this template for the request. Clients of the node rely on JSON."""
+    """Return True if the project's error template should be used for this request.
+
+    Requests for the node's API never use a template, because its clients expect JSON.
+    """
     try:
         return not _is_for_node(request) and bool(get_template(template))
     except TemplateDoesNotExist:

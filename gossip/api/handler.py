@@ -1,12 +1,12 @@
-"""Django's ASGI handler without threads, for views that touch no database.
+"""A version of Django's ASGI handler that uses no threads, for views that need no database.
 
-The stock handler starts a thread for each request. There it sends the signals `request_started` and
-`request_finished`, which manage database connections. Our views are coroutines that never touch the
-database. The two signals would cost more than all the rest of a request, and 1,000
-waiting writes would hold 1,000 threads.
+Django's own handler starts a thread for each request, in which it sends the `request_started` and
+`request_finished` signals that manage database connections. The node's views are coroutines that
+never use the database. The two signals would take longer than the rest of the request, and 1,000
+waiting writes would occupy 1,000 threads.
 
-This handler has its own middlewares, all coroutines, and skips the setting `MIDDLEWARE`. So a
-standalone node uses it only where that changes nothing: see `gossip.project.routers`.
+This handler runs its own async middleware and ignores the `MIDDLEWARE` setting. A standalone node
+therefore uses it only when that makes no difference. See `gossip.project.routers`.
 """
 
 import asyncio
@@ -35,25 +35,34 @@ from gossip.api.uploads import Upload, UploadBudget
 from gossip.utils.asgi import Receive, Scope
 
 MIDDLEWARE = (LocalCheck, Cors, HostCheck)
-"""Outermost first."""
+"""The middleware that `ApiHandler` runs, outermost first."""
 
 BODIES: Final = 32 * 1_048_576
-"""Bytes of all bodies under way: more than `gossip.api.throttling` lets through in time."""
+"""The limit on the total size of all request bodies in progress, in bytes.
+
+This is more than `gossip.api.throttling` can admit before its timeout.
+"""
 ROUTE_CACHE_SIZE: Final = 64
-"""Recent paths whose routes are remembered."""
+"""The number of recent paths whose resolved routes are cached."""
 _KEYS: Final = "/gossip/data/"
 _UPLOAD: Final = "gossip.upload"
-"""The key in `META` by which the end of the chain finds the body."""
+"""The `request.META` key that passes the `Upload` through the middleware to `_call_view`."""
 RECEIVE: Final = "gossip.receive"
-"""The key in `META` of ASGI's `receive`, which returns when the client has gone. This handler
-cancels no view then, so a long poll must watch it."""
+"""The `request.META` key of ASGI's `receive` callable, which returns when the client disconnects.
+
+`ApiHandler` doesn't cancel a view on a disconnect, so a long-polling view must await `receive`.
+"""
 
 
 class ApiHandler(ASGIHandler):
-    """An ASGI application for HTTP, whose views are coroutines. Create it once Django is set up."""
+    """An ASGI application that serves async views over HTTP. Create it after `django.setup()`."""
 
     def __init__(self, urlconf: str | None = None, inline: Sequence[str] = ()) -> None:
-        """`urlconf` replaces `ROOT_URLCONF`. `inline` names middleware whose hooks do no I/O."""
+        """Create the handler. If `urlconf` is given, it is used instead of `ROOT_URLCONF`.
+
+        `inline` lists the dotted paths of extra middleware to run without a thread. The hooks of
+        that middleware must not do any I/O.
+        """
         self._inline = inline
         super().__init__()
         self._urlconf = urlconf
@@ -63,13 +72,14 @@ class ApiHandler(ASGIHandler):
         )
 
     def load_middleware(self, is_async: bool = False) -> None:  # noqa: ARG002  (Django's signature)
-        """Put `MIDDLEWARE` of this module around the views."""
+        """Wrap the views in this module's `MIDDLEWARE`, instead of the project's middleware."""
         respond: GetResponse = self._call_view
         for name in reversed(self._inline):
             respond = _without_thread(name, convert_exception_to_response(respond))
         self._chain = with_middleware(respond)
 
-    # Django's stubs have a type for each scope and message; ours are plain mappings.
+    # Use `Any`, because we pass plain mappings where Django's stubs expect a specific type for each
+    # scope and message.
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         with Upload(scope, receive, max_body(scope), self.budget) as upload:
             try:
@@ -80,18 +90,20 @@ class ApiHandler(ASGIHandler):
             if upload.aborted:
                 return
             sending = self.send_response(response, upload.sender(response, send))
-            # A write goes on when its client has gone. A stream ends, because nobody reads it.
+            # If the client disconnects, stop a streaming response, because nobody is reading it.
+            # Other requests, such as writes, run to completion.
             await (_send_while_connected(sending, receive) if response.streaming else sending)
 
     async def _respond(self, scope: Scope, upload: Upload, receive: Receive) -> HttpResponseBase:
         request = parse_request(ApiRequest, scope, upload.body)
         if not isinstance(request, ApiRequest):
             return add_cors_headers(bare_request(scope), request)
-        # Each request is a task, which begins with Django's defaults for both.
+        # Each request runs in its own task, which starts with the default script prefix and
+        # URLconf. So set them only if they differ, and don't reset them afterwards.
         if prefix := request.META["SCRIPT_NAME"]:
             set_script_prefix(prefix)
         if self._urlconf:
-            # Django looks there for the views of errors as well.
+            # Django also looks up the error views, such as `handler404`, in this URLconf.
             set_urlconf(self._urlconf)
         request.META[_UPLOAD] = upload
         request.META[RECEIVE] = receive
@@ -99,16 +111,18 @@ class ApiHandler(ASGIHandler):
         return response
 
     async def _call_view(self, request: HttpRequest) -> HttpResponseBase:
-        """Receive the body only for a request that has passed all checks of its headers."""
+        """Call the view. The body is received only after the headers have passed all checks."""
         upload: Upload = request.META[_UPLOAD]
         if (refused := upload.too_large()) is not None:
             return refused
         match = self.route(request.path_info)
         if (guard := guard_of(match.func)) is None:
             return failure(403, "This route does not say which rights it needs")
-        # A client that may only read must not use up the upload budget.
+        # Keep the body only for POST and PUT, which need more than read access. Otherwise, a
+        # read-only client could use up the upload budget.
         has_body = request.method in {"POST", "PUT"}
-        # The view runs its guard again: the token may be revoked while the body arrives.
+        # Check access before receiving the body. The view checks again, because the token may be
+        # revoked while the body arrives.
         if has_body and (refused := guard.refusal(request)) is not None:
             return refused
         if (refused := await upload.read(keep=has_body)) is not None:
@@ -120,27 +134,31 @@ class ApiHandler(ASGIHandler):
         return response
 
     def serves(self, path: str) -> bool:
-        """Whether the path leads to one of the node's own views, with nothing around it."""
+        """Return True if the path resolves to one of the node's views that no decorator wraps."""
         if (match := self.find(path)) is None:
             return False
-        # A decorator of the project copies the attributes of the view that it wraps.
+        # Having a guard isn't enough, because a decorator copies the attributes of the view that it
+        # wraps. Also check that this is the very function that the guard was made for.
         return (guard := guard_of(match.func)) is not None and guard.view is match.func
 
     def find(self, path: str) -> ResolverMatch | None:
-        """Like `route`, but return None for an unknown path."""
+        """Return the route that matches a path, or None if there isn't one."""
         try:
             return self.route(path)
         except Resolver404:
             return None
 
     def route(self, path: str) -> ResolverMatch:
-        """Return the route of a path. To resolve each path anew costs a tenth of a read."""
+        """Return the route that matches a path, or raise `Resolver404`.
+
+        Routes are cached, because resolving the path would take a tenth of a read request's time.
+        """
         is_key = path.startswith(_KEYS) and path != _KEYS
         return self._key_route if is_key and self._key_route else self._resolve(path)
 
     @cached_property
     def _key_route(self) -> ResolverMatch | None:
-        """The one route of all keys; None if a pattern of the project comes first."""
+        """The route of all `/gossip/data/<key>` paths, or None if another pattern precedes it."""
         with suppress(Resolver404):
             match = resolve(f"{_KEYS}key", self._urlconf or settings.ROOT_URLCONF)
             if len(match.tried or ()) == 1 and guard_of(match.func):
@@ -149,7 +167,7 @@ class ApiHandler(ASGIHandler):
 
 
 def with_middleware(respond: GetResponse) -> GetResponse:
-    """Return this function behind `MIDDLEWARE` of this module."""
+    """Wrap `respond` in this module's `MIDDLEWARE`."""
     chain: Any = convert_exception_to_response(respond)
     for middleware in reversed(MIDDLEWARE):
         with suppress(MiddlewareNotUsed):
@@ -158,7 +176,7 @@ def with_middleware(respond: GetResponse) -> GetResponse:
 
 
 def _without_thread(name: str, respond: Any) -> GetResponse:
-    """Do what `MiddlewareMixin` does, which would call each hook in a thread."""
+    """Wrap `respond` in a `MiddlewareMixin` middleware, calling its hooks without a thread."""
     middleware = import_string(name)(respond)
     before = getattr(middleware, "process_request", lambda _: None)
 
@@ -169,20 +187,20 @@ def _without_thread(name: str, respond: Any) -> GetResponse:
 
 
 def stopping(scope: Scope) -> HttpResponseBase:
-    """Return the response to a request that an ending server cancels. Its own would be a 500."""
+    """Return a 503 for a request that is cancelled at shutdown. The server would send a 500."""
     doubt = "" if scope["method"] in {"GET", "HEAD"} else ": the write may still happen"
     return unavailable(scope, f"The node is stopping{doubt}")
 
 
 def unavailable(scope: Scope, message: str) -> HttpResponseBase:
-    """Return a response that makes the client try again."""
+    """Return a response that tells the client to retry: a 503, except for an `EventSource`."""
     request = bare_request(scope)
     response = retry_response(request, message) or failure(503, message, headers=RETRY_AFTER)
     return add_cors_headers(request, response)
 
 
 def max_body(scope: Scope) -> int:
-    """Return the most bytes in the body of this request for one of the node's views."""
+    """Return the body size limit, in bytes, for a request to one of the node's views."""
     if scope["method"] != "POST":
         return MAX_BODY
     path: str = scope["path"].removeprefix(get_script_prefix(scope).rstrip("/"))

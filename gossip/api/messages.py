@@ -34,7 +34,10 @@ class _Several(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class _BodyKind(msgspec.Struct):
-    """Distinguishes the two bodies, so that an error names a field of the one that was meant."""
+    """Detects whether the body has a `messages` list or a single message.
+
+    The body is then decoded as that kind, so that validation errors refer to the right fields.
+    """
 
     messages: msgspec.Raw = msgspec.Raw()
 
@@ -45,18 +48,21 @@ _decode_several = msgspec.json.Decoder(_Several).decode
 
 
 class SendBody(NamedTuple):
-    """The body. The services check topics, values and their number."""
+    """The parsed body of a send request. The messages are validated by `gossip.services`."""
 
     messages: list[Outgoing]
     wait: float | None = None
-    """Seconds for the replies to the only message; None if it is no query."""
+    """For a query, the number of seconds to wait for replies. None for ordinary messages."""
 
 
 async def read(request: HttpRequest) -> SendBody:
-    """Return the body. Raises DRF's exceptions, and `SendRefused`."""
+    """Parse the body of a send request. A large request first waits for the throttle.
+
+    Raises a DRF exception if the body is invalid, and `SendRefused` if the wait is too long.
+    """
     parsers.refuse_conditions(request, "A message takes no condition")
     for name in _Single.__struct_fields__:
-        # An ignored `?to=` would send the message to all.
+        # Reject body fields in the query string. Ignoring `?to=` would broadcast the message.
         if name in request.GET:
             raise ParseError(f"`{name}` is no option of this request: it is a field in its body")
     text = parsers.body(request, MAX_BATCH)
@@ -72,7 +78,10 @@ async def read(request: HttpRequest) -> SendBody:
 async def stream(
     prefix: str, heartbeat: float, rights: Rights = UNLIMITED, *, beats: bool = False
 ) -> AsyncIterator[bytes]:
-    """Yield the lines for a listener. Only the first step raises what `alisten` raises."""
+    """Yield incoming messages as server-sent events.
+
+    Errors from `services.alisten` are raised only before the first item.
+    """
     async with services.alisten(prefix) as listener:
         node = await services.aoverview()
         now = time.time_ns() // 1_000_000
@@ -87,9 +96,13 @@ async def stream(
 async def replies(
     query: Outgoing, wait: float, heartbeat: float, rights: Rights, *, beats: bool = False
 ) -> AsyncIterator[bytes]:
-    """Send a query and yield the lines of its replies. Only the first step raises."""
+    """Send a query and yield its replies as server-sent events.
+
+    Errors from `services.aask` are raised only before the first item.
+    """
     async with services.aask(query.topic, query.value, to=query.to, wait=wait) as listener:
-        # Some servers and proxies send the status only with the first bytes of the body.
+        # Send a comment immediately, because some servers and proxies hold back the status line
+        # until the body starts.
         yield events.comment()
         with permissions.while_valid(rights, listener):
             async for text in _events(listener.batch, "reply", heartbeat, beats):
@@ -114,7 +127,8 @@ async def _events(
         else:
             for piece in pieces(_event(kind, item) for item in items):
                 yield piece
-            # If sending never has to wait, nobody would notice that the client has left.
+            # Let other tasks run. If sending never suspends this task, the handler can't notice
+            # that the client has disconnected.
             await asyncio.sleep(0)
 
 
@@ -124,7 +138,9 @@ def _event(kind: str, item: Message | Gap) -> bytes:
     return _message_event(kind, item, item.position, item.deadline)
 
 
-# Listeners that stall at the same message share its text. Equality ignores the last arguments.
+# Cache the encoded event, so that listeners that stall on the same message share one copy.
+# `position` and `deadline` are passed separately to make them part of the cache key, because
+# `Message` equality ignores them.
 @lru_cache(maxsize=16)
 def _message_event(
     kind: str, item: Message, position: tuple[int, ...] | None, deadline: int | None

@@ -1,7 +1,7 @@
-"""`GET /metrics`: the node in the text format of Prometheus.
+"""Renders the node's metrics for `GET /metrics`, in the Prometheus text format.
 
-All values are read at each request; nothing is counted twice. The units are those that Prometheus
-recommends: seconds and bytes.
+This module keeps no counters of its own, but reads all values from the node on each request. It
+uses the units that Prometheus recommends: seconds and bytes.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 MAX_SILENT_SERIES = 100
-"""Silent members that get a series of their own; further ones are only counted."""
+"""The maximum number of suspected or lost members that each get their own time series."""
 _SILENT = MemberFilter(statuses=("suspected", "lost"), limit=MAX_SILENT_SERIES)
-# The socket of a silent member may stay open for a while.
+# Count only active members, because the connection to an unresponsive member may stay open a while.
 _CONNECTED = MemberFilter(statuses=("active",), linked=True)
 
 
@@ -56,7 +56,7 @@ async def _read() -> _Snapshot:
 
 
 def _registry(snapshot: _Snapshot) -> CollectorRegistry:
-    # Not at the top: only nodes that somebody monitors pay for it.
+    # Import `prometheus_client` lazily, so that nodes that are never scraped don't load it.
     from prometheus_client import CollectorRegistry
 
     registry = CollectorRegistry(auto_describe=False)
@@ -75,13 +75,13 @@ def _process_registry() -> CollectorRegistry:
 
 
 class _NodeCollector:
-    """A collector for `prometheus_client`, which cannot await: all data was read before."""
+    """A `prometheus_client` collector. It reports a snapshot, because collectors can't await."""
 
     def __init__(self, snapshot: _Snapshot) -> None:
         self._snapshot = snapshot
 
     def describe(self) -> Iterator[Metric]:
-        """Describe nothing: no names can clash, because this collector is the only one."""
+        """Skip the registry's check for duplicate metric names: there is no other collector."""
         return iter(())
 
     def collect(self) -> Iterator[Metric]:
@@ -108,7 +108,8 @@ def _node_metrics(
         "Since when a member that is suspected or lost does not answer.",
         labels=["member", "status"],
     )
-    # Two members may have the same name, and Prometheus rejects a response with a series twice.
+    # Deduplicate by labels. Two members may have the same name, and Prometheus rejects a response
+    # that contains the same series twice.
     since = {
         (view.record.called, view.status): view.silent_since / 1000
         for view in silent_members

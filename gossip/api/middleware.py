@@ -1,6 +1,6 @@
-"""The middleware in front of every view: checks of the client and of `Host`, and CORS.
+"""Middleware for every view: checks of the client's address and the `Host` header, and CORS.
 
-All are coroutines, so that no request needs a thread for them.
+All of it is async, so that it doesn't need a thread for each request.
 """
 
 import re
@@ -22,13 +22,16 @@ from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 GetResponse: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 
-# A host with or without a port. Django's `split_domain_port` accepts no underscore.
+# Matches a host with an optional port. Django's `split_domain_port` would reject underscores.
 _match_host = re.compile(r"([A-Za-z0-9._-]+|\[[A-Fa-f0-9:.]+\])(?::[0-9]*)?", re.ASCII).fullmatch
 
 PROBES = frozenset({"/health", "/healthz", "/readyz", "/ws"})
-"""Paths for peers and orchestrators, who come from anywhere, by names that we cannot know."""
+"""Paths that accept any client address and any `Host` header.
+
+Peers and orchestrators connect from other machines, using host names that the node can't know.
+"""
 HEALTH = "/gossip/health"
-"""The path that accepts any `Host` like the probes, but only for reads."""
+"""This path also accepts any `Host` header, but only for GET and HEAD requests."""
 NOT_LOCAL = "Only processes of this machine may ask, and not by a proxy: see GOSSIP_HTTP_ACCESS"
 
 CORS_HEADERS = {
@@ -57,7 +60,7 @@ class _Middleware(ABC):
 
 
 class LocalCheck(_Middleware):
-    """With `GOSSIP_HTTP_ACCESS=local`, refuses other machines, even for paths that do not exist."""
+    """With `GOSSIP_HTTP_ACCESS=local`, rejects non-local requests for any path except `PROBES`."""
 
     def __init__(self, get_response: GetResponse) -> None:
         super().__init__(get_response)
@@ -71,7 +74,7 @@ class LocalCheck(_Middleware):
 
 
 class HostCheck(_Middleware):
-    """Refuses a `Host` that is not ours, because DNS rebinding makes a browser a local client."""
+    """Rejects requests whose `Host` header isn't allowed, to prevent DNS rebinding attacks."""
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         host = asked_host(request.headers, node := settings.GOSSIP)
@@ -82,9 +85,10 @@ class HostCheck(_Middleware):
 
 
 class Cors(_Middleware):
-    """Lets pages of `GOSSIP_CORS_ORIGINS` read our responses. Without that setting it is not used.
+    """Adds CORS headers for the origins in `GOSSIP_CORS_ORIGINS`. Unused if that setting is empty.
 
-    It comes before `HostCheck`, so that pages can read refusals too, not just a network error.
+    This middleware runs before `HostCheck`, so that a web page can read why its request was
+    rejected instead of seeing only a network error.
     """
 
     def __init__(self, get_response: GetResponse) -> None:
@@ -99,7 +103,7 @@ class Cors(_Middleware):
 
 
 def add_cors_headers(request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
-    """Add the headers with which pages of `GOSSIP_CORS_ORIGINS` may read the response."""
+    """Add CORS headers to the response if the request's origin is in `GOSSIP_CORS_ORIGINS`."""
     origins: frozenset[str] = settings.GOSSIP.cors_origins
     if not origins:
         return response
@@ -113,24 +117,28 @@ def add_cors_headers(request: HttpRequest, response: HttpResponseBase) -> HttpRe
 
 
 def is_local(request: HttpRequest) -> bool:
-    """Whether the client is a process of this machine, and no proxy."""
+    """Return True if the request comes from this machine and wasn't forwarded by a proxy."""
     address = request.META.get("REMOTE_ADDR", "")
     return is_loopback_address(address) and not is_forwarded(request.headers)
 
 
 def asked_host(headers: Mapping[str, str], node: NodeSettings) -> str | None:
-    """Return `Host`, or the one that a proxy has forwarded if the project believes that."""
+    """Return the requested host: `X-Forwarded-Host` if the project trusts it, otherwise `Host`."""
     host, forwarded = headers.get("Host"), headers.get("X-Forwarded-Host")
     if forwarded is None or node.embedded or not settings.USE_X_FORWARDED_HOST:
         return host
-    # A page can set this header too, so the `Host` that its browser sent must still be ours.
+    # A web page can set `X-Forwarded-Host` itself, so use that header only if the browser's `Host`
+    # header is allowed too.
     return forwarded if is_allowed_host(host, node, proxied=True) else host
 
 
 def is_allowed_host(host: str | None, node: NodeSettings, *, proxied: bool = False) -> bool:
-    """Whether the node accepts this `Host`. `proxied`: a proxy may use any of the node's own."""
+    """Return True if the node accepts this value of the `Host` header.
+
+    With `proxied`, also accept the node's own host names even if `ALLOWED_HOSTS` omits them.
+    """
     if host is None:
-        # Probes that speak HTTP/1.0 may send none; every browser does.
+        # HTTP/1.0 health checks may omit `Host`. Allowing that is safe, as browsers always send it.
         return True
     if (named := _match_host(host)) is None:
         return False
@@ -141,10 +149,10 @@ def is_allowed_host(host: str | None, node: NodeSettings, *, proxied: bool = Fal
 
 
 def _listed_hosts(node: NodeSettings) -> Sequence[str]:
-    """Return the project's `ALLOWED_HOSTS`, in which `*` stands for the hosts of the node."""
+    """Return the `ALLOWED_HOSTS` that apply to the node. Here, `*` means the node's own hosts."""
     if node.embedded:
         return ["*"]
-    # Django has the same default.
+    # If `ALLOWED_HOSTS` is empty, use the same default as Django.
     return settings.ALLOWED_HOSTS or (
         [".localhost", "127.0.0.1", "[::1]"] if settings.DEBUG else []
     )

@@ -1,7 +1,8 @@
-"""Refuses query parameters that are misspelt, repeated or meant for another request.
+"""Rejects query parameters that are misspelt, repeated or meant for another request.
 
-A client relies on them, so they must not be ignored. Names that resemble no option stay ignored:
-browsers and proxies add their own.
+Silently ignoring them would be dangerous, because the client expects them to take effect.
+Parameters that don't resemble any option are still ignored, since browsers and proxies add their
+own.
 """
 
 from collections.abc import Collection
@@ -20,18 +21,20 @@ ACCEPTED_BY: Final = {
     "after": "`GET /gossip/data` and `/gossip/state`",
     "limit": "`GET /gossip/data`, `/gossip/state` and `/gossip/history`",
 }
-"""The options of the data, and the requests that take each."""
+"""Maps each option of the data endpoints to the requests that accept it, for error messages."""
 _WRITE_OPTIONS: Final = ("ttl", "ifVersion", "copies")
 _LISTS: Final = ("tag",)
-"""The options that take several values."""
+"""The query parameters that may be repeated with different values."""
 
 
 def check(request: HttpRequest, known: Collection[str], *, checks_data_options: bool) -> None:
-    """Raise `ParseError` for a near miss of a `known` name, or for two values of one.
+    """Raise `ParseError` if a parameter is a misspelling of a `known` one, or has two values.
 
-    A write also refuses the options of other requests; so does a read with `checks_data_options`.
+    Writes also reject options that belong to other requests. Reads do so only if
+    `checks_data_options` is True.
     """
-    # In a read, `?version=3` is a cache buster. In a write it is a condition.
+    # Writes are checked more strictly. In a read, `?version=3` is probably a cache buster, but in a
+    # write it was probably meant as a condition.
     writes = request.method not in {"GET", "HEAD"}
     for name, values in request.GET.lists():
         if name in known:

@@ -1,11 +1,12 @@
 """Parses requests: keys in the path, JSON bodies, write options, preconditions and forms.
 
-These are functions, not DRF parsers: `request.data` treats a chunked body as empty, and a value
-must stay the text that was sent. They raise DRF's exceptions or `EntryFault`.
+These are plain functions rather than DRF parsers, because `request.data` treats a chunked body as
+empty, and because values must be passed on as the original JSON text. The functions raise DRF's
+exceptions or `EntryFault`.
 
-The form is the one that legacy nodes accept for `POST /gossip/data`: `curl -d 'key=a&value=1'`. A
-page of any site can make a browser post a form, but never with a bearer token. So a form needs a
-token even on loopback, where JSON needs none.
+Like legacy nodes, `POST /gossip/data` also accepts a form: `curl -d 'key=a&value=1'`. Any web page
+can make a browser post a form, but it can't add a bearer token. To prevent CSRF, a form therefore
+needs a token even on loopback, where JSON requests don't.
 """
 
 import re
@@ -26,7 +27,10 @@ from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simp
 from gossip.utils.texts import Undecodable, utf8
 
 ENVELOPE = 4_096
-"""Bytes of a body besides the value: a key of 512 bytes takes 3,072 if each byte is escaped."""
+"""The bytes allowed in a request body in addition to the value.
+
+This leaves room for a 512-byte key, which takes 3,072 bytes if every byte is escaped.
+"""
 MAX_BODY = LIMITS.value + ENVELOPE
 NOT_JSON = "The body must have Content-Type: application/json"
 CONDITION_HEADERS = ("If-Match", "If-None-Match", "If-Unmodified-Since")
@@ -35,15 +39,15 @@ _FORM_CHARSETS: Final = ("utf-8", "iso-8859-1")
 
 T = TypeVar("T")
 CopiesField: TypeAlias = int | float | str | msgspec.UnsetType
-"""`copies` in a request. The services check its value."""
+"""The type of a request's `copies` field. `gossip.services` validates the value."""
 
 _is_count = re.compile(r"[0-9]{1,18}").fullmatch
 _unknown_field = re.compile(r"unknown field `([^`]*)`").search
 _find_etags = re.compile(r'"([0-9]+-[0-9a-f]{8})(?:-[^"]*)?"').findall
 _unit = re.compile(rb"%[0-9A-Fa-f]{2}|.", re.DOTALL).finditer
-# Skips plain text, whole surrogate pairs and other escapes, and finds half a pair.
-# The atomic group is for early releases of Python 3.11, whose `*+` misplaces the end of a failed
-# repetition.
+# Finds the first unpaired surrogate escape in JSON text, skipping plain text, complete pairs and
+# other escapes. The atomic group works around a bug in early releases of Python 3.11, where `*+`
+# reports the wrong end position after a failed repetition.
 _half_pair = re.compile(
     rb"(?:(?>[^\\]++|\\u[dD][89abAB]..\\u[dD][c-fC-F]..|\\(?!u[dD][89a-fA-F]).))*+"
     rb"(\\u[dD][89a-fA-F]..)",
@@ -55,20 +59,20 @@ class WriteOptions(msgspec.Struct, kw_only=True):
     """The options of a write, in the query or in the body of a `POST`."""
 
     ttl: int | float | msgspec.UnsetType = msgspec.UNSET
-    """Seconds."""
+    """The number of seconds until the key expires."""
     if_version: int | float | msgspec.UnsetType = msgspec.field(
         name="ifVersion", default=msgspec.UNSET
     )
-    """0: only if the key has no value."""
+    """Write only if the key has this version. 0 means only if the key has no value."""
 
     @property
     def lifetime(self) -> float | None:
-        """The `ttl`, as the services expect it."""
+        """The `ttl` in seconds, or None if the request has none."""
         return none_if_unset(self.ttl)
 
 
 class WriteBody(WriteOptions, forbid_unknown_fields=True, kw_only=True):
-    """The body of `POST /gossip/data`. The value stays text, which the services check."""
+    """The body of `POST /gossip/data`. The value stays raw JSON for the services to validate."""
 
     key: str
     value: msgspec.Raw
@@ -81,10 +85,11 @@ _decode_text = msgspec.json.Decoder(str).decode
 
 
 def key_in_path(request: HttpRequest, decoded: str) -> str:
-    """Return the key at the end of the path; `decoded` is the key that URL resolution found.
+    """Return the key at the end of the URL path. `decoded` is the key that the URLconf captured.
 
-    Servers decode the path, which turns `%2F` into a slash and changes invalid UTF-8. So the key is
-    cut from the path as it was sent. One literal trailing slash does not belong to it.
+    The server has already percent-decoded that path, which turns `%2F` into a slash and alters
+    invalid UTF-8. So extract the key from the raw path instead. One unencoded trailing slash is not
+    part of the key.
     """
     scope = getattr(request, "scope", {})
     raw: bytes = scope.get("raw_path") or quote(request.path).encode()
@@ -97,7 +102,7 @@ def key_in_path(request: HttpRequest, decoded: str) -> str:
 
 
 def _end_of(count: int, raw: bytes) -> int:
-    """Return where the first `count` decoded bytes end in a percent-encoded path."""
+    """Return the offset in a percent-encoded path at which the first `count` decoded bytes end."""
     if b"%" not in raw[:count]:
         return count
     position = 0
@@ -112,7 +117,7 @@ def media_type(request: HttpRequest) -> str:
 
 
 def raw_body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
-    """Return the body as it was sent, limited in size."""
+    """Return the body's bytes, or raise if the body is compressed or exceeds `max_bytes`."""
     coding = request.headers.get("Content-Encoding", "")
     if coding.strip().lower() not in {"", "identity"}:
         raise CompressedBody(coding, f"The body has Content-Encoding: {coding}: send it without")
@@ -123,7 +128,7 @@ def raw_body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
 
 
 def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
-    """Return the JSON text of the body in UTF-8, limited in size and not parsed."""
+    """Return the JSON body as UTF-8 without parsing it, after checking its size and type."""
     text = raw_body(request, max_bytes)
     if media_type(request) != "application/json":
         raise UnsupportedMediaType(media_type(request), NOT_JSON)
@@ -132,14 +137,14 @@ def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
     except Undecodable as error:
         raise ParseError(f"The body cannot be read: {error}") from None
     if found := _half_pair(text):
-        # The parser would report a truncated text.
+        # Report the unpaired surrogate here. The JSON parser would misreport it as truncated input.
         half = found[1].decode("latin-1")
         raise ParseError(f"{half} is half of a surrogate pair, which UTF-8 cannot carry")
     return text
 
 
 def write(request: HttpRequest) -> WriteBody:
-    """Return the body of `POST /gossip/data`."""
+    """Parse the JSON body of `POST /gossip/data`."""
     text = body(request)
     if depth_exceeds(text, LIMITS.depth + 1):
         raise ParseError(f"The value is nested deeper than {LIMITS.depth}")
@@ -152,7 +157,10 @@ def text(request: HttpRequest) -> str:
 
 
 def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Struct]) -> T:
-    """Decode a body with a msgspec decoder. `shapes` are passed to `describe_error`."""
+    """Decode a body with a msgspec decoder, raising `ParseError` if it is invalid.
+
+    For a misspelt field, the error suggests a field name from the structs in `shapes`.
+    """
     try:
         return decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -162,19 +170,19 @@ def decoded(text: bytes, decode: Callable[[bytes], T], *shapes: type[msgspec.Str
 
 
 def describe_error(error: Exception, *shapes: type[msgspec.Struct]) -> str:
-    """Return a decoder's error as text, suggesting a field of `shapes` for an unknown one."""
+    """Format a decoding error. For an unknown field, suggest a similar field from `shapes`."""
     found = _unknown_field(str(error))
     known = [name for shape in shapes for name in shape.__struct_encode_fields__]
     return f"{error}{suggestion(found[1], known) if found and found[1] not in known else ''}"
 
 
 def write_options(request: HttpRequest) -> WriteOptions:
-    """Return the options of a write in the query."""
+    """Parse `ttl` and `ifVersion` from the query string."""
     return WriteOptions(ttl=number(request.GET, "ttl"), if_version=number(request.GET, "ifVersion"))
 
 
 def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
-    """Return the number in this field of a query or a form, if it has that field."""
+    """Parse a query parameter or form field as a number. Return `UNSET` if it is missing."""
     text = fields.get(name)
     if text is None:
         return msgspec.UNSET
@@ -185,18 +193,21 @@ def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
 
 
 def copies(fields: Mapping[str, Any]) -> CopiesField:
-    """Return `copies` of a query or a form: a number if it is one, else the text."""
+    """Return the `copies` query parameter or form field, as an int if it consists of digits."""
     text: str | msgspec.UnsetType = fields.get("copies", msgspec.UNSET)
     return int(text) if isinstance(text, str) and _is_count(text) else text
 
 
 def none_if_unset(field: T | msgspec.UnsetType) -> T | None:
-    """Return None for a field that was left out, as the services expect it."""
+    """Convert `UNSET` to None, which is how `gossip.services` expects an omitted argument."""
     return None if isinstance(field, msgspec.UnsetType) else field
 
 
 def refuse_conditions(request: HttpRequest, why: str) -> None:
-    """Raise `ParseError` if a header has a condition, which this request would ignore."""
+    """Raise `ParseError` if the request has a precondition header such as `If-Match`.
+
+    Views that don't support preconditions call this, so that they never ignore one.
+    """
     if any(name in request.headers for name in CONDITION_HEADERS):
         raise ParseError(why)
 
@@ -204,9 +215,10 @@ def refuse_conditions(request: HttpRequest, why: str) -> None:
 def condition(
     request: HttpRequest, if_version: float | msgspec.UnsetType = msgspec.UNSET
 ) -> All | None:
-    """Return the conditions of a write: `ifVersion`, `If-Match` and `If-None-Match: *`.
+    """Combine a write's `ifVersion`, `If-Match` and `If-None-Match: *` into one condition.
 
-    Unsupported ones are refused: to ignore them could overwrite what the client protects.
+    Unsupported preconditions raise `ParseError`, because ignoring one could overwrite a value that
+    the client wanted to protect.
     """
     headers = request.headers
     if "If-Unmodified-Since" in headers:
@@ -224,27 +236,27 @@ def condition(
 
 
 def at_version(number: float | msgspec.UnsetType) -> Simple | None:
-    """Return the condition of an `ifVersion`, if there is one."""
+    """Convert an `ifVersion` to a write condition, or return None if it wasn't given."""
     if isinstance(number, msgspec.UnsetType):
         return None
-    # 5.0 is accepted: for JavaScript it is the same as 5.
+    # Accept a float such as 5.0, because JavaScript doesn't distinguish it from 5.
     if not 0 <= number <= MAX_VERSION or number != int(number):
         raise ParseError(f"`ifVersion` must be an integer from 0 to {MAX_VERSION}")
     return AtVersion(int(number)) if number else Absent()
 
 
 def _matching(header: str) -> Simple:
-    # Tags that are not ours never match.
+    # `etags` drops any ETag that isn't in the node's format, so such an ETag never matches.
     return Present() if header.strip() == "*" else OneOf(etags(header))
 
 
 def etags(header: str) -> frozenset[str]:
-    """Return our ETags in `If-Match` or `If-None-Match`, without quotes.
+    """Extract the node's ETags from an `If-Match` or `If-None-Match` header, without quotes.
 
-    A proxy that compresses a response marks its tag: nginx as weak (`W/"…"`), Apache and Caddy with
-    `-gzip` at its end. `If-Match` has to ignore weak tags (RFC 9110, 13.1.1), because the content
-    may differ. Our tags name a version of the value, not the bytes of a response, so they are valid
-    with these marks as well.
+    A proxy that compresses a response modifies its ETag: nginx makes it weak (`W/"…"`), and Apache
+    and Caddy append `-gzip`. RFC 9110, 13.1.1, says that weak ETags never satisfy `If-Match`,
+    because the content may differ. We accept the modified ETags anyway, because ours identify a
+    version of the value rather than the bytes of a response.
     """
     return frozenset(_find_etags(header))
 
@@ -255,12 +267,12 @@ def is_form(request: HttpRequest) -> bool:
 
 
 def form_write(request: HttpRequest) -> WriteBody:
-    """Return the write, whose value is a text. Raises DRF's exceptions."""
+    """Parse a form body as a write with a string value. Raises DRF's exceptions."""
     body = raw_body(request)
     if body.lstrip().startswith(b"{"):
-        # curl declares every body as a form unless it is told otherwise.
+        # This looks like JSON. curl labels every body as a form unless `Content-Type` is given.
         raise UnsupportedMediaType(FORM_MEDIA_TYPE, NOT_JSON)
-    # With tokens, the guard has let only a bearer token through.
+    # A form needs a bearer token. If the node has tokens, `RouteGuard` has already checked for one.
     if not settings.GOSSIP.has_tokens:
         why = f"{NOT_JSON}; a form needs a bearer token of GOSSIP_API_TOKENS"
         raise UnsupportedMediaType(FORM_MEDIA_TYPE, why)
@@ -282,7 +294,7 @@ def _form_fields(body: bytes, charset: str) -> dict[str, str]:
         raise UnsupportedMediaType(
             FORM_MEDIA_TYPE, f"A form must be in {' or '.join(_FORM_CHARSETS)}"
         )
-    # Legacy nodes make a list of a repeated field, and an object of `value[name]`.
+    # Legacy nodes turn a repeated field into a list, and `value[name]` into an object. Reject both.
     unexpected = ParseError(
         "Invalid form: expected `key` and `value`, and optionally `ttl`, `ifVersion` and `copies`,"
         " each once. For a list or an object, send JSON"
@@ -293,7 +305,7 @@ def _form_fields(body: bytes, charset: str) -> dict[str, str]:
             keep_blank_values=True,
             encoding=charset,
             errors="strict",
-            # A final `&` counts as a field.
+            # Allow one extra field, because `parse_qsl` counts a trailing `&` as a field.
             max_num_fields=len(_FORM_FIELDS) + 1,
         )
     except UnicodeDecodeError:

@@ -1,21 +1,23 @@
 """Authentication and authorization of HTTP requests: tokens, their scopes, and loopback clients.
 
-Each route declares an `AccessLevel` for each method, and `RouteGuard` refuses all other methods. It
-decides by the headers alone, so a refused body is never kept. The view then calls `require_right`
-for each key, topic or tag that the request names. `slices` and `batch` filter listings and streams
-by the token's scope, and `while_valid` ends a stream when its token is revoked.
+Each route declares an `AccessLevel` for each of its methods, and its `RouteGuard` rejects all other
+methods. The guard looks only at the headers, so the body of a rejected request needn't be stored.
+The view then calls `require_right` for each key, topic or tag in the request. `slices` and `batch`
+filter listings and streams by the token's scope, and `while_valid` ends a stream when its token is
+revoked.
 
-Writing needs a token once the node has any. Without tokens, only this machine may write, and only
-while no other machine reaches the interface. So a first try with curl just works, and an exposed
-node, or one behind a proxy, is not open to the world. Pages of other sites may not write, even with
-a token, unless `GOSSIP_CORS_ORIGINS` has their origin. Listening follows the rules of writing:
-messages are meant for the programs of the cluster.
+If the node has any tokens, writing requires one. Without tokens, only clients on this machine may
+write, and only if other machines can't reach the HTTP API. So a first try with curl just works, but
+a node that is exposed or behind a proxy isn't open to the world. Web pages from other origins may
+not write, even with a token, unless their origin is in `GOSSIP_CORS_ORIGINS`. Listening to messages
+follows the same rules as writing, because messages are meant for the cluster's own programs.
 
-Everybody may read everything, unless `GOSSIP_READ_ACCESS=token`. Pages of other origins are the
-exception. A browser hides our responses from them, but not whether a script or a frame has loaded,
-and that is enough to spell out the names of keys. So the guard refuses what `Sec-Fetch-Site` shows
-to come from such a page. Browsers send that header only over TLS and to loopback, so responses also
-have `ISOLATION`, with which the browser itself refuses.
+Anyone may read, unless `GOSSIP_READ_ACCESS=token`. The exception is web pages from other origins. A
+browser hides the response from such a page, but the page can still tell whether a script or frame
+has loaded, which is enough to discover the names of keys. So the guard rejects requests that are
+cross-origin according to `Sec-Fetch-Site`. Browsers send that header only over TLS and to loopback
+addresses, so responses also have the `ISOLATION` headers, which make the browser itself block the
+load.
 """
 
 import asyncio
@@ -48,32 +50,39 @@ from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 BEARER_CHALLENGE = 'Bearer realm="gossip"'
 BASIC_CHALLENGE = 'Basic realm="gossip", charset="UTF-8"'
-"""The challenge for reads. A browser asks for the password and sends it with all that our pages
-load, events included: scripts cannot set a header on an `EventSource`. A cookie would need a login
-page, and browsers would send it with requests from other sites."""
+"""The `WWW-Authenticate` header for reads, which makes a browser ask for the token as a password.
+
+The browser then sends the password with every request from the node's pages. That includes event
+streams, for which scripts can't set headers. A cookie would need a login page, and browsers would
+also send it with requests from other sites.
+"""
 
 ISOLATION: Final = {"Cross-Origin-Resource-Policy": "same-origin", "X-Frame-Options": "DENY"}
-"""Headers that keep other pages from loading a response. The first covers scripts, styles and
-images, the second frames and objects. Neither applies to a link or to a request with CORS."""
+"""Headers that stop web pages from other origins from embedding a response.
+
+The first covers scripts, styles and images, and the second covers frames and objects. Neither
+affects links or CORS requests.
+"""
 
 REVOKED: Final = "the token was removed, or its rights have changed"
 AROUND_VIEW: Final = "gossip.around_view"
-"""The key in the scope of a function through which a handler wants the view to be called."""
+"""The ASGI scope key under which a handler can store a function that wraps the call of the view."""
 
 View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 T = TypeVar("T", bound=Change | Message | Gap)
 
 
 class AccessLevel(StrEnum):
-    """What a method of a route needs."""
+    """The access that a client needs to use one HTTP method of a route."""
 
     PROBE = auto()
-    """Nothing, even from another machine."""
+    """Open to everyone, even to other machines when `GOSSIP_HTTP_ACCESS=local`."""
     NOTHING = auto()
     READ = auto()
-    """Any token, if reading needs one. The view checks the keys."""
+    """Requires any valid token, if reads need one. The view checks the token's scope for each key.
+    """
     READ_ALL = auto()
-    """A token without a scope, if reading needs one."""
+    """Requires an unscoped token, if reads need a token."""
     WRITE = auto()
     WRITE_ALL = auto()
     SEND = auto()
@@ -86,34 +95,45 @@ _UNSCOPED: Final = frozenset({AccessLevel.READ_ALL, AccessLevel.WRITE_ALL})
 _READS: Final = frozenset({AccessLevel.READ, AccessLevel.READ_ALL})
 _REQUIRED_RIGHTS: Final[Mapping[AccessLevel, tuple[Right, ...]]] = {
     AccessLevel.WRITE: ("write",),
-    # A listener may reply.
+    # The `listen` right is enough here, because listeners may reply to queries.
     AccessLevel.SEND: ("send", "listen"),
     AccessLevel.LISTEN: ("listen",),
     AccessLevel.TAGS: ("tags",),
 }
 _METHOD_ORDER: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
 _RIGHTS: Final = "gossip.rights"
-"""The key in `META`. No header can set it: those begin with `HTTP_`."""
+"""The `request.META` key of the client's `Rights`.
+
+A client can't forge it with a header, because Django prefixes header names with `HTTP_`.
+"""
 _ADMITTED: Final = "gossip.admitted"
-"""The key in `META` of the guard that has let the request through, and its settings."""
+"""The `request.META` key of the guard that allowed the request, and of the settings that it used.
+"""
 
 
 class RouteGuard:
-    """Checks the requests of one route."""
+    """Decides from its method and headers whether a request may use one route."""
 
     def __init__(self, needs: Mapping[str, AccessLevel], headers: Mapping[str, str]) -> None:
-        """`needs` by method; `HEAD` needs what `GET` does. `headers` are for refusals."""
+        """Create a guard. `needs` maps HTTP methods to access levels, and `HEAD` follows `GET`.
+
+        `headers` are added to every error response.
+        """
         self._needs = {**needs, "HEAD": needs["GET"]} if "GET" in needs else needs
         self._headers = headers
         self._allow = {"Allow": ", ".join(sorted(self._needs, key=_METHOD_ORDER.index))}
         self.view: View | None = None
-        """The view that `guarded` has made with this guard."""
+        """The wrapped view that `guarded` created for this guard."""
 
     def refusal(self, request: HttpRequest) -> HttpResponse | None:
-        """Return the error response, or None if the request is allowed and `rights_of` is set."""
+        """Return an error response, or None if the request is allowed.
+
+        For an allowed request, this stores the client's rights for `rights_of`.
+        """
         node = settings.GOSSIP
-        # The handler checks before the body, the view after it. Meanwhile only the settings and
-        # the file of tokens can change.
+        # This runs twice: in the handler before the body arrives, and again in the view. Skip the
+        # second check unless the settings have changed or there is a tokens file, which may have
+        # changed.
         guard, checked_with = request.META.get(_ADMITTED, (None, None))
         if guard is self and checked_with is node and not node.tokens_file:
             return None
@@ -122,7 +142,10 @@ class RouteGuard:
     async def project_refusal(
         self, request: HttpRequest, arguments: dict[str, str]
     ) -> HttpResponse | None:
-        """Return the refusal by the project's policies, with their headers but in our format."""
+        """Apply the project's REST framework policies, and return an error response or None.
+
+        The response has REST framework's status and headers, but the node's JSON error format.
+        """
         if self._needs[request.method or ""] in _OPEN:
             return None
         token = _valid_token(request, settings.GOSSIP)
@@ -134,7 +157,7 @@ class RouteGuard:
         return self._refuse(request, theirs.status_code, str(why), self._allow | headers)
 
     def isolate(self, request: HttpRequest, response: HttpResponseBase) -> None:
-        """Add `ISOLATION` to the response of a read."""
+        """Add the `ISOLATION` headers to the response if the request is a read."""
         if self._needs.get(request.method or "") in _READS:
             for name, value in ISOLATION.items():
                 response[name] = value
@@ -156,7 +179,8 @@ class RouteGuard:
         except PermissionDenied as error:
             return self._refuse(request, 403, str(error))
         except ConfigurationError:
-            # Only in a site, which goes on without its node. The log of the node has the reason.
+            # The tokens file can't be loaded. This happens only in a Django site, which keeps
+            # running when its node fails to start. The node's log has the details.
             why = "GOSSIP_TOKENS_FILE cannot be used"
             return retry_response(request, why) or self._refuse(request, 503, why, RETRY_AFTER)
         request.META[_ADMITTED] = self, node
@@ -176,7 +200,7 @@ def guarded(
     headers: Mapping[str, str] | None = None,
     guard_class: type[RouteGuard] = RouteGuard,
 ) -> View:
-    """Return the view behind a `RouteGuard`, which `guard_of` finds."""
+    """Wrap a view so that a `RouteGuard` checks each request. `guard_of` returns that guard."""
     guard = guard_class(needs, headers or {})
 
     @wraps(view)
@@ -193,25 +217,26 @@ def guarded(
         guard.isolate(request, response)
         return response
 
-    # Tokens and the header `Origin` do the work of Django's protection against CSRF.
+    # Exempt the view from Django's CSRF check. The guard checks tokens and `Origin` instead.
     vars(checked).update(guard=guard, csrf_exempt=True)
     guard.view = checked
     return checked
 
 
 def _keep_from_caches(response: HttpResponseBase) -> None:
-    # Otherwise caches may keep any response for as long as they like, even a 404. The page cache of
-    # some releases of Django heeds only `private`, and would serve a client that has no token.
+    # Without `Cache-Control`, caches may keep any response indefinitely, even a 404. Add `private`
+    # too, because the page cache in some Django releases respects only that directive, and would
+    # otherwise serve the response to a client without a token.
     response["Cache-Control"] = f"{response.get('Cache-Control', 'no-cache')}, private"
 
 
 def guard_of(view: Callable[..., Any]) -> RouteGuard | None:
-    """Return the guard of a view; None if it declares no access levels."""
+    """Return a view's `RouteGuard`, or None if the view wasn't wrapped by `guarded`."""
     return getattr(view, "guard", None)
 
 
 def rights_of(request: HttpRequest) -> Rights:
-    """Return the rights with which the guard let this request through."""
+    """Return the client's rights, which `RouteGuard` stored when it allowed the request."""
     rights: Rights = request.META[_RIGHTS]
     return rights
 
@@ -226,9 +251,10 @@ def require_right(request: HttpRequest, right: Right, subject: str) -> None:
 
 
 def require_readable(rights: Rights, prefix: str) -> None:
-    """Raise `OutOfScope` if the client may read no key with this prefix.
+    """Raise `OutOfScope` if the client isn't allowed to read any key with this prefix.
 
-    It would take an empty listing, or a silent watch, for the state of the cluster.
+    Otherwise, the client would get an empty listing or a watch without events, and would wrongly
+    conclude that there are no such keys.
     """
     if not rights.within("read", prefix):
         below = f" that begins with '{prefix[: LIMITS.key]}'" if prefix else ""
@@ -280,8 +306,8 @@ def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
 
 
 def _listener_rights(request: HttpRequest, node: NodeSettings) -> Rights:
-    # A browser sends no `Origin` for an image or a frame. The page could not read the stream, but
-    # it would take the place of a listener.
+    # Reject cross-origin images and frames, for which browsers send no `Origin` header. The page
+    # couldn't read the stream, but it would use up one of the node's listener slots.
     if _is_cross_origin(request) and "Origin" not in request.headers:
         raise PermissionDenied("Pages of other sites may not listen: see GOSSIP_CORS_ORIGINS")
     try:
@@ -291,9 +317,10 @@ def _listener_rights(request: HttpRequest, node: NodeSettings) -> Rights:
 
 
 def _writer_rights(request: HttpRequest, node: NodeSettings) -> Rights:
-    """Return the rights of a writer's bearer token.
+    """Authorize a write, and return the client's rights.
 
-    A password is not enough here: browsers send it by themselves, for pages of any site.
+    The token must be a bearer token. A Basic authentication password isn't enough, because browsers
+    add it automatically, even to requests from other sites.
     """
     origin = request.headers.get("Origin")
     if origin is not None and not _is_allowed_origin(origin, request, node):
@@ -328,14 +355,14 @@ def _check_tokenless_write(request: HttpRequest, node: NodeSettings) -> None:
     if not is_loopback_address(request.META.get("REMOTE_ADDR", "")):
         raise PermissionDenied("Only this machine may write: set GOSSIP_API_TOKENS for others")
     if not is_allowed_host(request.headers.get("Host"), node):
-        # `HostCheck` has refused this already, unless a project has middleware of its own.
+        # `HostCheck` normally rejects this earlier, but a project may use other middleware.
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
     if is_forwarded(request.headers):
         raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
 
 
 def _valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | None:
-    """Return the node's token in `Authorization` of a request that the guard has let through."""
+    """Return the node token in an allowed request's `Authorization` header, or None."""
     if (rights := _token_rights(_bearer(request) or _password(request), node)) is None:
         return None
     return policies.Token(rights.name, is_enforced=rights.scope == rights_of(request).scope)
@@ -375,41 +402,43 @@ def _or_file(node: NodeSettings) -> str:
 
 
 def is_loaded_by_other_page(request: HttpRequest) -> bool:
-    """Whether a page of another origin has made this request, other than by a link."""
+    """Return True if a page from another origin made this request, except by following a link."""
     return _is_cross_origin(request) and not _is_link(request)
 
 
 def _is_cross_origin(request: HttpRequest) -> bool:
-    # `same-site` is another port of this host, or another host of its domain.
+    # `same-site` is also a different origin: another port of this host, or another subdomain.
     return request.headers.get("Sec-Fetch-Site") in {"cross-site", "same-site"}
 
 
 def _is_link(request: HttpRequest) -> bool:
     """Whether the browser will show the response in a window of its own, not in a frame."""
     navigates = request.headers.get("Sec-Fetch-Mode") == "navigate"
-    # The destination is `empty` if a service worker of a host project has passed the request on.
+    # The destination is `empty` if a service worker of the Django site forwarded the request.
     return navigates and request.headers.get("Sec-Fetch-Dest") in {"document", "empty"}
 
 
 def _may_use_cors(request: HttpRequest, node: NodeSettings) -> bool:
-    """Whether this is a read with CORS that we leave to the rules of CORS.
+    """Return True if this cross-origin read is a CORS request that may reach the view.
 
-    Only such a read has an `Origin`. In a host project, the project's middleware decides.
+    Only CORS reads have an `Origin` header. In a Django site any origin passes here, because the
+    site's own CORS middleware decides which origins may read the response.
     """
     origin = request.headers.get("Origin")
     return origin is not None and (node.embedded or _is_allowed_origin(origin, request, node))
 
 
 def _is_allowed_origin(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
-    # `HostCheck` has checked the `Host` of every write. A request over TLS came through a proxy,
-    # which may not say so: hence `https` in any case.
+    # `Host` can be trusted here, because `HostCheck` validates it for every write. Always accept
+    # the `https` origin too, because a proxy that terminates TLS may not report the original
+    # scheme.
     host = request.headers.get("Host", "")
     own = {node.public_origin, f"{request.scheme}://{host}", f"https://{host}"}
     return origin in node.cors_origins | own
 
 
 def _authorization_hint(request: HttpRequest) -> str:
-    """Return the end of an error message: what `Authorization` has instead of a valid token."""
+    """Return a suffix for an error message, explaining what is wrong with `Authorization`."""
     match _authorization(request)[0]:
         case "":
             return ""
@@ -433,21 +462,22 @@ def _password(request: HttpRequest) -> bytes:
 
 
 def _authorization(request: HttpRequest) -> tuple[str, str]:
-    """Return the scheme in lower case, and what follows it."""
+    """Split the `Authorization` header into its scheme, in lower case, and its credentials."""
     scheme, _, given = request.headers.get("Authorization", "").partition(" ")
     return scheme.lower(), given.strip()
 
 
 def _is_one_of(given: bytes, tokens: frozenset[str]) -> bool:
-    # Compare with all tokens, so that the time reveals nothing.
+    # Compare with every token instead of stopping at a match, to prevent timing attacks.
     equal = [hmac.compare_digest(given, token.encode()) for token in tokens]
     return any(equal)
 
 
 def slices(rights: Rights, **options: Any) -> AsyncIterator[list[Entry]]:
-    """The steps of a `Listing` of the keys that the client may read. `limit` counts only those.
+    """List the entries that the client may read, in chunks. `options` are the `Listing` fields.
 
-    Raises what `require_readable` raises.
+    `limit` counts only readable keys. Raises `OutOfScope` if the client may not read any key with
+    the prefix.
     """
     wanted = Listing(**options)
     require_readable(rights, wanted.prefix)
@@ -457,14 +487,14 @@ def slices(rights: Rights, **options: Any) -> AsyncIterator[list[Entry]]:
 async def batch(
     rights: Rights, right: Right, subscription: Subscription[T], deadline: float | None = None
 ) -> list[T]:
-    """`Subscription.batch` of the changes or messages that the client has this right for."""
+    """Wait for the next changes or messages, leaving out those outside the client's scope."""
     while True:
         items = await subscription.batch(deadline)
         if rights.scope is not None:
             items = [item for item in items if item.key is None or rights.allows(right, item.key)]
         if items or (deadline is not None and deadline <= asyncio.get_running_loop().time()):
             return items
-        # If a batch never has to wait, no other task would run.
+        # Let other tasks run. `subscription.batch` doesn't suspend while it has queued items.
         await asyncio.sleep(0)
 
 

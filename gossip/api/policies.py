@@ -1,7 +1,8 @@
-"""Applies the `REST_FRAMEWORK` of a standalone project to the node's views.
+"""Applies a standalone project's `REST_FRAMEWORK` setting to the node's views.
 
-Only authentication, permissions and throttles apply. They come after the node's tokens, so they can
-refuse more and never allow more. Formats stay the node's own, because clients rely on them.
+Only its authentication, permission and throttle classes apply, which we call its policies. They run
+after the node's own token check, so they can restrict access but never widen it. The setting can't
+change the request and response formats, because clients rely on them.
 """
 
 from collections.abc import Callable
@@ -29,15 +30,19 @@ _POLICIES: Final = (
 
 
 class Token(NamedTuple):
-    """A valid token of the node."""
+    """A valid node token that a request presented."""
 
     name: str
     is_enforced: bool
-    """Whether its scope bounds this request. It bounds no read while reading needs no token."""
+    """Whether the token's scope applies to this request. It doesn't for reads that need no token.
+    """
 
 
 def has_policies() -> bool:
-    """Whether the project names any. The policies of a site are for the site's own views."""
+    """Return True if a standalone project sets authentication, permission or throttle classes.
+
+    This is always False in a Django site, whose `REST_FRAMEWORK` is meant for its own views.
+    """
     given = getattr(settings, "REST_FRAMEWORK", None)
     return bool(given and not settings.GOSSIP.embedded and any(map(given.get, _POLICIES)))
 
@@ -45,11 +50,12 @@ def has_policies() -> bool:
 def refusal(
     request: HttpRequest, arguments: dict[str, str], token: Token | None
 ) -> Response | None:
-    """Return the response with which a plain `APIView` would refuse the request, if it would.
+    """Run the project's policies as an `APIView` would, and return the error response or None.
 
-    Call it in a thread: policies may use the database.
+    Call this function in a thread, because policies may use the database.
     """
-    # With the body in memory, a policy that reads it leaves it for the view.
+    # Load the body into memory first, so that the view can still read it after a policy has done
+    # so.
     _ = request.body
     view = APIView(
         authentication_classes=api_settings.DEFAULT_AUTHENTICATION_CLASSES,
@@ -71,7 +77,8 @@ def refusal(
         # route's guard has already ruled out a forged write: it checks `Origin`, and requires a
         # bearer token, which browsers never add by themselves.
         vars(request)["_dont_enforce_csrf_checks"] = True
-        # The instances stay, because a permission may ask which class has authenticated.
+        # Patch each authenticator instead of wrapping it in another class, because a permission may
+        # check which class authenticated the request.
         for each in view.request.authenticators or ():
             vars(each)["authenticate"] = partial(_despite_token, each.authenticate, request)
     try:
@@ -79,7 +86,8 @@ def refusal(
     except (APIException, Http404, PermissionDenied) as error:
         return view.handle_exception(error)
     finally:
-        # REST framework passes its user on to the middleware, which may expect one with a row.
+        # REST framework copies its user to Django's request. Undo that for a `TokenUser`, because
+        # middleware may expect a user that exists in the database.
         if hasattr(type(getattr(request, "user", None)), "is_node_token"):
             request.user = before
     return None
@@ -88,13 +96,16 @@ def refusal(
 def _despite_token(
     authenticate: Callable[[Request], Any], original: HttpRequest, request: Request
 ) -> Any:
-    """Ask an authentication class, which may take the node's token for a wrong password."""
+    """Call an authenticator, which may mistake the node's token for wrong credentials.
+
+    If it fails, call it again without the `Authorization` header.
+    """
     with suppress(AuthenticationFailed):
         return authenticate(request)
-    # The class may have refused for another reason, so it decides again without our token.
+    # Don't just ignore the failure, because it may have had a cause other than the node's token.
     bare = copy(original)
     bare.META = {name: it for name, it in bare.META.items() if name != "HTTP_AUTHORIZATION"}
-    # A cached property of `META`.
+    # Clear the cached `headers` property, so that it is rebuilt from the new `META`.
     del bare.headers
     context = dict(request.parser_context)
     return authenticate(Request(bare, request.parsers, parser_context=context))

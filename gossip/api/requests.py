@@ -1,6 +1,6 @@
-"""Creates Django's requests, and refuses what it cannot parse.
+"""Creates Django request objects, and responds with 400 to requests that Django can't parse.
 
-Those of the API have headers that are cheap to look up: Django's take a tenth of a write's time.
+`ApiRequest` has a faster `headers` mapping, because Django's would take a tenth of a write's time.
 """
 
 from collections.abc import Iterator, Mapping
@@ -22,29 +22,34 @@ _UNPREFIXED = ("CONTENT_TYPE", "CONTENT_LENGTH")
 
 
 def parse_request(kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpResponse:
-    """Return the request, or a 400. Django's own handlers would log a traceback, or raise."""
+    """Build a request, or return a 400 response where Django would raise or log a traceback."""
     try:
         scope["query_string"].decode()
     except UnicodeDecodeError:
         return failure(400, "The query string is not valid UTF-8")
     try:
         request = kind(scope, body)
-        # Django decodes forms with any codec that Python has by this name, even `hex`.
+        # Check that the declared charset is a text encoding. Django would use any Python codec with
+        # that name to decode a form, even `hex`.
         b"\xff".decode(request.encoding or "utf-8", errors="replace")
     except (BadRequest, LookupError, TypeError, ValueError):
-        # It parses no other header so early. Which error it raises depends on its version.
+        # `Content-Type` is the only header that Django parses at this point. The type of the
+        # exception depends on the Django version.
         return failure(400, "The header Content-Type is malformed")
     return request
 
 
 def bare_request(scope: Scope) -> "ApiRequest":
-    """Return a request without what may be malformed, for a decision outside the middleware."""
+    """Build a request without the query string and `Content-Type`, which may be malformed.
+
+    Use this for responses that are created outside the middleware.
+    """
     headers = [header for header in scope["headers"] if header[0] != b"content-type"]
     return ApiRequest({**scope, "query_string": b"", "headers": headers}, BytesIO())
 
 
 class _Headers(Mapping[str, str]):
-    """The headers in `META`, by names in any case."""
+    """A case-insensitive mapping of the HTTP headers in `request.META`."""
 
     def __init__(self, meta: dict[str, Any]) -> None:
         self._by_name: dict[str, str] = {
@@ -62,7 +67,8 @@ class _Headers(Mapping[str, str]):
     def __len__(self) -> int:
         return len(self._by_name)
 
-    # Those of `Mapping` raise and catch an exception for each header that is absent.
+    # Override `__contains__` and `get` for speed. `Mapping`'s versions raise and catch an exception
+    # for each missing header.
 
     def __contains__(self, name: Any) -> bool:
         return name.lower() in self._by_name
@@ -72,7 +78,7 @@ class _Headers(Mapping[str, str]):
 
 
 class CheckedRequest(ASGIRequest):
-    """A request whose `Host` is left to `HostCheck`."""
+    """A request that doesn't validate its `Host` header, because `HostCheck` does that."""
 
     def get_host(self) -> str:
         """Return the host, even if it has an underscore, which Django's own method refuses."""
@@ -83,9 +89,9 @@ class CheckedRequest(ASGIRequest):
 
 
 class ApiRequest(CheckedRequest):
-    """A request of `ApiHandler`."""
+    """The request class that `ApiHandler` uses, with faster header lookups."""
 
     @cached_property
     def headers(self) -> Mapping[str, str]:  # type: ignore[override]
-        """The headers, which Django has read into `META`."""
+        """The HTTP headers, built from `request.META`."""
         return _Headers(self.META)

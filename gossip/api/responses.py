@@ -20,11 +20,14 @@ from gossip.utils import sse
 
 CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
-"""The header with the value of `gossip.services.cluster.mark`."""
+"""The header that warns that a response may be incomplete. See `gossip.services.cluster.mark`."""
 CHUNK = 65_536
-"""Bytes of a list after which a stream yields to the event loop."""
+"""A streamed listing yields to the event loop after sending this many bytes."""
 PIECE = 16_384
-"""Bytes that a stream hands to the server at once. Each client that does not read holds a few."""
+"""The most bytes that a stream passes to the server at once.
+
+Each client that stops reading keeps a few such pieces in memory.
+"""
 
 T = TypeVar("T")
 
@@ -32,7 +35,10 @@ _encode = msgspec.json.Encoder().encode
 
 
 class Prefetched(Generic[T]):
-    """An iterator whose first item was taken in advance, so that an error there gets a status."""
+    """An async iterator whose first item was fetched before the response started.
+
+    If fetching that item fails, the view can still respond with an error status.
+    """
 
     def __init__(self, first: T, rest: AsyncIterator[T]) -> None:
         self._first: T | None = first
@@ -56,7 +62,7 @@ def success(
 
 
 def acknowledged(written: Written[Any], *, status: int = 200, **fields: object) -> HttpResponse:
-    """Return the response to a write. It states the copies if the client requested any."""
+    """Return the success response to a write, with a `copies` count if copies were requested."""
     if written.copies is not None:
         fields["copies"] = written.copies
     return json_text(_encode({"success": True, **fields}), status)
@@ -65,12 +71,15 @@ def acknowledged(written: Written[Any], *, status: int = 200, **fields: object) 
 def failure(
     status: int, message: str, *, headers: Mapping[str, str] | None = None, **fields: object
 ) -> HttpResponse:
-    """Return `{"success":false,"message":…}` and further fields: the form of all errors."""
+    """Return an error response in the standard format, `{"success":false,"message":…}`."""
     return json_text(_encode({"success": False, "message": message, **fields}), status, headers)
 
 
 def retry_response(request: HttpRequest, message: str) -> HttpResponse | None:
-    """Return what replaces a 503 for an `EventSource`; None for any other client."""
+    """Return an event stream that tells an `EventSource` to retry, or None for other clients.
+
+    Use this instead of a 503, after which an `EventSource` would never reconnect.
+    """
     if not sse.is_event_source(request.method, request.path, request.headers.get("Accept", "")):
         return None
     body = sse.retry_stream(message)
@@ -81,7 +90,7 @@ def json_text(
     body: bytes, status: int = 200, headers: Mapping[str, str] | None = None
 ) -> HttpResponse:
     """Return a response with this JSON text."""
-    # Without a length the server would have to send chunks.
+    # Set `Content-Length`, so that the server doesn't have to use chunked encoding.
     return HttpResponse(
         body,
         status=status,
@@ -98,7 +107,7 @@ def empty(status: int, headers: Mapping[str, str]) -> HttpResponse:
 
 
 async def prefetch(slices: AsyncIterator[list[Entry]]) -> Prefetched[list[Entry]]:
-    """Take the first step of a listing, and raise what it raises."""
+    """Fetch the first chunk of a listing now, so that errors occur before the response starts."""
     first: list[Entry] = await anext(slices, [])
     return Prefetched(first, slices)
 
@@ -106,20 +115,20 @@ async def prefetch(slices: AsyncIterator[list[Entry]]) -> Prefetched[list[Entry]
 def stream(
     head: bytes, slices: Prefetched[list[Entry]], member: Callable[[Entry], bytes], tail: bytes
 ) -> StreamingHttpResponse:
-    """Stream `head`, the members of an object and `tail`."""
+    """Stream a JSON object: `head`, then `member(entry)` for each entry, then `tail`."""
     return chunked(_members(head, slices, member, tail), CONTENT_TYPE)
 
 
 def chunked(steps: AsyncIterator[Iterable[bytes]], content_type: str) -> StreamingHttpResponse:
-    """Stream the texts of all steps, without blocking the event loop.
+    """Stream the byte strings that `steps` yields, without blocking the event loop.
 
-    An error in a later step breaks off the response.
+    If `steps` raises an exception, the response is aborted.
     """
     return StreamingHttpResponse(_chunks(steps), content_type=content_type)
 
 
 def pieces(texts: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield the texts joined, and cut into pieces. Only the text that is under way is held."""
+    """Regroup byte strings into pieces of `PIECE` bytes, reading lazily to save memory."""
     buffer = bytearray()
     for text in texts:
         rest = text
@@ -143,7 +152,7 @@ def _drain(buffer: bytearray) -> bytes:
 
 
 def iso(millis: int | None) -> str | None:
-    """Return a date as JavaScript writes it, ISO 8601 in UTC with milliseconds; None for never."""
+    """Format Unix milliseconds like JavaScript's `toISOString()`. Return None for 0 or None."""
     if not millis:
         return None
     moment = datetime.fromtimestamp(millis // 1000, UTC)
@@ -151,7 +160,7 @@ def iso(millis: int | None) -> str | None:
 
 
 def own_sources() -> str:
-    """Return the sources for a Content-Security-Policy: this server and that of static files."""
+    """Return the Content-Security-Policy sources for this server and the `STATIC_URL` host."""
     files = urlsplit(settings.STATIC_URL or "")
     scheme = files.scheme and f"{files.scheme}://"
     return f"'self' {scheme}{files.netloc}".rstrip()
@@ -173,20 +182,21 @@ async def _chunks(steps: AsyncIterator[Iterable[bytes]]) -> AsyncIterator[bytes]
         joined, rest = pieces(chain([rest], texts)), b""
         for piece in joined:
             if len(piece) < PIECE:
-                # The last piece of a step waits for the next, so a short list is one message.
+                # Hold back a short final piece and join it with the following data, so that a small
+                # listing is sent in one ASGI message.
                 rest = piece
             else:
                 yield piece
                 sent += PIECE
         if sent >= CHUNK:
             sent = 0
-            # If sending never has to wait, no other task would run.
+            # Let other tasks run. Sending to a fast client may never suspend this task.
             await asyncio.sleep(0)
     yield rest
 
 
 class JSONRenderer(BaseRenderer):
-    """Unlike DRF's own, it reads no settings, and it takes JSON text as `msgspec.Raw`."""
+    """A JSON renderer that, unlike DRF's, ignores the settings and supports `msgspec.Raw`."""
 
     media_type = CONTENT_TYPE
     format = "json"
@@ -202,7 +212,7 @@ class JSONRenderer(BaseRenderer):
 
 
 class FirstRenderer(DefaultContentNegotiation):
-    """Ignores `Accept` and `?format=`.
+    """Content negotiation that always picks the first renderer, ignoring `Accept` and `?format=`.
 
     Parsers are selected as usual, because the project's permissions may read `request.data`.
     """

@@ -2,8 +2,8 @@
 
 Clients of legacy nodes rely on the names and the order of the fields.
 
-Each view keeps one instance of its serializers, and calls only methods that store nothing. A new
-instance copies all its fields, which costs more than the rest of a request.
+Each view shares one serializer instance between all requests, and calls only its stateless methods.
+Creating an instance copies all its fields, which takes longer than the rest of a request.
 """
 
 # ruff: noqa: N815  (the fields have the names of the JSON)
@@ -28,9 +28,9 @@ from gossip.utils.texts import camel_case
 
 DIGITS: Final = 18
 HISTORY_DEFAULT_LIMIT: Final = 100
-"""Records in a response to `GET /gossip/history`, if the request has no limit."""
+"""The number of records that `GET /gossip/history` returns if the request has no `limit`."""
 HISTORY_MAX_LIMIT: Final = 1_440
-"""The samples of one day."""
+"""The maximum `limit` for the history. It is enough for one day of samples, at one per minute."""
 
 MEMBER_STATUSES: Final = tuple(map(str, Status))
 HEALTH_STATUSES: Final = ("healthy", "degraded", "isolated")
@@ -47,7 +47,7 @@ class TimeField(serializers.DateTimeField):
 
 
 class CountField(serializers.IntegerField):
-    """A number of things."""
+    """A non-negative integer."""
 
     def __init__(self, **kwargs: Any) -> None:
         super().__init__(min_value=0, **kwargs)
@@ -61,16 +61,16 @@ class RawObjectField(serializers.DictField):
 
 
 class TextParameter(serializers.CharField):
-    """Any text, exactly as it was sent: a key may begin with a space."""
+    """A string parameter that isn't trimmed or validated, as keys may contain any character."""
 
     def __init__(self, default: str | None = "", **kwargs: Any) -> None:
         super().__init__(default=default, allow_blank=True, trim_whitespace=False, **kwargs)
-        # DRF refuses null characters.
+        # Remove DRF's default validators, which reject null characters.
         self.validators = []
 
 
 class FlagParameter(serializers.BooleanField):
-    """An option that is off unless the query turns it on."""
+    """A boolean query parameter that defaults to False."""
 
     def __init__(self, **kwargs: Any) -> None:
         messages = {"invalid": "must be true or false"}
@@ -90,11 +90,15 @@ class PositiveParameter(serializers.IntegerField):
 
 
 class QueryParamsSerializer(serializers.Serializer[Any]):
-    """The parameters of a query. An error message continues the name of its parameter."""
+    """The base class of serializers for query parameters.
+
+    Error messages are prefixed with the parameter's name, so write them like "must be a number".
+    """
 
     def read(self, request: Request) -> dict[str, Any]:
         """Return the parameters of this request. Raises `ValidationError`."""
-        # As a plain dictionary: in a form, DRF would take `?limit=` for no limit at all.
+        # Convert the `QueryDict` to a plain dict. DRF would treat a `QueryDict` as form input, and
+        # would then handle an empty `?limit=` as if it were missing.
         given: dict[str, Any] = {
             name: texts if isinstance(self.fields.get(name), serializers.ListField) else texts[-1]
             for name, texts in request.query_params.lists()
@@ -198,10 +202,10 @@ class SchemaQuerySerializer(QueryParamsSerializer):
 
 
 class ObjectSerializer(serializers.Serializer[T]):
-    """Renders plain attributes, and leaves out empty fields that have `required=False`.
+    """A fast serializer for plain attributes, which omits empty fields with `required=False`.
 
-    For each value, DRF's own loop tests for mappings, callables and relations. That triples the
-    cost of a list of members.
+    DRF's own loop checks each value for mappings, callables and relations, which makes a list of
+    members three times slower to render.
     """
 
     @cached_property
@@ -225,7 +229,7 @@ def _identity(instance: T) -> T:
 
 
 class PeerSerializer(ObjectSerializer[MemberView]):
-    """A member, or this node itself."""
+    """A member of the cluster, which may be this node itself."""
 
     nodeId = serializers.CharField(source="record.node_id")
     publicKey = serializers.CharField(source="record.public_key")
@@ -302,7 +306,7 @@ class RecordSerializer(ObjectSerializer[Record]):
 
 
 class StatsSource(NamedTuple):
-    """What `StatsSerializer` renders."""
+    """The data that `StatsSerializer` renders."""
 
     overview: Overview
     peers: PeerCounts
@@ -310,7 +314,7 @@ class StatsSource(NamedTuple):
 
 
 class StatsSerializer(ObjectSerializer[StatsSource]):
-    """The seven counters of legacy nodes, then our own."""
+    """The node's statistics. The first seven fields are the ones that legacy nodes also report."""
 
     totalPeers = CountField(source="peers.total")
     activePeers = CountField(source="peers.active")
@@ -334,7 +338,7 @@ class StatsSerializer(ObjectSerializer[StatsSource]):
     maxStateBytes = CountField(source="overview.max_state_bytes", help_text="The quota in force")
 
     def get_fields(self) -> dict[str, Any]:
-        """Add the counters. The three that are declared above keep their places."""
+        """Add a field for each counter. Counters that are declared above keep their position."""
         return super().get_fields() | {
             camel_case(name): CountField(source=f"overview.stats.{name}", help_text=label.text)
             for name, label in COUNTERS.items()
@@ -360,7 +364,7 @@ class OldStatsSerializer(serializers.Serializer[dict[str, Any]]):
 
 
 class PeerCountsSerializer(ObjectSerializer[PeerCounts]):
-    """The other members, without the lost ones."""
+    """The number of other members, not counting lost members."""
 
     total = CountField()
     active = CountField()
@@ -368,7 +372,7 @@ class PeerCountsSerializer(ObjectSerializer[PeerCounts]):
 
 
 class GossipSerializer(ObjectSerializer[Overview]):
-    """What this node exchanged since its start."""
+    """Statistics about this node's gossip traffic since it started."""
 
     rounds = CountField(source="stats.gossip_rounds")
     messagesSent = CountField(source="stats.messages_sent")
@@ -377,7 +381,7 @@ class GossipSerializer(ObjectSerializer[Overview]):
 
 
 class ConnectivitySerializer(ObjectSerializer[Health]):
-    """Whether this node has peers, and has gossiped."""
+    """Whether this node has active peers, and whether it has run a gossip round."""
 
     hasActivePeers = serializers.SerializerMethodField("has_active_peers")
     isGossiping = serializers.SerializerMethodField("is_gossiping")
@@ -390,7 +394,7 @@ class ConnectivitySerializer(ObjectSerializer[Health]):
 
 
 class HealthSerializer(ObjectSerializer[Health]):
-    """How well this node is connected."""
+    """The health of this node and of its connections to the cluster."""
 
     status = serializers.ChoiceField(HEALTH_STATUSES)
     timestamp = TimeField(source="overview.me.last_seen", allow_null=True)

@@ -1,7 +1,7 @@
 """Throttles large batches of writes and of messages, so that they do not starve the node.
 
-Validating a megabyte of values is slow, and happens in the event loop of the node. Many such
-requests in one iteration of the loop would keep it from responding to its peers.
+Validating a megabyte of values is slow, and runs in the node's event loop. Many such requests in
+one iteration of the loop would stop the node from responding to its peers.
 """
 
 import asyncio
@@ -11,18 +11,18 @@ from weakref import WeakKeyDictionary
 from gossip.services import SendRefused, WriteRefused
 
 SMALL: Final = 16_384
-"""Bytes of a body that is not throttled: milliseconds of work at worst."""
+"""Bodies of up to this many bytes aren't throttled, as they take only milliseconds to process."""
 THROTTLE_TIMEOUT: Final = 3.0
-"""Seconds that a request may be delayed: well below the timeouts of clients."""
+"""The most seconds that a request waits for the throttle. This is well below clients' timeouts."""
 
 _locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
 
 
 async def throttle(size: int, refusal: type[SendRefused | WriteRefused]) -> None:
-    """Wait until the caller may work on a body of this size. Raises `refusal`.
+    """Wait for the caller's turn to process a body of `size` bytes. Raises `refusal` on timeout.
 
-    The caller's turn lasts until its next `await`. The next caller then waits as long as that work
-    took, so that large bodies get at most half of the event loop.
+    The caller's turn lasts until its next `await`. The next caller then waits for as long as that
+    turn took, so that large bodies use at most half of the event loop's time.
     """
     if size <= SMALL:
         return

@@ -1,4 +1,4 @@
-"""Receives the bodies of requests, with a bound on each and on their sum."""
+"""Receives request bodies, limiting both the size of each body and their total size."""
 
 import asyncio
 from contextlib import suppress
@@ -15,24 +15,30 @@ from gossip.api.responses import failure
 from gossip.utils.asgi import Message, Receive, Scope, Send
 
 SMALL: Final = 16_384
-"""A body of up to this many bytes does not count towards the budget, so that stalled large uploads
-keep no ordinary write out. The number of sockets bounds these bodies."""
+"""The first this many bytes of each body don't count towards the upload budget.
+
+Stalled large uploads therefore can't block ordinary writes. The connection limit bounds the memory
+that small bodies use.
+"""
 LINGER: Final = 2.0
-"""Seconds for which the rest of a refused body is read and dropped. A socket that closes with
-unread data resets the connection, and a client that is still sending never sees the refusal."""
+"""The number of seconds for which the rest of a rejected body is read and discarded.
+
+Closing a socket with unread data resets the connection, so a client that is still sending would
+never see the error response.
+"""
 LINGER_BYTES: Final = 16 * 1_048_576
-"""At most this much is dropped: more than a file that somebody sends by mistake."""
+"""The most bytes of a rejected body to discard. This covers a file that is uploaded by mistake."""
 
 
 @dataclass
 class UploadBudget:
-    """The bytes that are left for the bodies of all requests of a handler."""
+    """The bytes still available for request bodies, shared by all requests of a handler."""
 
     left: float
 
 
 class Upload:
-    """The body of one request. It reserves its size in the budget until the block ends."""
+    """Receives one request's body, and reserves its size in the budget until the `with` exits."""
 
     def __init__(
         self, scope: Scope, receive: Receive, max_bytes: float, budget: UploadBudget
@@ -46,11 +52,11 @@ class Upload:
         self._announced = float(length) if length.isdigit() else 0
         self._unread = self._announced > 0 or b"transfer-encoding" in headers
         self.body = BytesIO()
-        """Whole once `read` has returned None."""
+        """The request body. It is complete once `read` has returned None."""
         self.aborted = False
-        """Whether the client left before the end of its body."""
+        """Whether the client disconnected before sending the whole body."""
         self.refused: HttpResponseBase | None = None
-        """The response that is due if `receive` has ended the request."""
+        """The error response to send if `receive` or `refuse` has aborted the request."""
 
     def __enter__(self) -> Self:
         return self
@@ -59,7 +65,7 @@ class Upload:
         self._release()
 
     def too_large(self) -> HttpResponse | None:
-        """Return 413 if `Content-Length`, or what has arrived, is over the limit."""
+        """Return a 413 response if the declared or received body size exceeds the limit."""
         if max(self._announced, self._size) <= self._max_bytes:
             return None
         message = f"The body is larger than {self._max_bytes} bytes"
@@ -68,7 +74,7 @@ class Upload:
         return failure(413, message, headers={"Connection": "close"})
 
     async def read(self, *, keep: bool = True) -> HttpResponse | None:
-        """Receive the body, or return the refusal as soon as there is one."""
+        """Receive the whole body and return None, or stop early and return an error response."""
         refused = self.too_large()
         while refused is None:
             refused = self._on_message(await self._receive(), keep=keep)
@@ -81,7 +87,7 @@ class Upload:
         return refused
 
     async def receive(self) -> Message:
-        """ASGI's `receive` with the bounds of `read`, for an application that stores the body."""
+        """Wrap ASGI's `receive` with the size limits, for an application that stores the body."""
         if (refused := self.too_large()) is not None:
             return self.refuse(refused)
         message = await self._receive()
@@ -89,16 +95,16 @@ class Upload:
         return message if refused is None or self.aborted else self.refuse(refused)
 
     def refuse(self, response: HttpResponseBase) -> Message:
-        """Set `refused`, and return the message at which the application gives the request up."""
+        """Store an error response, and return a disconnect message to make the application stop."""
         self.refused = response
         self._release()
         return {"type": "http.disconnect"}
 
     def sender(self, response: HttpResponseBase, send: Send) -> Send:
-        """Return the `send` for this response. It closes the connection if the body is unread.
+        """Wrap ASGI's `send` so that it closes the connection if the body wasn't fully read.
 
-        Otherwise the rest of the body would be parsed as a request. The whole response goes out at
-        once, but ends only after the body is drained.
+        Otherwise, the rest of the body would be parsed as the next request. The whole response is
+        sent immediately, but is marked as complete only after the remaining body is discarded.
         """
         if not self._unread:
             return send
@@ -117,9 +123,10 @@ class Upload:
         return sending
 
     def _on_message(self, message: Message, *, keep: bool) -> HttpResponse | None:
-        """Take one chunk of the body.
+        """Count and store one chunk of the body. Return an error response if that isn't possible.
 
-        It is a method of its own, so that no local variable keeps a chunk while a client stalls.
+        This is a separate method so that no local variable keeps the chunk in memory while waiting
+        for a stalled client.
         """
         refused = self._count(message)
         if keep and (refused := refused or self._reserve()) is None:

@@ -9,7 +9,7 @@ from gossip.api.views import cluster, data, docs, monitoring, streams
 from gossip.api.views.base import NodeView, outside_transactions
 
 VIEWS: Final[dict[str, type[NodeView]]] = {
-    # The data comes first, because a request is compared with each pattern in turn.
+    # Keep the data routes first, for speed. Django tries the patterns in order.
     "gossip/data/<key>": data.KeyView,
     "gossip/data": data.DataView,
     "gossip/batch": data.BatchView,
@@ -40,13 +40,16 @@ VIEWS: Final[dict[str, type[NodeView]]] = {
 def _pattern(route: str) -> str:
     start, _, parameter = route.partition("<")
     if parameter:
-        # A key is any text, line breaks included; `parsers.key_in_path` finds the key in it.
+        # Match any characters, including line breaks. `parsers.key_in_path` extracts the exact key.
         return rf"^{start}(?P<{parameter}[\s\S]+)\Z"
     return rf"^{route}/?\Z"
 
 
 def unnamed_path(route: str, view: type[NodeView]) -> URLPattern:
-    """Return a guarded pattern. It has no name, since one could clash in a host project."""
+    """Return a URL pattern for a view, with access checks.
+
+    The pattern has no name, because a name could clash with one in the site that includes it.
+    """
     options = AccessLevel.PROBE if AccessLevel.PROBE in view.needs.values() else AccessLevel.READ
     checked = guarded(view.as_view(), {"OPTIONS": options, **view.needs})
     return re_path(_pattern(route), outside_transactions(checked))

@@ -1,4 +1,4 @@
-"""The field `warnings` of a response to a write or a send: what the node changed in the values."""
+"""Builds a response's `warnings` field, which reports values that weren't kept exactly as sent."""
 
 from collections.abc import Iterable
 from typing import Any, Final
@@ -9,12 +9,17 @@ from gossip.core.errors import WriteUnconfirmed
 from gossip.core.replica.canonical_json import Reason, losses
 
 MAX_WARNINGS: Final = 100
-"""The most warnings that a response lists. For each reason, one further warning without a key
-counts the rest."""
+"""The maximum number of individual warnings in a response.
+
+Any further warnings are summarized in one extra warning for each reason, which has no key.
+"""
 
 
 class Unconfirmed(WriteUnconfirmed):
-    """A write with too few copies. It is applied, so its response has the warnings too."""
+    """A write that too few nodes confirmed, together with its `warnings` field.
+
+    The write is still stored on this node, so the error response includes the warnings.
+    """
 
     def __init__(self, error: WriteUnconfirmed, field: dict[str, Any]) -> None:
         super().__init__(error.copies, str(error))
@@ -24,10 +29,10 @@ class Unconfirmed(WriteUnconfirmed):
 def warnings_field(
     values: Iterable[tuple[str | None, msgspec.Raw, bytes | None]],
 ) -> dict[str, Any]:
-    """Return the field, or no field if nothing was changed.
+    """Return `{"warnings": [...]}`, or an empty dict if no value was changed.
 
-    Each item has a key, or None for a message; the value as it was sent, which the services have
-    accepted; and the value as it was stored, if that is at hand.
+    Each item of `values` contains the key (None for a message), the validated value as the client
+    sent it, and the stored value (None if it isn't available).
     """
     listed: list[dict[str, str]] = []
     omitted: dict[Reason, int] = {}

@@ -20,10 +20,11 @@ from gossip import __version__
 
 
 def document() -> dict[str, Any]:
-    """Return a new copy of the document."""
+    """Load the OpenAPI document, and return a copy that the caller may modify."""
     found: dict[str, Any] = msgspec.json.decode((files(__name__) / "openapi.json").read_bytes())
     found["info"]["version"] = __version__
-    # drf-spectacular insists on these ids. They would rename the methods of generated clients.
+    # Remove the operation IDs, which drf-spectacular always adds. They would change the method
+    # names in clients that are generated from this document.
     for operations in found["paths"].values():
         for operation in operations.values():
             del operation["operationId"]
@@ -49,7 +50,8 @@ def omit_deprecated(described: dict[str, Any]) -> None:
             schema["required"] = [
                 name for name in schema["required"] if name in schema["properties"]
             ]
-    # The schemas of events stay: nothing has ever referred to them.
+    # Remove only schemas that have just lost their last reference. The event schemas were never
+    # referenced, and must stay.
     while orphans := (used - _references(described)) & schemas.keys():
         for name in orphans:
             del schemas[name]

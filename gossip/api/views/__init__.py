@@ -1,4 +1,5 @@
-"""The views. Each checks its request, calls `gossip.services` and serialises the result.
+"""The API views. Each validates its request, calls `gossip.services` and serializes the result.
 
-`base` has their base class; they are in `data`, `cluster`, `streams`, `monitoring` and `docs`.
+Start with `NodeView` in `base`. Its subclasses are in `data`, `cluster`, `streams`, `monitoring`
+and `docs`.
 """

@@ -22,27 +22,27 @@ from gossip.services.cluster import mark
 Handler: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 
 FRESH: Final = 2.0
-"""Seconds for which the last report of the node counts as current."""
+"""Responses get an `Age` header if the node's last status report is older than this, in seconds."""
 
 _RENDERER: Final = JSONRenderer()
 _NEGOTIATOR: Final = FirstRenderer()
 
 
 def outside_transactions(view: Callable[..., Any]) -> Callable[..., Any]:
-    """Exempt a view from `ATOMIC_REQUESTS` of a host project: it touches no database."""
+    """Exempt a view from `ATOMIC_REQUESTS`, since the node's views don't use the database."""
     for alias in connections:
         view = non_atomic_requests(using=alias)(view)
     return view
 
 
 class NodeView(APIView):
-    """An `APIView` whose handlers are coroutines.
+    """An `APIView` whose handler methods are coroutines.
 
-    A request that waits for its commit holds a coroutine, not a thread. The docstring of a handler
-    is its summary in the OpenAPI document.
+    A request that is waiting for its commit therefore doesn't occupy a thread. The docstring of
+    each handler method becomes its summary in the OpenAPI document.
     """
 
-    # Each policy is set here, so that `REST_FRAMEWORK` of a host project does not apply.
+    # Set every policy explicitly, so that the site's `REST_FRAMEWORK` defaults don't apply.
     authentication_classes = ()
     permission_classes = ()
     throttle_classes = ()
@@ -50,23 +50,24 @@ class NodeView(APIView):
     renderer_classes = (JSONRenderer,)
     content_negotiation_class = FirstRenderer
     versioning_class = None
-    # The OpenAPI document of a host project leaves our views out.
+    # Exclude the node's views from any OpenAPI document that the site generates for its own API.
     schema = None
 
     needs: ClassVar[Mapping[str, AccessLevel]] = {}
-    """What each method needs. `gossip.api.urls` serves no other method."""
+    """The access level that each HTTP method requires. `HEAD` and `OPTIONS` are added implicitly.
+    """
     parameters: ClassVar[Mapping[str, Collection[str]]] = {}
-    """The names that each method takes in its query. `GET` takes the fields of `query`."""
+    """The query parameters that each HTTP method accepts. `GET` uses the fields of `query`."""
     checks_query = True
-    """Whether near misses of these names are refused. A probe takes any query."""
+    """Whether to reject misspelt query parameters. Health probes accept any query string."""
     checks_data_options = False
-    """Whether `GET` refuses the options of the data that it does not take, such as `limit`."""
+    """Whether `GET` rejects data options that this view doesn't support, such as `limit`."""
     sends_age = True
-    """Whether responses get `Age`: in another process, the node's data may be old."""
+    """Whether to send `Age` when a web process responds from an old status report of the node."""
     sends_stale = True
-    """Whether responses are about keys or members, and get `Gossip-Stale` if that applies."""
+    """Whether to send `Gossip-Stale` when the node's keys or members may be out of date."""
     lists_keys = False
-    """Whether `GET` lists keys, and may omit some."""
+    """Whether `GET` returns a listing of keys, which may need `Gossip-Stale: partial`."""
 
     async def dispatch(  # type: ignore[override]  # Django awaits the views of a class like this
         self, request: HttpRequest, *args: Any, **kwargs: Any
@@ -87,13 +88,13 @@ class NodeView(APIView):
                 _add_age(response)
         except EXPECTED as error:
             response = self.handle_exception(error)
-        # Without these cycles the request is freed at once, and not by the garbage collector.
+        # Break reference cycles, so that the request is freed without the garbage collector.
         self.request.parser_context = {}
         vars(self).pop("head", None)
         if self.sends_stale:
             listing = self.lists_keys and request.method in {"GET", "HEAD"}
             if stale := mark(listing=listing):
-                # WSGI takes no subclass of `str`.
+                # Convert the enum to a plain `str`, because WSGI rejects subclasses of `str`.
                 response.headers[STALE] = str(stale)
         if request.method == "HEAD":
             return empty(response.status_code, response.headers)
@@ -105,9 +106,10 @@ class NodeView(APIView):
         return empty(204, {"Allow": ", ".join(self.allowed_methods)})
 
     def initialize_request(self, request: HttpRequest, *_args: Any, **_kwargs: Any) -> Request:
-        """Wrap the request, without parsers and authenticators."""
+        """Wrap Django's request in a DRF `Request` that has no parsers or authenticators."""
         wrapped = Request(request, negotiator=_NEGOTIATOR)
-        # REST framework finds these too, but only after an exception at each use.
+        # Copy the frequently used attributes, for speed. DRF would proxy them, but only after a
+        # failed attribute lookup each time.
         vars(wrapped).update(
             method=request.method,
             path=request.path,
@@ -125,17 +127,17 @@ class NodeView(APIView):
         request: Request,  # noqa: ARG002  (DRF's signature)
         force: bool = False,  # noqa: ARG002
     ) -> tuple[JSONRenderer, str]:
-        """Return the only renderer."""
+        """Always respond with JSON, whatever the `Accept` header says."""
         return _RENDERER, _RENDERER.media_type
 
     def perform_authentication(self, request: Request) -> None:
-        """Do nothing: users would need Django's apps for them."""
+        """Skip DRF's authentication, which would require `django.contrib.auth` to be installed."""
 
     def get_exception_handler(self) -> Callable[..., HttpResponse | None]:
         return exception_handler
 
     def _check_query(self, request: HttpRequest) -> None:
-        # A preflight has the query of another request.
+        # Skip OPTIONS, because a CORS preflight carries the query string of the actual request.
         if request.method == "OPTIONS" or not self.checks_query:
             return
         known = self.parameters.get(request.method or "", ())
@@ -145,24 +147,25 @@ class NodeView(APIView):
 
 
 def _rendered(response: Response) -> HttpResponse:
-    """Return a plain response: Django would start a thread for one that has a method `render`."""
+    """Render a DRF response now, so that Django doesn't start a thread to render it."""
     return json_text(response.rendered_content, response.status_code, response.headers)
 
 
 async def _deliverable(request: HttpRequest, response: StreamingHttpResponse) -> HttpResponseBase:
-    """Return the stream in a form that the server and middleware of a host project pass on."""
+    """Adapt a streaming response so that it works with the site's server and middleware."""
     if isinstance(request, ASGIRequest):
-        # `GZipMiddleware` would make each part a gzip file of its own, and many clients read only
-        # the first. The other way to stop it is `Content-Encoding`, which peers refuse.
+        # Stop `GZipMiddleware` from compressing the stream. It would make each part a separate gzip
+        # file, and many clients read only the first. Setting `Content-Encoding` would also stop it,
+        # but peers reject responses with that header.
         request.META.pop("HTTP_ACCEPT_ENCODING", None)
         return response
-    # Under WSGI the event loop ends with the view.
+    # Under WSGI, the event loop closes when the view returns, so read the whole stream now.
     parts: AsyncIterator[bytes] = aiter(response)
     return HttpResponse(b"".join([part async for part in parts]), headers=response.headers)
 
 
 def _add_age(response: HttpResponseBase) -> None:
-    """Add the `Age` of a response that is older than `FRESH` (RFC 9111, 5.1)."""
+    """Add an `Age` header (RFC 9111, 5.1) if the node's last report is older than `FRESH`."""
     age = services.stale_for()
     if age > FRESH:
         response.headers["Age"] = str(int(age))

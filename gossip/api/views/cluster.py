@@ -28,39 +28,40 @@ from gossip.core.stats import MemberView
 SERIALIZE_STEP: Final = 250
 """Objects of a list that are serialised before the view yields to the event loop."""
 
-# RFC 9745: the old requests are deprecated since 2026-11-22.
+# The `Deprecation` header (RFC 9745) of the `/p2p/` endpoints: 2026-11-22 as a Unix time.
 _DEPRECATED = "@1795305600"
 
 _META: Final = "__meta_gossip_"
 _WITH_METRICS: Final = frozenset({NATIVE, "gx1"})
-"""Nodes of version 0.1 count as legacy nodes, but have metrics."""
+"""Capabilities of members that serve `/metrics`. `gx1` covers legacy nodes of gossipnode 0.1."""
 _PORTS: Final = {"http": 80, "https": 443}
 
 _not_in_label = re.compile("[^A-Za-z0-9_]").sub
 
 
 class PeersView(NodeView):
-    """`/gossip/peers`."""
+    """Lists the cluster's members at `/gossip/peers`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     query = serializers.PeersQuerySerializer()
     serializer = serializers.PeerSerializer()
 
     async def get(self, request: Request) -> Response:
-        """This node, then the active members."""
+        """List members: by default this node, followed by the other active members."""
         query = self.query.read(request)
         tags, for_prometheus = query.get("tag", ()), query.get("format") == "prometheus"
         members = await _members(query.get("status", "all" if for_prometheus else "active"), tags)
         if for_prometheus:
             if "status" not in query:
-                # A silent member stays a target, or no alert could say that it is down.
+                # Keep suspected and lost members as targets, so that Prometheus can alert that they
+                # are down.
                 members = [member for member in members if member.status != "inactive"]
             return Response(target_groups(members))
         return Response({"success": True, "peers": await _many(self.serializer, members)})
 
 
 class PeerView(NodeView):
-    """`/gossip/peers/:id`."""
+    """Removes a member from the member list at `/gossip/peers/:id`."""
 
     needs: ClassVar = {"DELETE": AccessLevel.WRITE_ALL}
 
@@ -72,18 +73,18 @@ class PeerView(NodeView):
 
 
 class TagsView(NodeView):
-    """`/gossip/tags`."""
+    """Lists this node's tags at `/gossip/tags`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     checks_data_options = True
 
     async def get(self, _request: Request) -> HttpResponseBase:
-        """The tags of this node."""
+        """List the tags of this node."""
         return success(tags=await services.atags())
 
 
 class TagView(NodeView):
-    """`/gossip/tags/:name`."""
+    """Sets or removes one of this node's tags at `/gossip/tags/:name`."""
 
     needs: ClassVar = {"PUT": AccessLevel.TAGS, "DELETE": AccessLevel.TAGS}
     parameters: ClassVar = {"PUT": ("ttl",)}
@@ -107,26 +108,26 @@ class TagView(NodeView):
 
 
 class StatsView(NodeView):
-    """`/gossip/stats`."""
+    """Serves this node's statistics at `/gossip/stats`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.StatsSerializer()
 
     async def get(self, _request: Request) -> Response:
-        """Counters."""
+        """Get the statistics of this node."""
         health = await services.ahealth()
         counters = serializers.StatsSource(health.overview, health.peers, services.watch_counts())
         return Response({"success": True, "stats": self.serializer.to_representation(counters)})
 
 
 class HealthView(NodeView):
-    """`/gossip/health`."""
+    """Serves this node's health report at `/gossip/health`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.HealthSerializer()
 
     async def get(self, request: Request) -> Response:
-        """The health of this node."""
+        """Get the health of this node."""
         health = self.serializer.to_representation(await services.ahealth())
         if rights_of(request).scope is not None:
             health["reasons"] = list(map(_without_keys, health["reasons"]))
@@ -134,45 +135,45 @@ class HealthView(NodeView):
 
 
 class HistoryView(NodeView):
-    """`/gossip/history`."""
+    """Serves this node's event history at `/gossip/history`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ_ALL}
     query = serializers.HistoryQuerySerializer()
     serializer = serializers.RecordSerializer()
 
     async def get(self, request: Request) -> Response:
-        """What happened to this node in the last days, the newest first."""
+        """List the recent events of this node, newest first."""
         records = await services.ahistory(**self.query.read(request))
         return Response({"success": True, "history": await _many(self.serializer, records)})
 
 
 class OldPeersView(NodeView):
-    """`/p2p/peers`, deprecated."""
+    """Serves the deprecated member list at `/p2p/peers`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.OldPeerSerializer()
 
     async def get(self, _request: Request) -> Response:
-        """Active members."""
+        """List the active members, in the deprecated format."""
         peers = await _many(self.serializer, await services.amembers("active"))
         return Response({"success": True, "peers": peers}, headers=_deprecated("/gossip/peers"))
 
 
 class OldStatsView(NodeView):
-    """`/p2p/stats`, deprecated."""
+    """Serves the deprecated statistics at `/p2p/stats`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     serializer = serializers.OldStatsSerializer()
 
     async def get(self, _request: Request) -> Response:
-        """Counters."""
+        """Get the statistics of this node, in the deprecated format."""
         counters = {"overview": await services.aoverview(), "port": settings.GOSSIP.port}
         stats = self.serializer.to_representation(counters)
         return Response({"success": True, "stats": stats}, headers=_deprecated("/gossip/stats"))
 
 
 async def _many(serializer: Serializer[Any], objects: Sequence[object]) -> list[dict[str, Any]]:
-    """Serialise a list in steps: `many=True` would block the node's event loop to the end."""
+    """Serialize a list in chunks. `many=True` would block the node's event loop throughout."""
     data: list[dict[str, Any]] = []
     for start in range(0, len(objects), SERIALIZE_STEP):
         if start:
@@ -182,13 +183,14 @@ async def _many(serializer: Serializer[Any], objects: Sequence[object]) -> list[
 
 
 async def _members(status: str, tags: Sequence[str]) -> list[MemberView]:
-    """Return the members with this status and these tags; this node is the first, if it is one."""
+    """Return the members with this status and these tags, starting with this node if it matches."""
     members = await services.amembers(status, tag=tags)
     if status not in {"active", "all"}:
         return members
     me = await _this_node()
     others = [member for member in members if member.record.node_id != me.record.node_id]
-    # Only a search by tags finds this node too.
+    # When filtering by tags, `amembers` includes this node if it matches. So list this node unless
+    # there is a tag filter and this node wasn't in the result.
     return others if tags and len(others) == len(members) else [me, *others]
 
 
@@ -205,12 +207,13 @@ def _deprecated(successor: str) -> dict[str, str]:
 
 def _without_keys(reason: str) -> str:
     kind = kind_of(reason)
-    # A worker of version 0.3 may still report withheld keys.
+    # These reasons contain key names, so return only their kind. A worker that runs version 0.3 may
+    # still report the `withheld` kind.
     return kind if kind in {Problem.DAMAGED, Problem.FUTURE, "withheld"} else reason
 
 
 def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:
-    """Return a group for each member that has metrics; TypeScript nodes have none."""
+    """Return a Prometheus target group for each member with metrics (not TypeScript nodes)."""
     return [
         _group(member, member.record.api_endpoint)
         for member in members
@@ -230,18 +233,19 @@ def _group(member: MemberView, endpoint: str) -> dict[str, object]:
         "status": member.status,
     }
     for name, value in sorted(record.tags.items()):
-        # One invalid label name would make Prometheus reject the whole response.
+        # Replace invalid characters. One invalid label name makes Prometheus reject the response.
         label = _not_in_label("_", name)
         labels[f"tag_{label}"] = value
-        # Prometheus takes an empty label for a missing one.
+        # Add a presence label, because Prometheus treats a label with an empty value as missing.
         labels[f"tagpresent_{label}"] = "true"
     return {
         "targets": [target],
         "labels": {
             "__scheme__": url.scheme,
-            # Prometheus encodes the path itself.
+            # Decode the path, because Prometheus percent-encodes it again.
             "__metrics_path__": f"{unquote(path)}/metrics",
-            # The default is the target alone, which nodes below paths of one host share.
+            # Include the path. The default `instance` label is only the host and port, which
+            # several nodes may share behind one proxy.
             "instance": target + path,
             **{_META + name: value for name, value in labels.items()},
         },

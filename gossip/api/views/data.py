@@ -1,10 +1,11 @@
 """Views of the replicated data: one key, listings, batches, the versioned state and the export.
 
-No serializer renders these responses: the values are JSON text already, and a list may be larger
-than the memory that is left.
+These views don't use serializers for their responses, because the values are already JSON text, and
+because a listing may be too large to build in memory.
 
-The reads of `data`, `data/:key` and `state` are `partial`: a provisional or stalled node responds
-with what it has, and a mark. Legacy nodes answer them even if no bootstrap peer exists.
+Reads of `data`, `data/:key` and `state` allow partial results. A node that hasn't found its
+cluster, or whose initial sync has stalled, responds with the data that it has and a `Gossip-Stale`
+header. This matches legacy nodes, which serve these reads even if no bootstrap peer exists.
 """
 
 from collections.abc import AsyncIterator, Iterable, Sequence
@@ -44,14 +45,14 @@ from gossip.formats.export import FIRST_LINE, last_line
 from gossip.services.batches import abatch_counted, amerge_counted
 from gossip.services.data import adelete_counted, aget_partial, aset_counted
 
-# RFC 9745: since 2026-12-25.
+# The `Deprecation` header (RFC 9745) of the `/gossip/aside` endpoints: 2026-12-25 as a Unix time.
 _DEPRECATED = {"Deprecation": "@1798156800"}
 
 _encode = msgspec.json.Encoder().encode
 
 
 class DataView(NodeView):
-    """`/gossip/data`."""
+    """Lists keys, or writes one key, at `/gossip/data`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ, "POST": AccessLevel.WRITE}
     query = PageQuerySerializer()
@@ -59,7 +60,7 @@ class DataView(NodeView):
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
-        """All keys with a value, in their order."""
+        """List keys and their values, sorted by key."""
         found = permissions.slices(rights_of(request), **self.query.read(request), partial=True)
         return stream(b'{"success":true,"data":{', await prefetch(found), _value_member, b"}}")
 
@@ -73,7 +74,7 @@ class DataView(NodeView):
 
 
 class KeyView(NodeView):
-    """`/gossip/data/:key`."""
+    """Reads, writes or deletes one key at `/gossip/data/:key`."""
 
     needs: ClassVar = {
         "GET": AccessLevel.READ,
@@ -125,12 +126,12 @@ class KeyView(NodeView):
 
 
 class BatchView(NodeView):
-    """`/gossip/batch`."""
+    """Writes, merges or checks several keys at `/gossip/batch`."""
 
     needs: ClassVar = {"POST": AccessLevel.WRITE}
 
     async def post(self, request: Request) -> HttpResponseBase:
-        """Write or merge many keys in one commit: all or none at this node."""
+        """Write or merge several keys, atomically on this node."""
         batch = await batches.read(request)
         if batch.check is not None:
             return await _check(request, batch.check)
@@ -140,7 +141,8 @@ class BatchView(NodeView):
             merged = await _merge(batch.entries or (), copies)
             changed = warnings.warnings_field(batches.merged_values(batch.entries or ()))
             return acknowledged(merged, newer=merged.result, **changed)
-        # One more than the limit is enough for the refusal.
+        # Decode at most one write more than the limit, which is enough to reject an oversized
+        # batch.
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
         for write in writes:
             require_right(request, "write", write.key)
@@ -158,7 +160,7 @@ class BatchView(NodeView):
 
 
 class StateView(NodeView):
-    """`/gossip/state`, from which peers pull."""
+    """Lists entries with their versions at `/gossip/state`. Peers download the data from here."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     query = PageQuerySerializer()
@@ -166,12 +168,13 @@ class StateView(NodeView):
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
-        """All entries with their versions; a deleted key has no value."""
+        """List all entries with their versions; deleted keys have no value."""
         query = self.query.read(request)
         found = await prefetch(
             permissions.slices(rights_of(request), **query, tombstones=True, partial=True)
         )
-        # The first step may wait for the node to catch up. An earlier count would not fit the list.
+        # Read the overview only now. `prefetch` may wait for the node's initial sync, so an earlier
+        # `dataCount` wouldn't match the listing.
         overview = await services.aoverview()
         head: dict[str, Any] = {
             "nodeId": overview.me.node_id,
@@ -186,7 +189,7 @@ class StateView(NodeView):
 
 
 class ExportView(NodeView):
-    """`/gossip/export`."""
+    """Streams an export of the data at `/gossip/export`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     query = ExportQuerySerializer()
@@ -194,7 +197,7 @@ class ExportView(NodeView):
     lists_keys = True
 
     async def get(self, request: Request) -> HttpResponseBase:
-        """All entries and tombstones, in the format of an export file."""
+        """Export all entries and tombstones, in the format of an export file."""
         query = self.query.read(request)
         found = await prefetch(permissions.slices(rights_of(request), **query, tombstones=True))
         if not query["partial"]:
@@ -203,23 +206,23 @@ class ExportView(NodeView):
 
 
 class AsideView(NodeView):
-    """`/gossip/aside`, deprecated."""
+    """The deprecated `/gossip/aside`, which used to list deferred updates."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     checks_data_options = True
 
     async def get(self, _request: Request) -> HttpResponseBase:
-        """Always empty: a node defers no update."""
+        """List deferred updates: always empty, because nodes no longer defer updates."""
         return Response({"success": True, "aside": []}, headers=_DEPRECATED)
 
 
 class AsideKeyView(NodeView):
-    """`/gossip/aside/:key`, deprecated."""
+    """The deprecated `/gossip/aside/:key`, which used to discard a deferred update."""
 
     needs: ClassVar = {"DELETE": AccessLevel.WRITE}
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
-        """Always 404: a node defers no update."""
+        """Discard a deferred update: always 404, because nodes no longer defer updates."""
         name = services.checked_key(parsers.key_in_path(request, key))
         require_right(request, "write", name)
         return failure(404, str(services.UnknownKey(name)), headers=_DEPRECATED)
@@ -244,7 +247,7 @@ async def _set(
 
 
 async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
-    """Tell a dry run what only the node knows: the token's scope, and the rules for owned keys."""
+    """Respond to a dry run: check the token's scope, and report keys that other nodes own."""
     if len(keys) > services.LIMITS.batch_keys:
         most = services.LIMITS.batch_keys
         raise services.EntryFault("batch-size", f"a batch has at most {most:,} keys")
@@ -262,7 +265,8 @@ async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
 def _require_all_keys(node: Overview) -> None:
     if node.damaged:
         raise services.Unavailable(f"the export would lack keys that are damaged: {node.damaged}")
-    # A node that shows a backup with `--offline` has only the reason.
+    # Also check the health problems. A node that serves an incomplete backup with `--offline`
+    # reports that only through `Problem.BEHIND`.
     if not node.complete or Problem.BEHIND in node.problems:
         raise services.Unavailable("the export would lack keys: this node is behind its cluster")
 
@@ -273,7 +277,7 @@ def _is_not_modified(request: Request, tag: str) -> bool:
 
 
 def _value_member(entry: Entry) -> bytes:
-    # Tombstones were left out.
+    # The value is never None, because this listing excludes tombstones.
     return b"%b:%b" % (_encode(entry.key), cast("bytes", entry.value))
 
 
@@ -294,7 +298,8 @@ async def _merge(lines: Sequence[msgspec.Raw], copies: object) -> services.Writt
     except services.WriteRefused as refusal:
         if refusal.reason != "clock" or refusal.key is None:
             raise
-        # The version is a thousand years ahead: no clock is to blame, and no retry helps.
+        # Report a client error instead of a clock problem. The entry's version is a thousand years
+        # in the future, which clock skew can't explain, so retrying wouldn't help.
         why = f"{refusal}: a version is a time in milliseconds since 1970"
         raise services.WriteRefused("version", why, refusal.key) from None
 
@@ -307,7 +312,7 @@ def _result(write: services.Write, entry: Entry | None) -> dict[str, object]:
 
 
 async def _lines(slices: AsyncIterator[list[Entry]]) -> AsyncIterator[Iterable[bytes]]:
-    """Yield the lines of an export. After an error, the last line is missing."""
+    """Yield the lines of an export. The final line, with the count, shows that it is complete."""
     yield [FIRST_LINE]
     count = 0
     async for entries in slices:

@@ -32,7 +32,7 @@ PAGE_HEADERS: Final = {
 
 
 class SchemaView(NodeView):
-    """`/api/schema`."""
+    """Serves the OpenAPI document at `/api/schema`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     query = SchemaQuerySerializer()
@@ -40,11 +40,11 @@ class SchemaView(NodeView):
     sends_stale = False
 
     async def get(self, request: Request) -> HttpResponseBase:
-        """This document."""
+        """Get this OpenAPI document."""
         described = document()
         if self.query.read(request)["omitDeprecated"]:
             omit_deprecated(described)
-        # A standalone node may run below a path, and a host project includes our URLs below one.
+        # Add the URL prefix to the document, for a node that is served or included under a subpath.
         root = quote(request.path.rstrip("/").removesuffix("/api/schema"))
         if url := root or settings.GOSSIP.path_prefix:
             described["servers"] = [{"url": url}]
@@ -52,7 +52,7 @@ class SchemaView(NodeView):
 
 
 class DocsView(NodeView):
-    """`/api/docs`."""
+    """Serves the Swagger UI page at `/api/docs`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     sends_age = False
@@ -61,7 +61,7 @@ class DocsView(NodeView):
     async def get(self, request: Request) -> HttpResponseBase:
         if not apps.is_installed("drf_spectacular_sidecar"):
             return failure(404, 'This page needs "drf_spectacular_sidecar" in INSTALLED_APPS')
-        # Not at the top: only nodes whose page is read pay for it.
+        # Import the template system lazily, so that a node loads it only if this page is used.
         from django.template.loader import get_template
 
         schema = request.path.rstrip("/").removesuffix("docs") + "schema?omitDeprecated=true"

@@ -17,7 +17,7 @@ from gossip.core.health import kind_of
 
 
 class AliveView(NodeView):
-    """`/healthz`."""
+    """The liveness probe, `/healthz`."""
 
     needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
@@ -25,13 +25,13 @@ class AliveView(NodeView):
     sends_stale = False
 
     async def get(self, _request: Request) -> Response:
-        """Whether the process responds."""
-        # The clients of legacy nodes read `status`.
+        """Check whether the process responds."""
+        # Include `status` for clients that were written for legacy nodes.
         return Response({"success": True, "alive": True, "status": "ok"})
 
 
 class ReadyView(NodeView):
-    """`/readyz`."""
+    """The readiness probe, `/readyz`."""
 
     needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False
@@ -39,13 +39,14 @@ class ReadyView(NodeView):
     sends_stale = False
 
     async def get(self, _request: Request) -> HttpResponse:
-        """Whether the node can serve."""
+        """Check whether the node can serve requests."""
         state = services.ready()
         if state.ready:
             return Response({"success": True, "ready": True})
         reasons = state.reasons
         if settings.GOSSIP.local_http or settings.GOSSIP.reads_need_token:
-            # This path needs no token, and the details name keys, files and peers.
+            # Return only the kind of each reason. Anyone can request this path, and the full
+            # reasons contain the names of keys, files and peers.
             reasons = tuple(map(kind_of, reasons))
         message = f"Not ready: {'; '.join(reasons)}"
         return failure(503, message, headers=RETRY_AFTER, reasons=reasons)
@@ -53,26 +54,27 @@ class ReadyView(NodeView):
     async def options(  # type: ignore[override]
         self, request: Request, *_args: Any, **_kwargs: Any
     ) -> HttpResponseBase:
-        # HAProxy probes with this method by default, and takes a 204 for ready.
+        # Check readiness for OPTIONS too. HAProxy uses this method by default, and would treat an
+        # unconditional 204 as ready.
         checked = await self.get(request)
         return await super().options(request) if checked.status_code == 200 else checked
 
 
 class MetricsView(NodeView):
-    """`/metrics`."""
+    """Serves Prometheus metrics at `/metrics`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     sends_stale = False
 
     async def get(self, _request: Request) -> HttpResponse:
-        """Metrics for Prometheus."""
+        """Get metrics for Prometheus."""
         body = await metrics.exposition()
         length = {"Content-Length": str(len(body))}
         return HttpResponse(body, content_type=metrics.CONTENT_TYPE, headers=length)
 
 
 class LinkView(NodeView):
-    """`/ws` without an upgrade; with one, it is a link of a peer and does not get here."""
+    """Responds with 426 to plain HTTP requests for `/ws`. WebSocket requests never get here."""
 
     needs: ClassVar = {"GET": AccessLevel.PROBE}
     checks_query = False

@@ -24,7 +24,7 @@ from gossip.utils.sse import HEADERS
 
 
 class EventsView(NodeView):
-    """`/gossip/events`."""
+    """Streams changes to keys and members at `/gossip/events`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     query = EventsQuerySerializer()
@@ -53,7 +53,7 @@ class EventsView(NodeView):
 
 
 class MessagesView(NodeView):
-    """`/gossip/messages`."""
+    """Sends and streams application messages at `/gossip/messages`."""
 
     needs: ClassVar = {"GET": AccessLevel.LISTEN, "POST": AccessLevel.SEND}
     query = MessagesQuerySerializer()
@@ -61,7 +61,7 @@ class MessagesView(NodeView):
     sends_age = False
 
     async def get(self, request: Request) -> HttpResponseBase:
-        """Listen to messages, as server-sent events, without end."""
+        """Listen to messages, as an endless stream of server-sent events."""
         stream = messages.stream(**self.query.read(request), rights=rights_of(request))
         return await event_stream(request, stream)
 
@@ -84,16 +84,17 @@ class MessagesView(NodeView):
         )
         response = await event_stream(request, replies)
         if response.streaming and (changed := _warnings(body)):
-            # Not an event, which a program may take for a reply, or close the stream before.
+            # Send the warnings in a header rather than as an event. A client might mistake an event
+            # for a reply, or close the stream before the event arrives.
             response["Gossip-Warnings"] = json.dumps(changed["warnings"])
         return response
 
 
 async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpResponseBase:
-    """Respond with server-sent events, or raise what the first step of the stream raises."""
+    """Return a streaming response of server-sent events. Raises if the stream fails to start."""
     if not hasattr(request, "scope"):
         return failure(501, "Events need an ASGI server")
-    # The stream begins before the response, so that a refusal can still set the status.
+    # Fetch the first item before responding, so that an error can still set the HTTP status.
     try:
         first = await anext(stream)
     except (services.NoEngine, services.Unavailable, services.WatchRefused) as refusal:

@@ -1,4 +1,5 @@
-"""The part of Consul's HTTP API that its tools and clients use: docs/clients/consul.md.
+"""A subset of Consul's HTTP API, so that Consul's tools and clients can use a node.
 
-`kv` and `catalog` have the views, `base` their base classes, and `blocking` the blocking queries.
+docs/clients/consul.md lists what is supported. Start reading at `urls` and `base`. The views are in
+`kv` and `catalog`, and `blocking` implements blocking queries (long polling).
 """

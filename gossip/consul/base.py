@@ -17,15 +17,18 @@ from gossip.consul import blocking
 
 DATACENTER: Final = "dc1"
 DEFAULT_WAIT, LONGEST_WAIT = 300.0, 600.0
-"""Seconds, as in Consul."""
+"""The default and maximum `wait` of a blocking query, in seconds. Both are the same as in Consul.
+"""
 
 _BLOCKING_OPTIONS: Final = frozenset({"index", "wait"})
 _IGNORED_OPTIONS: Final = frozenset(
     {"cached", "consistent", "leader", "max_stale", "stale"}
     | {"merge-central-config", "near", "pretty"}
 )
-"""Options that cannot change which data is right. They choose the server that reads, the defaults
-of a mesh, the order or the indentation."""
+"""Options that reads can safely ignore, because they don't affect which data is returned.
+
+In Consul, they choose the responding server, service mesh defaults, sort order or indentation.
+"""
 _IGNORED_IF_EMPTY: Final = frozenset({"filter", "ns", "partition", "peer", "token"})
 _REGISTRATION: Final = re.compile(r"/v1/(agent/(service|check)|catalog)/(de)?register")
 _SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
@@ -33,7 +36,10 @@ _SPAN: Final = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,18}})?)({'|'.join(_SECONDS)})"
 
 
 class UnsupportedFeature(APIException):
-    """A 501. A 404 would not do: clients take it for an absent key or session."""
+    """A 501 for a Consul feature that the node doesn't support.
+
+    A 404 would be misleading, because clients interpret it as a missing key or session.
+    """
 
     status_code = 501
 
@@ -42,7 +48,7 @@ class UnsupportedFeature(APIException):
 
 
 class ConsulView(NodeView):
-    """Refuses every option that might change the result: the client relies on it."""
+    """A view that rejects unsupported options, since ignoring one could change the result."""
 
     checks_query = False
 
@@ -70,7 +76,7 @@ class ConsulView(NodeView):
 
 
 class UnsupportedView(ConsulView):
-    """All other paths."""
+    """Responds with 501 to every path under `/v1/` that has no other view."""
 
     needs: ClassVar = {
         "GET": AccessLevel.READ,
@@ -99,26 +105,31 @@ class QueryView(ConsulView):
     is_one_key = False
 
     def body(self) -> AsyncIterator[bytes]:
-        """Yield the body in parts, or no part for a 404. Equal data give equal bytes everywhere."""
+        """Yield the response body in parts, or yield nothing for a 404.
+
+        The same data must produce the same bytes on every node, because the index is their hash.
+        """
         raise NotImplementedError
 
     def watch(self) -> AbstractAsyncContextManager[services.Watch]:
-        """Watch all that may change the body."""
+        """Start a watch for all changes that could affect the response body."""
         raise NotImplementedError
 
     def concerns(self) -> blocking.Concerns:
-        """Return which of the watched changes may outdate the last body."""
+        """Return a predicate that is true for changes that could affect the last response body."""
         return blocking.any_change
 
     def version(self) -> int:
-        """Return the version of the key in the last body; 0 for a 404. Only if `is_one_key`."""
+        """Return the key's version in the last body, or 0 for a 404. Requires `is_one_key`."""
         raise NotImplementedError
 
     async def get(self, request: Request, **_path: str) -> HttpResponseBase:
         index, wait = integer(request, "index") or 0, _wait(request.GET.get("wait", ""))
         own = self.parameters.get("GET", ())
         options = tuple((n, *v) for n, v in sorted(request.GET.lists()) if n in own)
-        # One token has one object, which lives as long as its requests.
+        # Include the client's rights, so that only requests with equal rights share a result.
+        # `id()` is safe here, because each token has one `Rights` object, which outlives its
+        # requests.
         identity = request.path, options, id(rights_of(request))
         version = self.version if self.is_one_key else None
         query = blocking.BlockingQuery(identity, self.body, self.concerns, version)
@@ -140,7 +151,7 @@ class QueryView(ConsulView):
 
 
 def integer(request: Request, name: str) -> int | None:
-    """Return an option that is an unsigned integer of 64 bits, if the request has it."""
+    """Parse a query parameter as an unsigned 64-bit integer. Return None if it is missing."""
     if (text := request.GET.get(name)) is None or (name == "index" and not text):
         return None
     if not re.fullmatch("[0-9]{1,20}", text) or int(text) >= 2**64:
@@ -149,12 +160,12 @@ def integer(request: Request, name: str) -> int | None:
 
 
 def _is_ignored(name: str, values: list[str]) -> bool:
-    """Whether this option of a read cannot change which data is right."""
+    """Return True if a read can ignore this option without returning the wrong data."""
     return name in _IGNORED_OPTIONS or (name in _IGNORED_IF_EMPTY and not any(values))
 
 
 def _wait(text: str) -> float:
-    """Return the seconds of a duration in the notation of Go."""
+    """Parse a `wait` duration in Go's notation, such as `1m30s`, and return it in seconds."""
     if not re.fullmatch(f"0|(?:{_SPAN}){{0,7}}", text):
         raise ParseError("`wait` must be a duration such as 500ms, 10s or 1m30s")
     seconds = sum(float(count) * _SECONDS[unit] for count, unit in re.findall(_SPAN, text))
@@ -168,7 +179,8 @@ def _response(result: blocking.Result) -> HttpResponseBase:
         return json_text(b"".join(result.parts))
 
     async def steps() -> AsyncIterator[list[bytes]]:
-        # Holds the result, which counts in `blocking.HELD` until the client has read it.
+        # This closure keeps `result` alive, so that it counts towards `blocking.HELD` until the
+        # client has read the response.
         for part in result.parts:
             yield [part]
 

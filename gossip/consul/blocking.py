@@ -1,24 +1,26 @@
-"""Blocking queries: `?index=N` returns when the response is no longer the one that had index N.
+"""Blocking queries: a request with `?index=N` waits until its response differs from index N's.
 
-Theory of operation. The low bits of an index are a hash of the body, and only they are compared. No
-counter could serve: a late write may have a smaller version, an expiry has none, and the counter of
-one node means nothing to another. Nodes with equal data have equal hashes, so a client keeps
-waiting across restarts and behind a balancer.
+The low bits of an index are a hash of the response body, and only those bits are compared. A
+counter wouldn't work: a write that arrives late may have a smaller version, an expiry has no
+version, and one node's counter means nothing to another node. Nodes with the same data compute the
+same hash, so an index stays valid across restarts and behind a load balancer.
 
-The high bits count the changes that this client has seen: it sends the count in its `index`. So
-its index grows, although no node remembers it. Many clients ignore a response with a smaller one.
+The high bits count the changes that the client has seen. The node increments the count that the
+client sends in `index`, so each client's index grows although no node stores it. This matters
+because many clients ignore a response with a smaller index.
 
-The index of one key with a value is its version instead, because clients mix it with `ModifyIndex`:
-they wait with the one and write with the other. If the response has changed and the version is not
-above the client's index, as after a delete or a tie, the client gets a hash again.
+For a single key that has a value, the index is the key's version instead, because clients use the
+index and `ModifyIndex` interchangeably for waiting and for writing. If the response has changed but
+the version isn't greater than the client's index, the node falls back to a hash. That happens after
+a delete, or after a tie, in which two nodes write a key with the same version.
 
-This has one limitation. If two nodes write a key with the same version, the winning value may
-arrive between two of a client's requests. The client's index still equals the version, so its next
-request returns the new value only when its `wait` time is over.
+Ties cause one limitation. The winning value may arrive between two of a client's requests. The
+client's index still equals the version, so its next request returns the new value only when its
+`wait` time is over.
 
-A waiting request is a watcher, and holds no body. Equal queries share a read, if it began after
-they requested it. So a change costs one listing, however many clients wait for it. A change that
-cannot concern the last result costs none.
+A waiting request counts as a watcher, and keeps no response body in memory. Identical queries share
+a read, provided that it started after they asked for it. So a change causes one listing, however
+many clients are waiting, and none if it can't affect the last result.
 """
 
 import asyncio
@@ -37,25 +39,37 @@ from gossip.services import Change, Unavailable, Watch, WatchEnded
 from gossip.services.cluster import Mark, mark
 
 PAUSE: Final = 0.05
-"""Seconds before each read of a blocking query. They gather equal queries and bursts of changes,
-and keep a client from spinning between nodes that disagree."""
+"""The delay before a blocking query reads or rereads its data, in seconds.
+
+The delay lets identical queries and bursts of changes share one read. It also stops a client from
+busy-looping between nodes that have different data.
+"""
 HELD: Final = 64 * 1_048_576
-"""Bytes of all bodies in memory. A body must be complete before its index can be sent."""
+"""The limit on the total size of all response bodies in memory, in bytes.
+
+Bodies can't be streamed as they are read, because the index header is a hash of the whole body.
+"""
 OVERHEAD: Final = 32_768
-"""Bytes that a body counts for besides its size: what its request and its listing take."""
+"""Extra bytes that each body counts towards `HELD`, to cover its request and its listing."""
 SMALL: Final = 16_384
-"""Bytes of a body that is never refused, so that stalled readers keep no ordinary query out."""
+"""Bodies of up to this many bytes may exceed `HELD`, so stalled clients can't block small queries.
+"""
 HASHES: Final = 2**32
-"""The number of different hashes. One change in so many leaves the hash as it is, and a client then
-sees it only with the next change."""
+"""The number of possible hashes in an index.
+
+One change in this many leaves the hash the same, and the client sees it only with the next change.
+"""
 COUNTS: Final = 2**21 - 1
-"""After so many changes the count starts again: JavaScript and Lua are exact only below 2^53."""
+"""The change count in an index wraps around at this value.
+
+That keeps indexes below 2^53, the limit of exact integers in JavaScript and Lua.
+"""
 
 _clock: Final = count(1)
 
 
 Concerns: TypeAlias = Callable[[Change], bool]
-"""Whether a change may have outdated a body."""
+"""A predicate that returns True if a change could affect a query's last response."""
 
 
 def any_change(_change: Change) -> bool:
@@ -63,7 +77,7 @@ def any_change(_change: Change) -> bool:
 
 
 class Result:
-    """A body and its index. It counts in `HELD` for as long as it exists."""
+    """A response body and its index. Its size counts towards `HELD` until the object is freed."""
 
     held: ClassVar[int] = 0
 
@@ -80,7 +94,7 @@ class Result:
         Result.held -= OVERHEAD + self.size
 
     def add(self, part: bytes) -> None:
-        """Append to the body. Raises `Unavailable` if there is no room."""
+        """Append to the body. Raises `Unavailable` if a large body would exceed `HELD`."""
         self.parts.append(part)
         self._hash.update(part)
         self.size += len(part)
@@ -90,38 +104,44 @@ class Result:
 
     @property
     def hash(self) -> int:
-        # A 404 differs from an empty body.
+        # Use 0 for a 404, which has no parts, so that it differs from the hash of an empty body.
         return int(self._hash.hexdigest(), 16) % HASHES if self.parts else 0
 
     def has_index(self, index: int) -> bool:
-        """Whether a client with this index, which is not 0, has the body already."""
+        """Return True if a client that sent this nonzero index already has this body."""
         if index <= self.version:
             return index == self.version
         return index >= HASHES and index % HASHES == self.hash
 
     def index_after(self, index: int) -> int:
-        """Return the index for a client that has another body, or none (0). Never 0."""
+        """Return this body's index for a client whose last index was `index` (0 for none).
+
+        The result is never 0.
+        """
         if index < self.version:
             return self.version
         return (index // HASHES % COUNTS + 1) * HASHES + self.hash
 
 
 class _SharedRead:
+    """The latest read of a query, which identical queries share."""
+
     def __init__(self) -> None:
         self.lock = asyncio.Lock()
         self.began = 0
         self.outcome: Result | str = ""
-        """The result, or why there is none."""
+        """The result of the read, or its error message."""
 
 
 _reads: Final = WeakValueDictionary[Hashable, _SharedRead]()
 
 
 class BlockingQuery:
-    """Reads a body. Queries with an equal `identity` must have equal bodies.
+    """Reads a response body, optionally waiting until it changes.
 
-    After each `body` we call `concerns`, which says which changes may outdate it. A query for one
-    key also has `version`, which we call then too.
+    Queries with the same `identity` share their reads, so they must produce the same body. After
+    each call of `body`, the query calls `concerns` to learn which changes could affect that body. A
+    query for a single key then also calls `version`.
     """
 
     def __init__(
@@ -137,12 +157,12 @@ class BlockingQuery:
         self._version = version
 
     async def read(self, pause: float = 0.0) -> Result:
-        """Return a result that is not older than this call. Raises `Unavailable`, `NoEngine`."""
+        """Return a result that was read after this call. Raises `Unavailable` or `NoEngine`."""
         requested, shared = next(_clock), _reads.setdefault(self._identity, _SharedRead())
         await asyncio.sleep(pause)
         async with shared.lock:
             if shared.began < requested:
-                # The former result makes room first.
+                # Drop the previous result first, so that it doesn't count towards `HELD`.
                 began, shared.began, shared.outcome = next(_clock), 0, ""
                 shared.outcome, shared.began = await self._outcome(), began
             if isinstance(shared.outcome, str):
@@ -152,7 +172,7 @@ class BlockingQuery:
     async def wait(
         self, request: HttpRequest, watch: Watch, index: int, seconds: float
     ) -> tuple[Result, int]:
-        """Return the first result that the client lacks, or the last one, and its index.
+        """Wait until the result differs from the client's, or time out. Return it with its index.
 
         If two nodes write a key with the same version, the winning value has the same index as the
         losing one. If the winner arrives between two of a client's requests, the index doesn't show
@@ -160,18 +180,21 @@ class BlockingQuery:
         """
         loop, rights = asyncio.get_running_loop(), rights_of(request)
         deadline = loop.time() + seconds
-        # After a tie a version has another value. So remember the hash of the client's body.
+        # Remember the hash of the body that the client has. If two nodes write a key with the same
+        # version, the value can change while the version stays the same.
         known: int | None = None
 
         def is_known(result: Result) -> bool:
             return result.has_index(index) and known in {None, result.hash}
 
-        # Django's own handler cancels the view instead.
+        # End the watch if the client disconnects. Only `ApiHandler` provides `RECEIVE`. Django's
+        # own handler cancels the view instead.
         disconnect = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
         disconnect.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
         try:
             with permissions.while_valid(rights, watch):
-                # Before the pause, in which the tie may arrive.
+                # Record the hash before the first pause, during which a different value with the
+                # same version may arrive.
                 if self._version and (result := await self.read()).has_index(index):
                     known = result.hash
                 while is_known(result := await self.read(PAUSE)):
@@ -182,12 +205,13 @@ class BlockingQuery:
                     while changes := await permissions.batch(rights, "read", watch, deadline):
                         if any(map(concerns, changes)) or loop.time() >= deadline:
                             break
-                    # They would stay in memory during the next read.
+                    # Free the changes, which would otherwise stay in memory during the next read.
                     del changes
                     while watch.has_changes:
                         await watch.batch()
         except WatchEnded as ended:
-            # The watch keeps the error. Its traceback would keep this frame, and so the result.
+            # Clear the traceback. The watch keeps the exception, whose traceback would keep this
+            # frame and its result in memory.
             ended.__traceback__ = None
             if ended.reason not in {"slow", "lost"}:
                 raise Unavailable(str(ended)) from None
@@ -207,16 +231,18 @@ class BlockingQuery:
             result.version = self._version() if self._version else 0
             require_complete()
         except Unavailable as error:
-            # Shared too: otherwise each query in turn would wait for the node to catch up.
+            # Share the error with identical queries. Otherwise, each of them would wait in turn for
+            # the node's initial sync.
             return str(error)
         return result
 
 
 def require_complete() -> None:
-    """Raise `Unavailable` if the last read may lack keys or members.
+    """Raise `Unavailable` if the last read may be missing keys or members.
 
-    Consul's clients do not know `Gossip-Stale`, and a proxy would drop its routes. A node in the
-    minority goes on: it has the state, and its catalog keeps the services of the silent members.
+    Consul clients don't check `Gossip-Stale`, so a proxy would drop routes after an incomplete
+    response. A node on the minority side of a partition may still respond, because it has all the
+    data, and its catalog keeps the services of the unreachable members.
     """
     if (stale := mark()) not in {None, Mark.MINORITY}:
         raise Unavailable(f"this node may lack keys or members ({stale}): ask another one")

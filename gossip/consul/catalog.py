@@ -1,11 +1,13 @@
-"""Consul's catalog, health and agent API: members are its nodes, and their tags its services.
+"""Consul's catalog, health and agent API. Members appear as Consul nodes, and tags as services.
 
 A tag whose value is a URL or `host:port` is an instance of the service with the tag's name. The tag
 `NAME.tags` holds the Consul tags of that instance, as a JSON list or separated by commas.
 
-A node in the minority cannot tell whether the others are down or it is cut off from them. If that
-leaves a service without an instance, its last ones stay `passing`: otherwise a proxy would drop the
-route. An error would keep the route too, but the survivor of two nodes would never serve again.
+A node that has lost contact with most of the cluster can't tell whether the other members are down
+or it is cut off from them. If a service would be left without a healthy instance, the node keeps
+reporting the last instances as `passing`, so that a proxy doesn't drop the route. An error response
+would also preserve the route, but the survivor of a two-node cluster could then never serve the
+catalog again.
 """
 
 import re
@@ -27,8 +29,10 @@ _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DE
 _HEALTH: Final = {"active": "passing", "suspected": "critical"}
 _SILENT: Final = ("suspected", "lost")
 _SAME_FAILURE_WINDOW: Final = 60_000
-"""Members that fell silent within this many milliseconds of the last one count as cut off together.
-Earlier ones had failed for another cause."""
+"""The time window, in milliseconds, in which members count as cut off by the same partition.
+
+It ends when the most recent member stopped responding. Earlier failures had another cause.
+"""
 _PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 _TRUE, _FALSE = {"", "1", "t", "true"}, {"0", "f", "false"}
 
@@ -36,7 +40,7 @@ _is_address = re.compile(r"[A-Za-z][\w+.-]*://\S+|(?:[\w.-]+|\[[\w:.]+\]):\d+", 
 
 
 class Instance(NamedTuple):
-    """One service at one member."""
+    """An instance of a Consul service, which one member announces with a tag."""
 
     member: MemberView
     name: str
@@ -45,11 +49,12 @@ class Instance(NamedTuple):
     tags: list[str]
     status: str
     fault: str = ""
-    """Why the instance is `critical`, whatever the status of its member."""
+    """A configuration error that makes the instance `critical`, even if its member is active."""
 
     @property
     def id(self) -> str:
-        # Clients tell instances apart by it and by the name of the node, which may be shared.
+        # Include part of the node ID. Clients identify an instance by this ID and the node's name,
+        # and several members may have the same name.
         return f"{self.name}-{self.member.record.node_id[-12:]}"
 
     def service(self) -> dict[str, object]:
@@ -64,7 +69,8 @@ class Instance(NamedTuple):
         }
 
     def check(self) -> dict[str, object]:
-        # With the address, because Traefik learns of changed instances by watching the checks.
+        # Include the address in the output, so that the check changes when the address does.
+        # Traefik detects changed instances by watching the checks.
         output = f"The node of {self.member.tags[self.name]} is {self.member.status}"
         return {
             "Node": self.member.record.called,
@@ -88,7 +94,7 @@ class CatalogView(QueryView):
         return services.watch(kinds=_KINDS)
 
     async def read_others(self) -> list[MemberView]:
-        """Return the other members that the body may show."""
+        """Return the other members that the response may include."""
         return await services.amembers("all")
 
     async def body(self) -> AsyncIterator[bytes]:
@@ -103,7 +109,7 @@ class CatalogView(QueryView):
         return sorted(listed, key=lambda member: member.record.node_id)
 
     def instances(self) -> list[Instance]:
-        """Return the instances of the service in the path, if any, with all tags of the query."""
+        """Return the service instances, filtered by the service name in the path and by `?tag=`."""
         name = self.kwargs.get("name")
         tags = {tag.lower() for tag in self.request.GET.getlist("tag") if tag}
         found = list(_instances(self.members(), name))
@@ -126,17 +132,19 @@ class ServicesView(CatalogView):
 
 
 class OneServiceView(CatalogView):
-    """A query about the service in the path. Other members cost it nothing."""
+    """A query about one service. It reads only the members that offer that service."""
 
     async def read_others(self) -> list[MemberView]:
         return await find_members(MemberFilter(tags=((self.kwargs["name"], None),)))
 
     def concerns(self) -> Concerns:
         name, members = self.kwargs["name"], [self.me, *self.others]
-        # A change has only the new tags, so it does not show that this one was removed.
+        # Remember which members offer the service. A change contains only the member's new tags, so
+        # it doesn't show that the service's tag was removed.
         offering = {member.node_id for member in members if name in member.tags}
         statuses = {each.member.status for each in _instances(members, name) if not each.fault}
-        # Then the status of any member may decide whether the last instances are kept.
+        # If all instances are unresponsive, a status change of any member matters. It may move this
+        # node into or out of the minority, which decides whether the instances count as `passing`.
         all_silent = "active" not in statuses and not statuses.isdisjoint(_SILENT)
 
         def concerns(change: Change) -> bool:
@@ -192,17 +200,18 @@ class MembersView(CatalogView):
     parameters: ClassVar = {"GET": {"segment"}}
 
     def render(self) -> object:
-        # `consul members` asks for all.
+        # The `consul members` command sends `segment=_all`.
         if self.request.GET.get("segment", "") not in {"", "_all"}:
             raise UnsupportedFeature("network segments")
         return [_agent(member) for member in self.members()]
 
 
 class ThisNodeView(CatalogView):
-    """A query that shows no other member."""
+    """A query whose response describes only this node."""
 
     async def read_others(self) -> list[MemberView]:
-        # Nobody, but it waits for the first dials like every other query.
+        # This filter matches no member. The call still makes the query wait for the node's first
+        # connection attempts after a start, as every other query does.
         return await find_members(MemberFilter(statuses=()))
 
 
@@ -214,14 +223,14 @@ class SelfView(ThisNodeView):
 
 
 class LeaderView(ThisNodeView):
-    """A cluster has no leader. Tools wait for one, so a node that can serve names itself."""
+    """Reports this node as the leader. A cluster has no leader, but Consul's tools wait for one."""
 
     def render(self) -> object:
         return urlsplit(self.me.record.api_endpoint or "").netloc or self.me.record.called
 
 
 def _cut_off(silent: list[MemberView]) -> list[MemberView]:
-    """Return the members that fell silent last."""
+    """Return the members that stopped responding most recently, within `_SAME_FAILURE_WINDOW`."""
     last = max((member.silent_since or 0 for member in silent), default=0)
     return [
         member for member in silent if (member.silent_since or 0) >= last - _SAME_FAILURE_WINDOW
@@ -236,25 +245,27 @@ def _instances(members: list[MemberView], only: str | None) -> Iterator[Instance
                 if (tags := _consul_tags(member.tags.get(f"{name}.tags", ""))) is not None:
                     yield Instance(member, name, *found, tags, status)
                 else:
-                    # With only some of its tags, a proxy might serve it without authentication.
+                    # Mark the instance as critical. If some of its tags were missing, a proxy might
+                    # serve it without authentication.
                     fault = f"The tag {name}.tags is not a JSON list of strings"
                     yield Instance(member, name, *found, [], "critical", fault)
 
 
 def _consul_tags(text: str) -> list[str] | None:
-    """Return the items of a JSON list or of a list with commas; None for a broken JSON list."""
+    """Parse Consul tags from a JSON or comma-separated list. Return None for invalid JSON."""
     tags = [tag for tag in map(str.strip, text.split(",")) if tag]
     if not (tags and tags[0].startswith("[")):
         return tags
     try:
         return msgspec.json.decode(text, type=list[str])
     except msgspec.DecodeError:
-        # In `[blue],v2` the brackets belong to a tag. In `['a=b']` they were meant for a list.
+        # Accept `[blue],v2` as a comma-separated list whose first tag has brackets. Reject text
+        # such as `['a=b']`, which was meant as a JSON list.
         return tags if re.fullmatch(r"\[[^'\"=]*\]", tags[0]) else None
 
 
 def _address(text: str | None) -> tuple[str, int] | None:
-    """Return host and port of a URL or of `host:port`; the port is 0 if a URL implies none."""
+    """Parse a URL or `host:port` into host and port. The port is 0 if it is unknown."""
     if text is None or not _is_address(text):
         return None
     try:
@@ -285,6 +296,6 @@ def _agent(member: MemberView) -> dict[str, object]:
         "Addr": host,
         "Port": port,
         "Tags": {**member.tags, "dc": DATACENTER},
-        # Serf's numbers for alive and failed.
+        # Consul uses Serf's status codes: 1 is alive, and 4 is failed.
         "Status": 1 if member.status == "active" else 4,
     }

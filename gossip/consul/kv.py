@@ -19,18 +19,18 @@ from gossip.consul.blocking import SMALL, Concerns, any_change, require_complete
 from gossip.services import Absent, All, AtVersion, Change, ChangeKind, Condition, Entry, Present
 
 RAW: Final = {
-    # A browser must not run a value as a page or a script of this site.
+    # These headers stop a browser from running a raw value as a page or script of this site.
     "Content-Type": "text/plain; charset=utf-8",
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "sandbox",
 }
 _KINDS: Final = frozenset({ChangeKind.DATA_SET, ChangeKind.DATA_DELETED})
 _LAST: Final = "\U0010ffff"
-"""The greatest character."""
+"""The highest Unicode character. A listing appends it to a folder's name to skip the folder."""
 
 
 class KvView(QueryView):
-    """One key, or with `recurse` or `keys` all that begin with it."""
+    """Serves one key or, with `?recurse` or `?keys`, all keys that start with the given prefix."""
 
     needs: ClassVar = {
         "GET": AccessLevel.READ,
@@ -48,7 +48,8 @@ class KvView(QueryView):
     @cached_property
     def key(self) -> str:
         key: str = self.kwargs["key"]
-        # Only to refuse invalid UTF-8: it drops a trailing slash, which is part of Consul's keys.
+        # Call `key_in_path` only to reject invalid UTF-8. Its result drops a trailing slash, which
+        # is significant in Consul's keys.
         parsers.key_in_path(self.request, key)
         return key
 
@@ -68,7 +69,7 @@ class KvView(QueryView):
         if integer(request, "flags"):
             raise UnsupportedFeature("flags other than 0, which locks use too")
         if "Transfer-Encoding" in request.headers and not hasattr(request, "scope"):
-            # Django would read an empty body.
+            # Under WSGI, Django would treat a chunked body as empty.
             raise UnsupportedFeature("a body without Content-Length under WSGI")
         try:
             text = parsers.raw_body(request).decode()
@@ -81,7 +82,7 @@ class KvView(QueryView):
         only_if = _condition(request)
         if "recurse" in request.GET and only_if is not None:
             raise ParseError("`recurse` and `cas` exclude each other")
-        # Keys that the node has yet to get would survive the delete.
+        # Fail if the node may be missing keys, because those keys would survive the delete.
         require_complete()
         if "recurse" in request.GET:
             return await _written(services.adelete_prefix(self.key))
@@ -96,7 +97,7 @@ class KvView(QueryView):
         return self._version
 
     def concerns(self) -> Concerns:
-        """A write leaves a list of names as it is, if the list has the name already."""
+        """Return a predicate that ignores writes to names that a `?keys` response already lists."""
         listed, prefix, separator = self._listed, self.key, self.request.GET.get("separator", "")
 
         def concerns(change: Change) -> bool:
@@ -114,8 +115,9 @@ class KvView(QueryView):
                 yield _value(entry) if "raw" in query else msgspec.json.encode([_pair(entry)])
             return
         opening = b"["
-        # A listing may wait long for its next step. Meanwhile it holds only what counts in `HELD`,
-        # and neither the objects of the last step nor a copy of their JSON.
+        # A listing may wait a long time for its next chunk. In the meantime it must keep only the
+        # bytes that count towards `HELD`, so don't keep the last chunk's objects or copy their
+        # JSON.
         async for items in self._names() if "keys" in query else self._pairs():
             if items:
                 yield opening
@@ -133,7 +135,7 @@ class KvView(QueryView):
             yield _items([_pair(entry) for entry in step])
 
     async def _names(self) -> AsyncIterator[bytes]:
-        """Yield each name once, and remember a short list for `concerns`."""
+        """Yield the key names as JSON, without duplicates. Store a short list for `concerns`."""
         listed, last = b"\n", None
         async for step in self._steps_of_names():
             names = [name for name in dict.fromkeys(step) if name != last]
@@ -144,21 +146,21 @@ class KvView(QueryView):
         self._listed = listed if len(listed) <= SMALL else b""
 
     async def _steps_of_names(self) -> AsyncIterator[list[str]]:
-        """Yield the name of each key, but skip the rest of a folder that has filled a step."""
+        """Yield the keys' names in chunks, skipping the rest of any folder that fills a chunk."""
         rights, separator = rights_of(self.request), self.request.GET.get("separator", "")
         after: str | None = ""
         while after is not None:
             steps, after = permissions.slices(rights, prefix=self.key, after=after), None
             async for step in steps:
                 yield (names := [_name(entry.key, self.key, separator) for entry in step])
-                # Only a folder gives two keys one name.
+                # If the first and last names are equal, the whole chunk is inside one folder.
                 if len(names) > 1 and names[0] == names[-1]:
                     after = max(step[-1].key, names[-1] + _LAST)
                     break
 
 
 def _name(key: str, prefix: str, separator: str) -> str:
-    """Return the key, cut after its first separator after the prefix."""
+    """Truncate the key after the first separator that follows the prefix, as `?keys` does."""
     at = key.find(separator, len(prefix)) if separator else -1
     return key if at < 0 else key[: at + len(separator)]
 
@@ -169,18 +171,18 @@ def _items(items: Sequence[object]) -> bytes:
 
 
 def _lines(names: list[str]) -> bytes:
-    """Return one line of JSON for each name. A set of them would take ten times as much."""
+    """Encode the names as JSON lines. Keeping them in a set would take ten times as much memory."""
     return msgspec.json.Encoder().encode_lines(names)
 
 
 def _value(entry: Entry) -> bytes:
-    """Return the UTF-8 of a text, and the JSON of any other value."""
+    """Return a value as Consul's bytes: plain UTF-8 for a string, and JSON for any other type."""
     value = cast("bytes", entry.value)
     return msgspec.json.decode(value, type=str).encode() if value.startswith(b'"') else value
 
 
 def _pair(entry: Entry) -> dict[str, object]:
-    # msgspec writes bytes in Base64.
+    # Consul's `Value` is Base64, which is how msgspec encodes bytes.
     return {
         "LockIndex": 0,
         "Key": entry.key,
@@ -195,12 +197,15 @@ def _condition(request: Request) -> Condition | None:
     parsers.refuse_conditions(request, "Conditions in headers are not supported here: use `cas`")
     if (version := integer(request, "cas")) is None:
         return None
-    # A key that has expired keeps its version for a while.
+    # Also require `Present`, because an expired key keeps its version for a while.
     return All((Present(), AtVersion(version))) if version else Absent()
 
 
 async def _written(write: Awaitable[object]) -> HttpResponseBase:
-    """Return `false` if the condition does not hold. It is no error to delete an absent key."""
+    """Await a write, and respond with `true`, or with `false` if its `cas` condition failed.
+
+    Deleting a missing key counts as a success.
+    """
     try:
         await write
     except services.UnknownKey:

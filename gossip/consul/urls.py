@@ -24,12 +24,12 @@ VIEWS: Final[dict[str, type[base.ConsulView]]] = {
 
 
 class ConsulGuard(RouteGuard):
-    """Takes `X-Consul-Token` for a bearer token. As in Consul, it overrides `Authorization`."""
+    """A guard that accepts `X-Consul-Token` as a bearer token, overriding `Authorization`."""
 
     def refusal(self, request: HttpRequest) -> HttpResponse | None:
         if token := request.headers.get("X-Consul-Token"):
             request.META["HTTP_AUTHORIZATION"] = f"Bearer {token}"
-            # A cached property of `META`.
+            # Clear the cached `headers` property, so that it is rebuilt from the new `META`.
             del request.headers
         return super().refusal(request)
 

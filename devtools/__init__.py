@@ -1,1 +1,4 @@
-"""Tools for those who work on gossipnode. They are not installed with it."""
+"""Development tools, which aren't installed with gossipnode.
+
+`demo_cluster` implements `make cluster`, and `openapi` generates the OpenAPI document.
+"""

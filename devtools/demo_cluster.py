@@ -1,11 +1,13 @@
-"""`make cluster`: three nodes on this machine, to look at and to break.
+"""Implements `make cluster`, which runs three nodes on this machine for experiments.
 
-Two are one process each; the third is two web processes and two workers, with a Redis server that
-the first worker starts. `PORT` is the first of four ports, and variables that may be the same for
-every node are passed on. Data and logs are in a temporary directory, which is removed in the end.
+Two nodes have one process each. The third has two web processes, two workers, and a Redis server
+that the first worker starts. The cluster uses four consecutive ports, starting at `PORT`. The nodes
+inherit all environment variables except those that must differ between them. Data and logs are kept
+in a temporary directory, which is removed on exit.
 
-This program must have only one thread. Linux signals a child at the end of each thread that may be
-its parent, and a second SIGTERM would keep the child from a graceful shutdown.
+This program must stay single-threaded. Linux sends the parent-death signal to a child whenever a
+thread that acts as its parent exits, and a second SIGTERM would abort the child's graceful
+shutdown.
 """
 
 import ctypes
@@ -36,15 +38,16 @@ from gossip.utils.escaping import for_stream
 
 NODES: Final = 3
 PORTS: Final = 4
-"""One for each node of one process, and one for each web process."""
+"""The number of ports used: one for each single-process node, and one for each web process."""
 START_TIMEOUT: Final = 60.0
-"""Seconds within which all nodes must list each other; it takes some five."""
+"""The number of seconds within which all nodes must list each other. It usually takes about five.
+"""
 STOP_TIMEOUT: Final = 6.0
-"""Seconds after which a process is killed: it ends within five."""
+"""The seconds to wait for a process to exit before killing it. A shutdown takes at most five."""
 POLL_INTERVAL: Final = 0.2
 """Seconds between two checks of the nodes."""
 TAIL: Final = 2_000
-"""Characters that are shown of the log of a failed process."""
+"""The number of characters to show from the end of a failed process's log."""
 
 _ROOT: Final = Path(__file__).parent.parent
 _PR_SET_PDEATHSIG: Final = 1
@@ -61,7 +64,7 @@ _PER_NODE_VARIABLES: Final = frozenset(
 
 
 class DemoProcess:
-    """One process of the cluster; its log is beside its data."""
+    """One process of the demo cluster, which logs to a file in the cluster's directory."""
 
     def __init__(
         self, name: str, options: Iterable[str], settings: Mapping[str, str], directory: Path
@@ -78,7 +81,7 @@ class DemoProcess:
         return None if self._running is None else self._running.pid
 
     def start(self) -> None:
-        """Start it in a session of its own, so that Ctrl-C only reaches this program."""
+        """Start the process in a new session, so that Ctrl-C reaches only this program."""
         with self._log.open("ab") as log:
             self._running = subprocess.Popen(  # noqa: S603  # a command of our own
                 self._command,
@@ -92,7 +95,7 @@ class DemoProcess:
             )
 
     def exit_status(self) -> str | None:
-        """Return how it ended; None if it is running or was not started."""
+        """Describe how the process exited, or return None if it is running or wasn't started."""
         code = None if self._running is None else self._running.poll()
         if code is None:
             return None
@@ -100,22 +103,22 @@ class DemoProcess:
         return f"{self.name} ended ({how})"
 
     def new_exit(self) -> str | None:
-        """Return how it ended, but only once."""
+        """Describe how the process exited. Return None if it hasn't, or if this was reported."""
         exit_status = None if self._exit_reported else self.exit_status()
         self._exit_reported = exit_status is not None or self._exit_reported
         return exit_status
 
     def log_tail(self) -> str:
-        """Return the end of its log."""
+        """Return the end of the process's log."""
         return self._log.read_text()[-TAIL:]
 
     def signal_stop(self) -> None:
-        """Request a graceful shutdown, if it was started."""
+        """Ask the process to shut down gracefully, if it was started."""
         if self._running is not None:
             self._running.terminate()
 
     def wait(self) -> None:
-        """Wait for its end, and kill it after `STOP_TIMEOUT`."""
+        """Wait for the process to exit, and kill it after `STOP_TIMEOUT`."""
         if self._running is None:
             return
         try:
@@ -126,7 +129,7 @@ class DemoProcess:
 
 
 class DemoCluster:
-    """All processes, on `port` and the ports that follow."""
+    """All processes of the demo cluster, which listen on consecutive ports from `port`."""
 
     def __init__(self, port: int, directory: Path) -> None:
         self.ports = range(port, port + PORTS)
@@ -146,12 +149,12 @@ class DemoCluster:
         return [*self.nodes, *self.web, self.active, self.standby]
 
     def start(self) -> None:
-        """Start all but the standby, which has to start after the active worker."""
+        """Start all processes except the standby worker, which must start after the active one."""
         for process in (*self.nodes, *self.web, self.active):
             process.start()
 
     def has_converged(self) -> bool:
-        """Whether every node lists the others. Raises `ConfigurationError` if a process ended."""
+        """Return True if all nodes list each other. Raises `ConfigurationError` if one exited."""
         for process in self.processes:
             if (exit_status := process.exit_status()) is not None:
                 raise ConfigurationError(f"{exit_status}\n{process.log_tail()}")
@@ -159,13 +162,13 @@ class DemoCluster:
         return all(len(members) == NODES and members == found[0] for members in found)
 
     def stop(self) -> None:
-        """Stop all: nodes and web processes first, the worker that runs Redis last."""
+        """Stop all processes. The active worker stops last, because it runs Redis."""
         for together in ((*self.nodes, *self.web), (self.standby,), (self.active,)):
             for process in together:
                 process.signal_stop()
             for process in together:
                 process.wait()
-        # Redis still runs if the worker that started it was killed.
+        # Shut down Redis explicitly, because it keeps running if the worker was killed.
         with suppress(RedisError), Redis(unix_socket_path=str(self._scaled / SOCKET)) as redis:
             redis.shutdown(nosave=True)
 
@@ -174,7 +177,7 @@ class DemoCluster:
         return self.directory / "node-3"
 
     def _process(self, name: str, port: int, public: int, *options: str) -> DemoProcess:
-        """Return a process with this port; its node announces the port `public`."""
+        """Create a process that listens on `port`, for the node that advertises port `public`."""
         settings = {
             "PORT": str(port),
             "PUBLIC_URL": f"http://localhost:{public}",
@@ -195,7 +198,7 @@ class Stopped(Exception):
 
 
 class Signals:
-    """The signals that end the program. They are noted at once, and take effect in `pause`."""
+    """Records stop signals when they arrive, so that the next `pause` call raises `Stopped`."""
 
     def __init__(self) -> None:
         self._received = False
@@ -203,7 +206,7 @@ class Signals:
             signal.signal(number, self._note)
 
     def pause(self) -> None:
-        """Wait a moment. Raises `Stopped`."""
+        """Sleep for `POLL_INTERVAL`, or raise `Stopped` if a stop signal has arrived."""
         if self._received:
             raise Stopped
         time.sleep(POLL_INTERVAL)
@@ -213,7 +216,7 @@ class Signals:
 
 
 def run(port: int) -> None:
-    """Run a cluster until a signal. Raises `ConfigurationError`."""
+    """Run the demo cluster until a stop signal. Raises `ConfigurationError` if it can't start."""
     signals = Signals()
     _check_free(range(port, port + PORTS))
     with TemporaryDirectory(prefix="gossip-cluster-") as directory:
@@ -251,7 +254,7 @@ def _welcome(cluster: DemoCluster) -> str:
             zip(cluster.ports, (*cluster.nodes, *cluster.web), strict=True), start=1
         )
     )
-    # A password that the user has chosen may be in use elsewhere, so it stays off the screen.
+    # Don't print a password that the user chose, because it may be in use elsewhere.
     chosen = os.environ.get("DJANGO_SUPERUSER_PASSWORD")
     password = "in DJANGO_SUPERUSER_PASSWORD" if chosen else cluster.password
     return (
@@ -269,7 +272,7 @@ def _welcome(cluster: DemoCluster) -> str:
 
 
 def _members(port: int) -> frozenset[str]:
-    """Return the active members as the node on this port lists them; none without a response."""
+    """Return the IDs of a node's active members, or an empty set if the node doesn't respond."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=1)
     try:
         connection.request("GET", "/gossip/peers")
@@ -285,7 +288,7 @@ def _members(port: int) -> frozenset[str]:
 def _check_free(ports: Sequence[int]) -> None:
     for port in ports:
         with socket.socket() as probe:
-            # As servers do, so that a port with old connections in TIME_WAIT counts as free.
+            # Set SO_REUSEADDR as servers do, so that connections in TIME_WAIT don't block the port.
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 probe.bind(("127.0.0.1", port))
@@ -298,18 +301,19 @@ def _check_free(ports: Sequence[int]) -> None:
 
 
 def _common() -> dict[str, str]:
-    """Return our environment without what differs between the nodes."""
+    """Return this process's environment, without the variables that are set for each node."""
     return {name: value for name, value in os.environ.items() if name not in _PER_NODE_VARIABLES}
 
 
 def _end_with(parent: int) -> None:
     """Have Linux send SIGTERM to this child if its parent is killed."""
     if sys.platform == "linux":
-        # The parent's handler would swallow the signal until the child's program runs.
+        # Reset the inherited signal handler, which would swallow SIGTERM until the child calls
+        # exec.
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)
         if os.getppid() != parent:
-            # It was killed before we asked.
+            # The parent died before the `prctl` call, so Linux won't send the signal.
             signal.raise_signal(signal.SIGTERM)
 
 
@@ -323,7 +327,7 @@ def _print(text: str) -> None:
 
 
 def main() -> int:
-    """Run a cluster; errors go to standard error."""
+    """Run the demo cluster, print any configuration error, and return the exit code."""
     try:
         run(FIELDS["port"].read(os.environ))
     except ConfigurationError as error:

@@ -1,4 +1,4 @@
-"""A client of the real ASGI handler, behind which a dictionary stands in for a node."""
+"""Fixtures for calling the real ASGI handler, with an in-memory fake in place of the node."""
 
 import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -18,7 +18,7 @@ Configure: TypeAlias = Callable[..., httpx.AsyncClient]
 
 
 class FakeNode:
-    """A running node with nothing behind its port."""
+    """A fake running node, whose data comes from a `FakePort`."""
 
     def __init__(self, port: FakePort) -> None:
         self.port = port
@@ -31,7 +31,7 @@ class FakeNode:
 
 @pytest.fixture
 async def node() -> AsyncIterator[FakeNode]:
-    """A running node."""
+    """Register a fake node as the node that runs in this process."""
     fake = FakeNode(FakePort())
     registry.register(fake)
     yield fake
@@ -40,13 +40,13 @@ async def node() -> AsyncIterator[FakeNode]:
 
 @pytest.fixture
 def port(node: FakeNode) -> FakePort:
-    """The port of the running node."""
+    """The fake node's `FakePort`, through which tests set its data and members."""
     return node.port
 
 
 @pytest.fixture
 def configure() -> Iterator[Configure]:
-    """Makes a client with this address, of a node with these settings."""
+    """A factory that overrides node settings and returns an HTTP client with the given address."""
     overrides: list[override_settings] = []
 
     def make(*, address: str = "127.0.0.1", **changes: Any) -> httpx.AsyncClient:
@@ -54,7 +54,7 @@ def configure() -> Iterator[Configure]:
         override = override_settings(GOSSIP=node)
         override.enable()
         overrides.append(override)
-        # The handler reads the settings of its middleware once, here.
+        # Create the handler after overriding the settings, which its middleware reads only once.
         transport = httpx.ASGITransport(
             cast("Any", ApiHandler()), client=(address, 50_000), raise_app_exceptions=False
         )
@@ -67,5 +67,5 @@ def configure() -> Iterator[Configure]:
 
 @pytest.fixture
 def client(configure: Configure, port: FakePort) -> httpx.AsyncClient:
-    """A client on this machine, of a node with default settings."""
+    """An HTTP client on loopback, for a node with default settings."""
     return configure()

@@ -1,4 +1,4 @@
-"""Who may write, and who may read."""
+"""Tests of which clients may write and read, with and without tokens."""
 
 import base64
 
@@ -77,7 +77,7 @@ async def test_an_exposed_node_refuses_writes_without_a_token(
     assert "GOSSIP_API_TOKENS" in answer.json()["message"]
 
 
-async def test_a_node_under_another_server_takes_local_writes_once_host_is_set(
+async def test_tokenless_local_write_under_external_server_requires_host_setting(
     configure: Configure, port: FakePort
 ) -> None:
     message = (await write(configure(binds_itself=False))).json()["message"]
@@ -87,7 +87,7 @@ async def test_a_node_under_another_server_takes_local_writes_once_host_is_set(
     assert (await write(configured)).status_code == 201
 
 
-async def test_an_embedded_node_advises_a_token_and_not_host(
+async def test_embedded_node_write_error_suggests_token_instead_of_host_setting(
     configure: Configure, port: FakePort
 ) -> None:
     message = (await write(configure(binds_itself=False, embedded=True))).json()["message"]
@@ -96,7 +96,7 @@ async def test_an_embedded_node_advises_a_token_and_not_host(
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
-async def test_put_and_delete_are_guarded_like_post(
+async def test_remote_put_and_delete_without_token_are_refused(
     configure: Configure, port: FakePort, method: str
 ) -> None:
     port.hold(Entry("k", 5, b"1"))
@@ -151,7 +151,7 @@ async def test_a_missing_or_wrong_token_is_refused_with_401(
     assert await port.get("k") is None
 
 
-async def test_the_login_of_a_proxy_does_not_count_as_a_token(
+async def test_basic_auth_meant_for_proxy_is_not_accepted_as_token(
     configure: Configure, port: FakePort
 ) -> None:
     answer = await write(configure(api_tokens=TOKENS), Authorization="Basic b3BlcmF0b3I6eA==")
@@ -181,7 +181,7 @@ async def test_an_unsupported_method_gets_405_without_a_token(
         *("null", "", "x", "http://[", "http://[localhost]:3001"),
     ],
 )
-async def test_pages_of_other_sites_may_not_write(
+async def test_write_from_foreign_origin_is_refused(
     client: httpx.AsyncClient, port: FakePort, origin: str
 ) -> None:
     answer = await write(client, Origin=origin)
@@ -190,7 +190,7 @@ async def test_pages_of_other_sites_may_not_write(
     assert await port.get("k") is None
 
 
-async def test_pages_of_other_sites_may_not_write_even_with_a_token(
+async def test_write_from_foreign_origin_is_refused_even_with_token(
     configure: Configure, port: FakePort
 ) -> None:
     client = configure(api_tokens=TOKENS)
@@ -202,11 +202,11 @@ async def test_pages_of_other_sites_may_not_write_even_with_a_token(
     "origin",
     [
         *("http://localhost:3001", "https://app.example", "https://node.example"),
-        # TLS ends at a proxy that passes `Host` on and says nothing else.
+        # A proxy terminates TLS and forwards `Host`, but doesn't report the original scheme.
         "https://localhost:3001",
     ],
 )
-async def test_pages_of_this_node_and_of_named_origins_may_write(
+async def test_write_from_own_origin_or_cors_origin_is_accepted(
     configure: Configure, port: FakePort, origin: str
 ) -> None:
     client = configure(
@@ -243,7 +243,7 @@ def closed(configure: Configure, port: FakePort) -> httpx.AsyncClient:
 
 @pytest.mark.parametrize("path", READS)
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
-async def test_a_closed_node_refuses_reads_without_a_token(
+async def test_read_without_token_gets_401_if_reads_need_token(
     closed: httpx.AsyncClient, method: str, path: str
 ) -> None:
     refused = await closed.request(method, path)
@@ -278,7 +278,7 @@ async def test_a_wrong_password_does_not_allow_reading(
     assert (await closed.get("/gossip/data/k", headers=raw)).status_code == 401  # type: ignore[arg-type]
 
 
-async def test_a_token_as_password_does_not_allow_writing(
+async def test_token_sent_as_basic_auth_password_cannot_write(
     closed: httpx.AsyncClient, port: FakePort
 ) -> None:
     answer = await closed.put(
@@ -296,7 +296,7 @@ async def test_health_probes_of_orchestrators_need_no_token(
     assert (await closed.get(path)).status_code == 200
 
 
-async def test_a_peer_that_requests_no_upgrade_gets_426(closed: httpx.AsyncClient) -> None:
+async def test_ws_path_without_upgrade_gets_426_without_token(closed: httpx.AsyncClient) -> None:
     assert (await closed.get("/ws")).status_code == 426
 
 
@@ -316,12 +316,12 @@ async def test_a_read_token_reads_and_cannot_write(
 
 async def test_the_refusal_of_a_head_request_has_no_body(configure: Configure) -> None:
     configure(api_tokens=TOKENS, reads_need_token=True)
-    # HTTPX would drop the body by itself.
+    # Call the handler directly, because HTTPX would drop the body of a HEAD response itself.
     refused = await ask(ApiHandler(), scope("HEAD", b"/gossip/data"))
     assert (refused.status, refused.body) == (401, b"")
 
 
-async def test_settings_that_change_while_the_body_arrives_apply_to_the_write(
+async def test_token_requirement_added_during_upload_rejects_write(
     configure: Configure, client: httpx.AsyncClient
 ) -> None:
     async def body():

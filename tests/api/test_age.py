@@ -1,4 +1,4 @@
-"""Answers from an old report of the node carry its age; without a report, reads get 503."""
+"""Tests that an old status report from the node adds `Age`, and a missing one causes a 503."""
 
 import httpx
 import pytest
@@ -24,7 +24,7 @@ OF_THE_PROCESS = ["/healthz", "/readyz", "/api/schema", "/api/docs"]
 
 
 @pytest.mark.parametrize("path", [*OF_THE_NODE, *OF_THE_PROCESS])
-async def test_an_answer_from_a_fresh_report_has_no_age(
+async def test_no_age_header_if_node_status_report_is_fresh(
     client: httpx.AsyncClient, port: FakePort, path: str
 ) -> None:
     port.stale_for = 2.0
@@ -32,7 +32,7 @@ async def test_an_answer_from_a_fresh_report_has_no_age(
 
 
 @pytest.mark.parametrize("path", OF_THE_NODE)
-async def test_an_answer_from_an_old_report_has_its_age(
+async def test_age_header_is_sent_if_node_status_report_is_old(
     client: httpx.AsyncClient, port: FakePort, path: str
 ) -> None:
     port.stale_for = 7.9
@@ -41,7 +41,7 @@ async def test_an_answer_from_an_old_report_has_its_age(
     assert (await client.head(path)).headers["Age"] == "7"
 
 
-async def test_answers_404_and_304_from_an_old_report_have_its_age(
+async def test_age_header_is_also_sent_with_404_and_304(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.stale_for = 7.9
@@ -53,14 +53,16 @@ async def test_answers_404_and_304_from_an_old_report_have_its_age(
 
 
 @pytest.mark.parametrize("path", OF_THE_PROCESS)
-async def test_an_answer_that_needs_no_report_has_no_age(
+async def test_probes_and_api_docs_have_no_age_header(
     client: httpx.AsyncClient, port: FakePort, path: str
 ) -> None:
     port.stale_for = 7.9
     assert "Age" not in (await client.get(path)).headers
 
 
-async def test_writes_and_refusals_have_no_age(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_writes_and_error_responses_have_no_age_header(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
     port.stale_for = 7.9
     written = await client.put("/gossip/data/k", json=1)
     assert (written.status_code, "Age" in written.headers) == (201, False)
@@ -82,14 +84,14 @@ async def test_reads_get_503_while_the_node_is_unavailable(
 
 
 @pytest.mark.parametrize("path", OF_THE_PROCESS)
-async def test_requests_about_the_process_work_while_the_node_is_unavailable(
+async def test_probes_and_api_docs_work_while_node_is_unavailable(
     client: httpx.AsyncClient, port: FakePort, path: str
 ) -> None:
     port.unavailable = Unavailable("the view does not answer")
     assert (await client.get(path)).status_code == 200
 
 
-async def test_a_listing_breaks_off_if_the_node_becomes_unavailable(port: FakePort) -> None:
+async def test_listing_is_aborted_if_node_becomes_unavailable(port: FakePort) -> None:
     port.hold(*(Entry(f"k{number}", 5, b"1") for number in range(2 * STEP)))
     parts = 0
 

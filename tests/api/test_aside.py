@@ -1,4 +1,4 @@
-"""`/gossip/aside`, which is deprecated: a node defers nothing."""
+"""Tests of the deprecated `/gossip/aside` endpoints. Nodes no longer defer updates."""
 
 import re
 
@@ -16,7 +16,9 @@ async def test_the_list_of_deferred_updates_is_empty_and_deprecated(
     assert document()["paths"]["/gossip/aside"]["get"]["deprecated"] is True
 
 
-async def test_dropping_finds_nothing_and_leaves_the_key(client: httpx.AsyncClient) -> None:
+async def test_deleting_deferred_update_returns_404_and_keeps_key(
+    client: httpx.AsyncClient,
+) -> None:
     await client.put("/gossip/data/k", json=1)
     answer = await client.delete("/gossip/aside/k")
     assert answer.status_code == 404
@@ -32,12 +34,12 @@ async def test_the_counter_of_deferred_updates_stays_at_zero(client: httpx.Async
     assert "\ngossip_set_aside 0.0\n" in metrics
 
 
-async def test_deferred_updates_can_only_be_listed_and_dropped(client: httpx.AsyncClient) -> None:
+async def test_aside_endpoints_reject_other_methods_with_405(client: httpx.AsyncClient) -> None:
     assert (await client.post("/gossip/aside", json={})).status_code == 405
     assert (await client.get("/gossip/aside/k")).status_code == 405
 
 
-async def test_the_api_page_shows_nothing_that_is_deprecated(client: httpx.AsyncClient) -> None:
+async def test_api_docs_page_omits_deprecated_endpoints(client: httpx.AsyncClient) -> None:
     [url] = re.findall('data-schema="([^"]*)"', (await client.get("/api/docs")).text)
     response = await client.get(url)
     for word in ("aside", "setAside", "Aside", "Deferred", "p2p", "OldPeer", '"old"'):

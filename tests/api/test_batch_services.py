@@ -16,7 +16,7 @@ from gossip.testing import memory_node
 
 @pytest.fixture(params=["thread", "coroutine"])
 def call(request: pytest.FixtureRequest) -> Iterator[Any]:
-    """Calls a service by its name, in one of its two forms."""
+    """A function that calls a service by name, using either its sync or its async version."""
 
     def calling(name: str, *arguments: Any, **named: Any) -> Any:
         if request.param == "thread":
@@ -68,13 +68,15 @@ def test_a_batch_has_a_result_for_each_write(call: Any) -> None:
         (Write("k" * 513, 1), "key"),
     ],
 )
-def test_a_fault_names_its_key_and_nothing_is_written(call: Any, write: Write, reason: str) -> None:
+def test_invalid_write_fails_whole_batch_and_error_includes_key(
+    call: Any, write: Write, reason: str
+) -> None:
     with pytest.raises(EntryFault, match=write.key[:100]) as fault:
         call("batch", [Write("good", 1), write])
     assert (fault.value.reason, fault.value.key, state()) == (reason, write.key, {})
 
 
-def test_a_batch_has_a_thousand_keys_and_a_megabyte_at_most(call: Any) -> None:
+def test_batch_is_limited_to_1000_keys_and_one_megabyte(call: Any) -> None:
     for too_much in (megabyte(1), (Write(str(number), 1) for number in count())):
         with pytest.raises(EntryFault, match="at most") as fault:
             call("batch", too_much)
@@ -83,7 +85,7 @@ def test_a_batch_has_a_thousand_keys_and_a_megabyte_at_most(call: Any) -> None:
     assert len(call("batch", (Write(str(number), 1) for number in range(1_000)))) == 1_000
 
 
-def test_a_merge_takes_lines_and_entries_and_counts_the_newer(call: Any) -> None:
+def test_merge_accepts_export_lines_and_entries_and_returns_number_applied(call: Any) -> None:
     services.set("newer here", 1)
     entries = [
         b'{"key":"twice","value":2,"version":7}',
@@ -101,13 +103,13 @@ def test_a_merge_takes_lines_and_entries_and_counts_the_newer(call: Any) -> None
     ("line", "key"),
     [(b"{", None), (b'{"key":"k","version":5}', "k"), (b'{"key":"k","value":1,"version":0}', "k")],
 )
-def test_a_bad_line_refuses_the_merge(call: Any, line: bytes, key: str | None) -> None:
+def test_invalid_export_line_fails_whole_merge(call: Any, line: bytes, key: str | None) -> None:
     with pytest.raises(EntryFault) as fault:
         call("merge", [Entry("good", 5, b"1"), line])
     assert (fault.value.key, state()) == (key, {})
 
 
-def test_deleting_by_prefix_has_a_dry_run_and_needs_a_prefix(call: Any) -> None:
+def test_delete_prefix_supports_dry_run_and_rejects_empty_prefix(call: Any) -> None:
     services.batch(Write(f"p/{number}", 1) for number in range(1_000))
     services.batch([Write("p", 1), Write("p/last", 1), Write("p/0", delete=True), Write("p0", 1)])
     with pytest.raises(EntryFault, match="empty prefix"):

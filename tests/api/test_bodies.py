@@ -17,7 +17,7 @@ VALUE = '"é€\\u0000"'.encode()
         ("utf-8", ""),
         ("utf-8", "; charset=UTF-8"),
         ("utf-8", '; charset="utf8"'),
-        # The body is valid UTF-8, whatever the header declares.
+        # A body that is valid UTF-8 is read as UTF-8, even if the header declares another charset.
         ("utf-8", "; charset=iso-8859-1"),
         ("utf-8", "; charset=nonsense"),
         ("utf-8-sig", ""),
@@ -70,7 +70,7 @@ async def test_a_compressed_body_is_refused_with_415(
     assert await port.held() == []
 
 
-async def test_requests_that_take_no_body_ignore_its_content_encoding(
+async def test_get_and_delete_ignore_content_encoding_header(
     client: httpx.AsyncClient,
 ) -> None:
     headers = {"Content-Encoding": "gzip"}
@@ -84,7 +84,7 @@ async def test_a_body_with_the_identity_encoding_is_accepted(client: httpx.Async
 
 
 @pytest.mark.parametrize("text", [r'"\ud83d"', r'["\\\ud83d\ude00", "\uD83D."]', r'"\ude00\ud83d"'])
-async def test_half_of_a_surrogate_pair_is_refused_by_name(
+async def test_unpaired_surrogate_is_rejected_with_specific_error(
     client: httpx.AsyncClient, text: str
 ) -> None:
     headers = {"Content-Type": "application/json"}
@@ -97,7 +97,7 @@ async def test_half_of_a_surrogate_pair_is_refused_by_name(
         assert "is half of a surrogate pair" in answer.json()["message"]
 
 
-async def test_text_that_only_resembles_half_a_surrogate_pair_is_accepted(
+async def test_text_resembling_unpaired_surrogate_is_accepted(
     client: httpx.AsyncClient,
 ) -> None:
     headers = {"Content-Type": "application/json"}

@@ -1,4 +1,4 @@
-"""Batches and the export, as a client of a real node sees them."""
+"""Tests of `/gossip/batch` and `/gossip/export`, mostly against a real node."""
 
 import json
 from collections.abc import Iterator
@@ -34,7 +34,7 @@ def data(http: httpx.Client, prefix: str) -> Any:
     return http.get("/gossip/data", params={"prefix": prefix}).json()["data"]
 
 
-def test_a_batch_writes_and_deletes_and_answers_in_order(http: httpx.Client) -> None:
+def test_batch_applies_writes_and_deletes_and_returns_results_in_order(http: httpx.Client) -> None:
     [old] = batch(http, {"key": "order/old", "value": 1}).json()["results"]
     answer = batch(
         http,
@@ -64,7 +64,7 @@ def test_a_batch_writes_and_deletes_and_answers_in_order(http: httpx.Client) -> 
         (FIRST, 400),
     ],
 )
-def test_one_bad_write_refuses_all_and_is_named(
+def test_invalid_write_fails_whole_batch_and_error_includes_key(
     http: httpx.Client, write: dict[str, Any], status: int
 ) -> None:
     answer = batch(http, FIRST, write)
@@ -94,13 +94,15 @@ def test_one_bad_write_refuses_all_and_is_named(
         ),
     ],
 )
-def test_a_malformed_body_gets_its_cause(http: httpx.Client, body: bytes, cause: str) -> None:
+def test_malformed_batch_body_gets_400_with_explanation(
+    http: httpx.Client, body: bytes, cause: str
+) -> None:
     answer = http.post("/gossip/batch", content=body, headers=JSON)
     assert answer.status_code == 400
     assert cause in answer.json()["message"]
 
 
-def test_a_check_takes_as_many_keys_as_a_batch_and_writes_none(http: httpx.Client) -> None:
+def test_batch_dry_run_enforces_key_limit_and_writes_nothing(http: httpx.Client) -> None:
     keys = [f"checked/{number}" for number in range(LIMITS.batch_keys)]
     answer = http.post("/gossip/batch", json={"check": keys})
     assert answer.json() == {"success": True, "foreign": [], "signaturesRequired": False}
@@ -108,13 +110,13 @@ def test_a_check_takes_as_many_keys_as_a_batch_and_writes_none(http: httpx.Clien
     assert data(http, "checked/") == {}
 
 
-def test_options_for_the_whole_batch_are_refused(http: httpx.Client) -> None:
+def test_batch_rejects_ttl_parameter_and_if_match_header(http: httpx.Client) -> None:
     body = {"writes": [FIRST]}
     assert http.post("/gossip/batch?ttl=1", json=body).status_code == 400
     assert http.post("/gossip/batch", json=body, headers={"If-Match": "*"}).status_code == 400
 
 
-def test_a_batch_has_a_bound_on_its_keys_and_its_body(http: httpx.Client) -> None:
+def test_batch_over_key_or_body_size_limit_gets_413(http: httpx.Client) -> None:
     writes = [{"key": f"many/{number}", "value": 1} for number in range(LIMITS.batch_keys + 1)]
     assert batch(http, *writes).status_code == 413
     largest = json.dumps({"writes": writes[1:]}).ljust(MAX_BATCH)
@@ -142,11 +144,11 @@ def test_merged_entries_come_back_in_the_export(http: httpx.Client) -> None:
     assert (lines, last) == (entries, {"entries": 2})
 
 
-def test_an_export_has_no_pages(http: httpx.Client) -> None:
+def test_export_rejects_limit_parameter(http: httpx.Client) -> None:
     assert http.get("/gossip/export?limit=1").status_code == 400
 
 
-async def test_a_node_that_lacks_keys_exports_nothing(
+async def test_export_fails_if_node_is_behind_or_has_damaged_keys(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.set_overview(damaged=1)

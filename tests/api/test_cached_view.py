@@ -1,4 +1,7 @@
-"""The view from the cache is untrusted: what is admitted must not break an answer."""
+"""Tests of parsing the view, a cached snapshot of the node's status and members.
+
+The cache isn't trusted, so any view that passes validation must be safe to render.
+"""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -18,7 +21,7 @@ WRONG: tuple[object, ...] = (None, -(2**62), 2**62, 2**64, 1e308, "ws://[", [], 
 
 @pytest.fixture
 async def plain(port: FakePort) -> Any:
-    """A view as it comes from Redis."""
+    """A snapshot of the node's status and members, as decoded from the JSON in Redis."""
     port.know("0xa", "suspected")
     port.views[0] = msgspec.structs.replace(port.views[0], silent_since=NOW)
     port.set_overview(stats=Stats(refused=Counter({"size": 2}), last_gossip_time=NOW))
@@ -26,7 +29,7 @@ async def plain(port: FakePort) -> Any:
 
 
 def spoiled(value: Any) -> Iterator[Any]:
-    """Yield copies, in each of which one part is wrong."""
+    """Yield copies of a JSON value, each with one part replaced by an invalid value."""
     yield from WRONG
     if isinstance(value, dict):
         for name, part in value.items():
@@ -35,29 +38,29 @@ def spoiled(value: Any) -> Iterator[Any]:
         yield from ([wrong, *value[1:]] for wrong in spoiled(value[0]))
 
 
-async def test_a_view_survives_json(plain: Any, port: FakePort) -> None:
+async def test_cached_view_round_trips_through_json(plain: Any, port: FakePort) -> None:
     view = parse(plain)
     assert (view.overview, view.members) == (await port.overview(), await port.members())
     assert type(view.overview.stats.refused) is Counter
 
 
-def test_a_view_of_another_release_is_refused(plain: Any) -> None:
+def test_cached_view_from_another_release_is_rejected(plain: Any) -> None:
     with pytest.raises(ValueError, match="not of this release"):
         parse(plain | {"release": "0.0.1"})
 
 
-def test_a_view_with_an_address_that_is_no_http_url_is_refused(plain: Any) -> None:
+def test_cached_view_with_non_http_endpoint_is_rejected(plain: Any) -> None:
     plain["members"][0]["record"]["apiEndpoint"] = "ftp://localhost"
     with pytest.raises(ValueError, match="impossible"):
         parse(plain)
 
 
-def test_a_view_with_more_members_than_a_node_keeps_is_refused(plain: Any) -> None:
+def test_cached_view_over_member_limit_is_rejected(plain: Any) -> None:
     with pytest.raises(ValueError, match="impossible"):
         parse(plain | {"members": plain["members"] * 20_001})
 
 
-async def test_a_spoiled_view_is_refused_or_can_be_shown(
+async def test_corrupt_cached_view_is_rejected_or_renders_without_error(
     plain: Any, port: FakePort, client: httpx.AsyncClient
 ) -> None:
     for wrong in spoiled(plain):

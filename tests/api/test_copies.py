@@ -1,4 +1,4 @@
-"""`copies` in requests and answers. `tests/integration/test_copies.py` has real peers."""
+"""Tests of the `copies` option with a fake node. See also `tests/integration/test_copies.py`."""
 
 import json
 from typing import Any
@@ -45,7 +45,7 @@ async def write(client: httpx.AsyncClient, kind: str, **copies: Any) -> httpx.Re
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("asked", "stated"), [(1, 1), (3, 3), ("all", 2)])
-async def test_the_answer_states_the_copies(
+async def test_write_response_includes_number_of_copies(
     client: httpx.AsyncClient, kind: str, asked: object, stated: int
 ) -> None:
     answer = await write(client, kind, copies=asked)
@@ -53,7 +53,9 @@ async def test_the_answer_states_the_copies(
 
 
 @pytest.mark.parametrize("kind", KINDS)
-async def test_a_plain_write_has_no_such_field(client: httpx.AsyncClient, kind: str) -> None:
+async def test_response_omits_copies_if_none_were_requested(
+    client: httpx.AsyncClient, kind: str
+) -> None:
     answer = await write(client, kind)
     assert answer.is_success
     assert "copies" not in answer.json()
@@ -81,7 +83,7 @@ async def test_invalid_copies_get_400_and_nothing_is_written(
         ("GET", "/gossip/data/k?copies=2", None),
     ],
 )
-async def test_copies_in_another_place_are_not_ignored(
+async def test_misplaced_copies_option_gets_400(
     client: httpx.AsyncClient, method: str, path: str, body: object
 ) -> None:
     answer = await client.request(method, path, json=body)
@@ -90,7 +92,7 @@ async def test_copies_in_another_place_are_not_ignored(
 
 
 @pytest.mark.parametrize("kind", KINDS)
-async def test_a_refusal_invites_a_retry_and_a_time_out_does_not(
+async def test_too_few_peers_gets_503_with_retry_after_but_timeout_gets_504_without(
     client: httpx.AsyncClient, port: FakePort, kind: str
 ) -> None:
     port.refusal = WriteRefused("copies", "too few peers")

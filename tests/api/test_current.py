@@ -1,4 +1,4 @@
-"""`GET /gossip/events?current=true`, judged by the map that a follower ends with."""
+"""Tests of `GET /gossip/events?current=true`, which starts by listing the existing entries."""
 
 import random
 from collections.abc import AsyncIterator
@@ -19,7 +19,7 @@ from tests.support.runtime import until
 
 
 class Follower:
-    """Reads a stream piece by piece, as slowly as the test likes."""
+    """A client that builds a dict from an event stream, reading one piece for each `step` call."""
 
     def __init__(self, pieces: AsyncIterator[bytes]) -> None:
         self._pieces = pieces
@@ -51,7 +51,7 @@ def fill(port: FakePort, count: int, value: bytes = b"1") -> None:
     port.hold(*(Entry(f"k{number:05}", 1, value) for number in range(count)))
 
 
-async def test_the_entries_come_first_then_synced_then_the_changes(port: FakePort) -> None:
+async def test_stream_sends_existing_entries_then_synced_then_changes(port: FakePort) -> None:
     port.hold(Entry("a/1", 1, b"1"), Entry("a/deleted", 1, None), Entry("b", 1, b"1"))
     port.hold(Entry("a/expired", 1, b"1", 2))
     async with browsing(b"current=true&prefix=a/") as browser:
@@ -66,7 +66,7 @@ async def test_the_entries_come_first_then_synced_then_the_changes(port: FakePor
 @pytest.mark.parametrize(
     ("key", "prefix", "listed"), [("ab", "", {"ab"}), ("a", "", set()), ("ab", "b", set())]
 )
-async def test_one_key_is_listed_alone(
+async def test_key_filter_lists_only_exact_key(
     port: FakePort, key: str, prefix: str, listed: set[str]
 ) -> None:
     port.hold(*(Entry(each, 1, b"1") for each in ("ab", "abc", "b")))
@@ -97,7 +97,9 @@ async def test_no_change_during_the_listing_is_missed(
     assert follower.values == {entry.key: int(entry.value) for entry in held if entry.value}
 
 
-async def test_a_slow_reader_gets_synced_while_more_changes_than_may_wait(port: FakePort) -> None:
+async def test_slow_reader_reaches_synced_although_total_changes_exceed_queue_limit(
+    port: FakePort,
+) -> None:
     value = b'"%b"' % (b"x" * 500)
     fill(port, 30 * STEP, value)
     follower, written = following(), 0
@@ -109,7 +111,7 @@ async def test_a_slow_reader_gets_synced_while_more_changes_than_may_wait(port: 
     assert written * (len(value) + 350) > QUEUED
 
 
-async def test_keys_that_are_appended_all_the_time_do_not_hold_synced_back(port: FakePort) -> None:
+async def test_continuously_added_keys_do_not_block_synced_event(port: FakePort) -> None:
     follower = following()
     for number in range(20):
         port.hold(Entry(f"log/{number:02}", 1, b"1"))
@@ -117,7 +119,7 @@ async def test_keys_that_are_appended_all_the_time_do_not_hold_synced_back(port:
     assert "synced" in {event.kind for event in follower.events}
 
 
-async def test_a_listing_that_has_waited_for_its_client_is_read_anew(
+async def test_stalled_listing_is_reopened_and_omits_key_deleted_meanwhile(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("gossip.api.events.RENEW_AFTER", -1)
@@ -130,7 +132,7 @@ async def test_a_listing_that_has_waited_for_its_client_is_read_anew(
     assert len(follower.events) == 2 + (2 * STEP - 1)
 
 
-async def test_a_listing_ends_soon_after_its_watch(port: FakePort) -> None:
+async def test_listing_stops_after_current_chunk_when_node_stops(port: FakePort) -> None:
     fill(port, 3 * STEP)
     follower = following()
     await follower.step()
@@ -140,7 +142,7 @@ async def test_a_listing_ends_soon_after_its_watch(port: FakePort) -> None:
     assert len(follower.values) == STEP
 
 
-async def test_only_a_complete_listing_can_be_resumed(port: FakePort) -> None:
+async def test_stream_is_resumable_only_after_synced_event(port: FakePort) -> None:
     fill(port, 2 * STEP)
     first = following("elsewhere-1")
     await first.step()
@@ -161,7 +163,7 @@ async def test_only_a_complete_listing_can_be_resumed(port: FakePort) -> None:
 
 
 @pytest.mark.parametrize("word", ["provisional", "behind", "worker"])
-async def test_a_node_that_may_lack_the_state_never_says_synced(
+async def test_node_with_incomplete_data_refuses_listing_instead_of_sending_synced(
     client: httpx.AsyncClient, port: FakePort, word: str
 ) -> None:
     fill(port, 2 * STEP)
@@ -182,7 +184,7 @@ async def test_a_listing_that_fails_ends_the_stream(port: FakePort) -> None:
 
 
 @pytest.mark.parametrize(("stale", "word"), [("minority", "minority"), (None, "partial")])
-async def test_synced_has_the_word_of_a_listing(
+async def test_synced_event_includes_gossip_stale_value(
     port: FakePort, stale: str | None, word: str
 ) -> None:
     port.stale, port.partial = stale, True
@@ -190,11 +192,13 @@ async def test_synced_has_the_word_of_a_listing(
 
 
 @pytest.mark.parametrize("query", ["current=true&types=peer_left", "current=", "beats=maybe"])
-async def test_an_option_without_effect_is_refused(client: httpx.AsyncClient, query: str) -> None:
+async def test_invalid_current_or_beats_option_gets_400(
+    client: httpx.AsyncClient, query: str
+) -> None:
     assert (await client.get(f"/gossip/events?{query}")).status_code == 400
 
 
-async def test_only_a_stream_that_asks_gets_heartbeats_as_events(port: FakePort) -> None:
+async def test_heartbeat_events_are_sent_only_with_beats_option(port: FakePort) -> None:
     port.stale = "minority"
     async with browsing(b"heartbeat=1") as plain, browsing(b"heartbeat=1&beats=true") as with_beats:
         await until(lambda: b": minority" in plain.body and b": minority" in with_beats.body)

@@ -43,7 +43,7 @@ async def test_all_data_is_listed_in_the_order_of_keys(
     assert answer.text == '{"success":true,"data":{"a\\"":{"x":[1]},"b":null}}'
 
 
-async def test_no_data_is_an_empty_object(client: httpx.AsyncClient) -> None:
+async def test_listing_of_empty_node_is_empty_object(client: httpx.AsyncClient) -> None:
     assert (await client.get("/gossip/data/")).text == '{"success":true,"data":{}}'
 
 
@@ -114,7 +114,7 @@ async def test_a_listing_is_sent_in_parts_of_bounded_size(port: FakePort) -> Non
     assert max(map(len, answer.parts)) <= 65_536
 
 
-async def test_head_sends_headers_only(port: FakePort) -> None:
+async def test_head_request_for_listing_has_no_body(port: FakePort) -> None:
     port.hold(entry("k"))
     answer = await ask(ApiHandler(), scope("HEAD", b"/gossip/data"))
     assert (answer.status, answer.body) == (200, b"")
@@ -124,7 +124,7 @@ async def test_head_sends_headers_only(port: FakePort) -> None:
 # Writing
 
 
-async def test_a_write_answers_with_its_version(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_write_response_includes_version(client: httpx.AsyncClient, port: FakePort) -> None:
     answer = await post(client, '{"key": "k", "value": {"status": "active", "n": 1.0}}')
     assert answer.status_code == 201
     expected = f'{{"success":true,"message":"Data set for key \'k\'","version":{NOW}}}'
@@ -142,9 +142,7 @@ async def test_every_json_value_can_be_written(
     assert await port.get("k") is not None
 
 
-async def test_the_last_of_duplicate_names_in_a_body_counts(
-    client: httpx.AsyncClient, port: FakePort
-) -> None:
+async def test_last_duplicate_json_field_wins(client: httpx.AsyncClient, port: FakePort) -> None:
     answer = await post(client, '{"key":"a","value":1,"key":"b","value":{"x":1,"x":2}}')
     assert answer.status_code == 201
     assert await port.get("a") is None
@@ -202,7 +200,7 @@ async def test_an_invalid_body_is_refused_and_writes_nothing(
 
 
 @pytest.mark.parametrize(("ttl", "milliseconds"), [("60", 60_000), ("0.25", 250), ("1e-9", 1)])
-async def test_a_write_with_a_ttl_answers_with_its_expiry(
+async def test_write_with_ttl_returns_expiry_time(
     client: httpx.AsyncClient, port: FakePort, ttl: str, milliseconds: int
 ) -> None:
     answer = await post(client, f'{{"key":"k","value":1,"ttl":{ttl}}}')
@@ -257,7 +255,7 @@ async def test_an_invalid_if_version_is_refused(client: httpx.AsyncClient, text:
         ({"If-Match": "*"}, 201),
         ({"If-Match": "TAG"}, 201),
         ({"If-Match": '"1-00000000", TAG'}, 201),
-        # As nginx, Apache and Caddy give it to a client whose answer they compressed.
+        # nginx, Apache and Caddy modify the ETag like this when they compress a response.
         ({"If-Match": "W/TAG"}, 201),
         ({"If-Match": '"BARE-gzip"'}, 201),
         ({"If-Match": 'W/"1-00000000"'}, 412),
@@ -286,7 +284,7 @@ async def test_a_write_obeys_if_match_and_if_none_match(
     assert (await port.get("k") is stored) is (status != 201)
 
 
-async def test_all_conditions_of_a_write_must_hold(
+async def test_write_must_satisfy_both_if_version_and_precondition_headers(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     body = {"key": "k", "value": 2, "ifVersion": 0}
@@ -308,7 +306,7 @@ async def test_a_value_of_more_than_128_kib_gets_413(client: httpx.AsyncClient) 
     assert (await post(client, f'{{"key":"k","value":{too_large}}}')).status_code == 413
 
 
-async def test_the_largest_value_fits_beside_the_longest_escaped_key(
+async def test_largest_value_with_longest_escaped_key_fits_body_limit(
     client: httpx.AsyncClient,
 ) -> None:
     key = "\\u0061" * 512
@@ -316,7 +314,7 @@ async def test_the_largest_value_fits_beside_the_longest_escaped_key(
     assert (await post(client, f'{{"key":"{key}","value":{largest}}}')).status_code == 201
 
 
-async def test_a_body_larger_than_its_bound_is_refused(client: httpx.AsyncClient) -> None:
+async def test_body_over_size_limit_gets_413(client: httpx.AsyncClient) -> None:
     text = '{"key":"k","value":1}'
     assert (await post(client, text.ljust(MAX_BODY))).status_code == 201
     answer = await post(client, text.ljust(MAX_BODY + 1))
@@ -360,7 +358,7 @@ async def test_a_body_without_a_content_length_is_accepted(
     assert await port.get("k") is not None
 
 
-async def test_a_write_without_an_answer_says_that_it_may_still_happen(
+async def test_unanswered_write_gets_503_saying_write_may_still_happen(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.refusal = WriteUnanswered("the node is stopping")
@@ -386,7 +384,7 @@ async def test_a_refused_write_gets_503_with_the_reason(
     }
 
 
-async def test_a_write_of_a_key_of_another_node_gets_403(
+async def test_write_to_key_owned_by_another_node_gets_403(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.refusal = WriteRefused("owner", "it belongs to another node")
@@ -399,10 +397,10 @@ async def test_a_write_of_a_key_of_another_node_gets_403(
     }
 
 
-async def test_a_thousand_writes_can_wait_at_once_without_more_threads(
+async def test_thousand_pending_writes_need_no_extra_threads(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # The first writes wait until the last ones have arrived.
+    # Raise the timeout, because the first writes must wait until the last ones have arrived.
     monkeypatch.setattr(dispatch, "TIMEOUT", 60.0)
     port.gate.clear()
     threads = threading.active_count()

@@ -1,4 +1,4 @@
-"""`GET /gossip/peers?format=prometheus`."""
+"""Tests of Prometheus service discovery, `GET /gossip/peers?format=prometheus`."""
 
 from typing import Any
 
@@ -23,7 +23,7 @@ async def groups(client: httpx.AsyncClient, query: str = "") -> dict[str, Any]:
         ("http://[2001:db8::1]:3001", "http [2001:db8::1]:3001 /metrics"),
     ],
 )
-async def test_a_target_has_the_scheme_and_the_path_of_its_member(
+async def test_prometheus_target_uses_scheme_and_path_of_member_url(
     client: httpx.AsyncClient, port: FakePort, endpoint: str, scraped: str
 ) -> None:
     port.know("0xa", api_endpoint=endpoint)
@@ -32,7 +32,7 @@ async def test_a_target_has_the_scheme_and_the_path_of_its_member(
     assert f"{labels['__scheme__']} {target} {labels['__metrics_path__']}" == scraped
 
 
-async def test_the_instance_is_the_target_and_the_path(
+async def test_instance_label_includes_host_port_and_path(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for number, path in enumerate(["/", "/node1", "/node2/"]):
@@ -42,7 +42,7 @@ async def test_the_instance_is_the_target_and_the_path(
     assert instances == ["a.example:443", "a.example:443/node1", "a.example:443/node2"]
 
 
-async def test_silent_members_stay_targets_and_those_without_metrics_are_none(
+async def test_targets_include_unresponsive_members_but_not_members_without_metrics(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for status in ("active", "suspected", "lost", "inactive"):
@@ -53,7 +53,7 @@ async def test_silent_members_stay_targets_and_those_without_metrics_are_none(
     assert (await groups(client, "status=active")).keys() == {"0xme", "active"}
 
 
-async def test_tags_select_targets_and_become_valid_labels(
+async def test_tags_filter_targets_and_become_valid_prometheus_labels(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa", "suspected", tags={"app.kind-1": "ü", "spare": ""})

@@ -24,14 +24,14 @@ from tests.support.manual import text_of
 
 PROJECT = Path(__file__).parents[2]
 OTHERS = {"/api/docs", "/ws"}
-"""For people, and for peers: not in the document."""
+"""Paths that the OpenAPI document omits: the Swagger UI page and the WebSocket endpoint."""
 
 
 def test_the_openapi_document_is_valid() -> None:
     validate(document())
 
 
-def test_the_document_is_what_drf_spectacular_makes_of_the_views() -> None:
+def test_shipped_openapi_document_matches_generated_document() -> None:
     options = "--settings devtools.openapi.settings --fail-on-warn --format openapi-json"
     command = [sys.executable, "manage.py", "spectacular", *options.split()]
     made = subprocess.run(command, cwd=PROJECT, stdout=subprocess.PIPE, check=True).stdout
@@ -39,7 +39,7 @@ def test_the_document_is_what_drf_spectacular_makes_of_the_views() -> None:
     assert json.loads(made) == json.loads(shipped), "gossip/api/schema/__init__.py has the command"
 
 
-def test_the_document_describes_exactly_the_served_urls() -> None:
+def test_openapi_document_describes_exactly_served_urls() -> None:
     patterns = [str(pattern.pattern) for pattern in urls.urlpatterns]
     served = {
         "/" + re.sub(r"\(\?P<(\w+)>.*?\)", r"{\1}", pattern).strip("^").removesuffix(r"\Z")
@@ -49,7 +49,7 @@ def test_the_document_describes_exactly_the_served_urls() -> None:
     assert {path.removesuffix("/?") for path in served} - OTHERS == described
 
 
-def test_the_document_describes_exactly_the_supported_methods() -> None:
+def test_openapi_document_describes_exactly_supported_methods() -> None:
     described = document()["paths"]
     for pattern in urls.urlpatterns:
         view = pattern.callback.view_class  # type: ignore[attr-defined]  # a class-based view
@@ -61,28 +61,28 @@ def test_the_document_describes_exactly_the_supported_methods() -> None:
         assert methods == described[path].keys() & {"get", "post", "put", "delete"}, path
 
 
-async def test_the_document_is_served(client: httpx.AsyncClient) -> None:
+async def test_openapi_document_is_served_at_api_schema(client: httpx.AsyncClient) -> None:
     for path in ("/api/schema", "/api/schema/"):
         answer = await client.get(path)
         assert answer.headers["Content-Type"] == "application/json"
         assert answer.json() == document()
 
 
-async def test_below_a_path_the_document_says_where_requests_go(
+async def test_openapi_server_url_includes_path_prefix(
     configure: Configure, port: FakePort
 ) -> None:
     client = configure(public_url="https://node.example/node1")
     assert (await client.get("/api/schema")).json()["servers"] == [{"url": "/node1"}]
 
 
-async def test_the_document_describes_every_field_of_the_stats(
+async def test_openapi_document_describes_every_stats_field(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert sorted(stats) == document()["components"]["schemas"]["Stats"]["required"]
 
 
-async def test_the_page_loads_nothing_from_other_sites(client: httpx.AsyncClient) -> None:
+async def test_api_docs_page_loads_nothing_from_other_sites(client: httpx.AsyncClient) -> None:
     answer = await client.get("/api/docs")
     assert answer.status_code == 200
     assert answer.headers["Content-Type"] == "text/html; charset=utf-8"
@@ -92,7 +92,7 @@ async def test_the_page_loads_nothing_from_other_sites(client: httpx.AsyncClient
     assert all(link.startswith(("/static/", "/api/")) for link in links)
 
 
-def test_the_manual_states_the_limits_of_the_code() -> None:
+def test_limits_in_manual_match_constants_in_code() -> None:
     manual = text_of("docs/reference/http.md", "docs/reference/limits.md")
     for text in (
         f"| A value | {LIMITS.value // 1_024} KiB",

@@ -1,4 +1,4 @@
-"""An `EventSource` gives up for good after a 503, so it never gets one."""
+"""Tests that an `EventSource` is told to retry. After a 503, it would never reconnect."""
 
 import asyncio
 from pathlib import Path
@@ -17,7 +17,7 @@ STREAM = "text/event-stream"
 
 
 async def stopping(request: Scope) -> Answer:
-    """The server cancels the request before its response."""
+    """Return the response to a request that the server cancels during shutdown."""
     sent: asyncio.Queue[Message] = asyncio.Queue()
 
     async def cancelled() -> Message:
@@ -43,7 +43,7 @@ REASONS = ["is stopping", "does not start the node", "GOSSIP_TOKENS_FILE"]
 
 @pytest.mark.parametrize("path", [b"/gossip/events", b"/gossip/events/", b"/gossip/messages"])
 @pytest.mark.parametrize("why", REASONS)
-async def test_an_event_source_of_another_origin_is_told_to_retry(
+async def test_cross_origin_event_source_gets_retry_stream_instead_of_503(
     configure: Configure, tmp_path: Path, why: str, path: bytes
 ) -> None:
     request = scope("GET", path, headers={"accept": STREAM, "origin": APP})
@@ -65,7 +65,7 @@ async def test_an_event_source_of_another_origin_is_told_to_retry(
     ],
 )
 @pytest.mark.parametrize("why", REASONS)
-async def test_other_requests_get_503(
+async def test_clients_other_than_event_source_get_503_while_node_is_unavailable(
     configure: Configure, tmp_path: Path, why: str, method: str, path: bytes, accept: str
 ) -> None:
     request = scope(method, path, headers={"accept": accept})

@@ -24,12 +24,12 @@ ALL = frozenset(ChangeKind)
 
 
 def parse(text: bytes) -> list[ServerSentEvent]:
-    """The events of a stream, as our own client reads them."""
+    """Parse a stream with the Python client's reader, and return its events without comments."""
     return [event for event in EventReader().read(text) if event.kind != COMMENT]
 
 
 class Browser:
-    """One open request, and the answer received so far."""
+    """A fake ASGI client that keeps one request open and records the response."""
 
     def __init__(self) -> None:
         self.status = 0
@@ -61,7 +61,7 @@ class Browser:
 async def browsing(
     query: bytes = b"", last_id: str | None = None, *, path: bytes = b"/gossip/events"
 ) -> AsyncIterator[Browser]:
-    """Ask for the stream, read it while the body lasts, then leave."""
+    """Open an event stream for the duration of the `async with` block, and then disconnect."""
     browser = Browser()
     headers = {} if last_id is None else {"last-event-id": last_id}
     request = scope("GET", path, query=query, headers=headers)
@@ -76,12 +76,12 @@ async def browsing(
 
 
 async def heard(browser: Browser, count: int) -> list[ServerSentEvent]:
-    """Wait for so many events after the first, and return them."""
+    """Wait for `count` events after the initial `hello` event, and return them."""
     await until(lambda: browser.body.count(b"\n\n") > count)
     return browser.events[1:]
 
 
-async def test_the_stream_opens_with_the_node_and_an_event_id(port: FakePort) -> None:
+async def test_stream_starts_with_hello_event_with_node_id_and_event_id(port: FakePort) -> None:
     port.set_overview(started=NOW)
     async with browsing() as browser:
         assert browser.status == 200
@@ -136,7 +136,8 @@ async def test_the_stream_resumes_after_the_last_event_id(port: FakePort) -> Non
     async with browsing(last_id=seen.id) as browser:
         events = await heard(browser, 2)
         assert browser.events[0].data["resumed"] is True
-        # A client that is cut off before it has caught up resumes from the same place.
+        # `hello` repeats the client's last ID, so that a client that disconnects again before it
+        # has caught up resumes from the same place.
         assert browser.events[0].id == seen.id
     assert [event.data["key"] for event in events] == ["b", "c"]
 
@@ -159,7 +160,7 @@ async def test_a_key_with_line_breaks_cannot_forge_an_event(port: FakePort) -> N
     assert event.data["key"] == key
 
 
-async def test_a_silent_stream_sends_comments_as_heartbeats(port: FakePort) -> None:
+async def test_idle_stream_sends_comments_as_heartbeats(port: FakePort) -> None:
     events = stream(ALL, "", None, heartbeat=0.0)
     hello, *silence = [await anext(events) for _ in range(3)]
     port.hold(Entry("a", 1, b"1"))
@@ -168,7 +169,7 @@ async def test_a_silent_stream_sends_comments_as_heartbeats(port: FakePort) -> N
     assert [event.kind for event in parse(text)] == ["hello", "data_set"]
 
 
-async def test_a_client_can_ask_for_earlier_heartbeats(port: FakePort) -> None:
+async def test_heartbeat_option_shortens_heartbeat_interval(port: FakePort) -> None:
     async with browsing(b"heartbeat=1") as browser:
         await until(lambda: browser.body.endswith(b"\n:\n\n"))
 
@@ -183,7 +184,9 @@ async def test_a_stream_can_follow_exactly_one_key(port: FakePort, query: bytes)
 
 
 @pytest.mark.parametrize("query", ["key=", "key=" + "k" * 513, "heartbeat=0"])
-async def test_an_impossible_option_is_refused(client: httpx.AsyncClient, query: str) -> None:
+async def test_invalid_key_or_heartbeat_option_gets_400(
+    client: httpx.AsyncClient, query: str
+) -> None:
     assert (await client.get(f"/gossip/events?{query}")).status_code == 400
 
 
@@ -196,7 +199,7 @@ async def test_the_stream_ends_with_a_reason_when_the_node_stops(port: FakePort)
         assert browser.events[-1].data["reason"] == "stopping"
 
 
-async def test_a_slow_reader_is_dropped_and_told_why(port: FakePort) -> None:
+async def test_slow_reader_is_disconnected_with_reason_slow(port: FakePort) -> None:
     events = stream(ALL, "", None)
     await anext(events)
     for number in range(QUEUED // 131_000 + 1):
@@ -206,13 +209,13 @@ async def test_a_slow_reader_is_dropped_and_told_why(port: FakePort) -> None:
     assert port.watch_counts.dropped == 1
 
 
-async def test_a_client_that_leaves_frees_its_place(port: FakePort) -> None:
+async def test_disconnect_frees_watcher_slot(port: FakePort) -> None:
     async with browsing():
         assert port.watch_counts.watching == 1
     assert port.watch_counts.watching == 0
 
 
-async def test_one_watcher_too_many_is_refused(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_watcher_over_limit_gets_503(client: httpx.AsyncClient, port: FakePort) -> None:
     watches = [stream(ALL, "", None) for _ in range(WATCHERS)]
     for watch in watches:
         await anext(watch)
@@ -225,7 +228,7 @@ async def test_one_watcher_too_many_is_refused(client: httpx.AsyncClient, port: 
     assert stats["watchersDropped"] == 0
 
 
-async def test_a_refused_browser_is_told_when_to_retry(port: FakePort) -> None:
+async def test_refused_event_source_gets_retry_delay_instead_of_503(port: FakePort) -> None:
     port.feed.close()
     request = scope("GET", b"/gossip/events", headers={"accept": "text/event-stream"})
     answer = await ask(ApiHandler(), request)

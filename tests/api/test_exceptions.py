@@ -1,4 +1,4 @@
-"""Every refusal has the same form."""
+"""Tests that all error responses have the same JSON format."""
 
 import httpx
 import pytest
@@ -66,7 +66,7 @@ async def test_a_path_with_a_line_break_at_its_end_gets_404(port: FakePort) -> N
 
 
 @pytest.mark.parametrize("accept", ["text/html", "application/xml", "nonsense", "*/*;q=0"])
-async def test_answers_are_json_whatever_the_accept_header_asks(
+async def test_response_is_json_regardless_of_accept_header(
     client: httpx.AsyncClient, accept: str
 ) -> None:
     answer = await client.get("/gossip/stats", headers={"Accept": accept})

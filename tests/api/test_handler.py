@@ -1,4 +1,4 @@
-"""The ASGI application itself."""
+"""Tests of `ApiHandler`, the ASGI application that serves the API without threads."""
 
 import asyncio
 from typing import Any
@@ -19,7 +19,7 @@ JSON = {"content-type": "application/json"}
 
 
 @pytest.mark.parametrize("handler", [ApiHandler, ASGIHandler])
-async def test_the_handler_answers_like_the_one_of_django(
+async def test_api_handler_and_django_handler_give_same_responses(
     port: FakePort, handler: type[ASGIHandler]
 ) -> None:
     application = handler()
@@ -32,7 +32,7 @@ async def test_the_handler_answers_like_the_one_of_django(
 
 
 class Upload:
-    """A client that sends chunks of 64 KiB, and notes how many it had sent at each event."""
+    """A client that uploads 64 KiB chunks, and records its progress at each ASGI message."""
 
     def __init__(self, chunks: float) -> None:
         self.chunks = chunks
@@ -48,7 +48,7 @@ class Upload:
 
 
 @pytest.mark.parametrize(("headers", "read"), [({}, 3), ({"content-length": "3276800"}, 0)])
-async def test_a_large_body_is_refused_early_and_its_rest_is_dropped(
+async def test_oversized_body_gets_early_413_and_remainder_is_discarded(
     port: FakePort, headers: dict[str, str], read: int
 ) -> None:
     client = Upload(50)
@@ -67,13 +67,13 @@ async def test_a_body_of_exactly_the_limit_is_read(port: FakePort) -> None:
     assert (await ask(ApiHandler(), request, b"1".ljust(MAX_BODY))).status == 201
 
 
-async def test_an_endless_body_is_dropped_only_up_to_a_bound(port: FakePort) -> None:
+async def test_discarding_endless_body_stops_at_byte_limit(port: FakePort) -> None:
     client = Upload(float("inf"))
     await ApiHandler()(scope("POST", b"/gossip/data", headers=JSON), client.receive, client.send)
     assert (client.sent - 3) * 65_536 == LINGER_BYTES
 
 
-async def test_a_refusal_ends_although_the_announced_body_never_comes(
+async def test_413_response_completes_even_if_declared_body_never_arrives(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("gossip.api.uploads.LINGER", 0)
@@ -101,7 +101,7 @@ async def test_an_incomplete_body_writes_nothing(port: FakePort) -> None:
     assert await port.held() == []
 
 
-async def test_a_listing_ends_when_its_client_leaves(port: FakePort) -> None:
+async def test_listing_stops_when_client_disconnects(port: FakePort) -> None:
     port.hold(
         *(Entry(f"k{number}", 1, b'"%b"' % bytes(1_000).hex().encode()) for number in range(99))
     )
@@ -138,7 +138,7 @@ async def test_an_error_while_sending_is_not_swallowed(port: FakePort) -> None:
 
 
 @pytest.mark.parametrize("method", ["GET", "PUT"])
-async def test_a_request_that_the_server_cancels_at_its_end_gets_503(
+async def test_request_cancelled_at_server_shutdown_gets_503(
     port: FakePort, monkeypatch: pytest.MonkeyPatch, method: str
 ) -> None:
     port.gate.clear()
@@ -158,7 +158,7 @@ async def test_a_request_that_the_server_cancels_at_its_end_gets_503(
     assert (b"the write may still happen" in sent.get_nowait()["body"]) == (method == "PUT")
 
 
-async def test_large_bodies_share_a_budget_and_small_ones_always_pass(
+async def test_exhausted_upload_budget_rejects_large_bodies_but_not_small_ones(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("gossip.api.handler.BODIES", 100_000 - SMALL)

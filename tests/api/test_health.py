@@ -44,7 +44,7 @@ async def test_health_reports_status_peers_gossip_and_connectivity(
         ([], ("worker: none answers",), "degraded"),
     ],
 )
-async def test_the_status_depends_on_the_members_and_reasons(
+async def test_health_status_depends_on_member_statuses_and_reported_problems(
     client: httpx.AsyncClient,
     port: FakePort,
     members: list[str],
@@ -60,7 +60,7 @@ async def test_the_status_depends_on_the_members_and_reasons(
     assert answer.json()["health"]["reasons"] == list(reasons)
 
 
-async def test_more_suspected_than_active_members_are_a_reason(
+async def test_health_is_degraded_if_more_members_are_suspected_than_active(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for number, member in enumerate(["active", "suspected", "suspected"]):
@@ -70,7 +70,7 @@ async def test_more_suspected_than_active_members_are_a_reason(
     assert health["reasons"] == ["suspected: 2 members, against 1 active"]
 
 
-async def test_the_totals_omit_lost_members(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_peer_totals_omit_lost_members(client: httpx.AsyncClient, port: FakePort) -> None:
     port.know("0xa")
     for number in range(3):
         port.know(f"0x{number}", "lost")
@@ -86,7 +86,9 @@ async def test_health_has_no_gossip_time_before_the_first_round(client: httpx.As
 
 
 @pytest.mark.parametrize("path", ["/healthz", "/health"])
-async def test_a_process_without_a_node_is_alive(configure: Configure, path: str) -> None:
+async def test_liveness_probe_succeeds_without_running_node(
+    configure: Configure, path: str
+) -> None:
     answer = await configure(reads_need_token=True).get(path, headers={"Host": "any.example"})
     assert (answer.status_code, answer.text) == (200, '{"success":true,"alive":true,"status":"ok"}')
 
@@ -112,7 +114,7 @@ async def test_a_node_that_is_not_ready_gives_its_reasons(
 
 
 @pytest.mark.parametrize(("method", "fine"), [("GET", 200), ("HEAD", 200), ("OPTIONS", 204)])
-async def test_the_probe_checks_whatever_its_method(
+async def test_readiness_probe_reports_status_for_get_head_and_options(
     client: httpx.AsyncClient, node: FakeNode, method: str, fine: int
 ) -> None:
     assert (await client.request(method, "/readyz")).status_code == fine

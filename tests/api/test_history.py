@@ -39,13 +39,13 @@ async def test_the_history_lists_the_newest_event_first(client: httpx.AsyncClien
     ("query", "numbers"),
     [("?limit=1", [3]), ("?before=3", [1]), ("?kind=stopped", [3]), ("?kind=nothing", [])],
 )
-async def test_limit_before_and_kind_select_a_part_of_the_history(
+async def test_history_can_be_filtered_by_limit_before_and_kind(
     client: httpx.AsyncClient, query: str, numbers: list[int]
 ) -> None:
     assert [each["number"] for each in await asked(client, query)] == numbers
 
 
-async def test_an_answer_has_at_most_1_440_records(
+async def test_history_response_has_at_most_1440_records(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for _ in range(1_440):
@@ -54,7 +54,7 @@ async def test_an_answer_has_at_most_1_440_records(
     assert len(await asked(client, "?limit=2000")) == 1_440
 
 
-async def test_samples_are_listed_only_on_request(client: httpx.AsyncClient) -> None:
+async def test_metric_samples_are_listed_with_kind_sample(client: httpx.AsyncClient) -> None:
     [sample] = await asked(client, "?kind=sample")
     assert sample["sample"] == {"writes": 1.5}
 

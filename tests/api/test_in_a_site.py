@@ -1,4 +1,4 @@
-"""The HTTP interface and a host site do not change each other."""
+"""Tests that the node's API and the Django site that includes it don't affect each other."""
 
 import asyncio
 import json
@@ -122,30 +122,30 @@ def run_site(directory: Path, settings: str) -> Any:
 
 @pytest.fixture(scope="module")
 def plain(tmp_path_factory: pytest.TempPathFactory) -> Any:
-    """What a client saw of a site without an API of its own."""
+    """The API's responses in a site that doesn't configure REST framework."""
     return run_site(tmp_path_factory.mktemp("plain"), SETTINGS)
 
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Any:
-    """The same of a site with settings for DRF and drf-spectacular."""
+    """The API's responses in a site with its own settings for DRF and drf-spectacular."""
     return run_site(tmp_path_factory.mktemp("shop"), SETTINGS + OWN_API)
 
 
-def test_the_settings_of_a_site_change_no_answer(plain: Any, shop: Any) -> None:
+def test_site_drf_settings_do_not_change_api_responses(plain: Any, shop: Any) -> None:
     assert {line: answer[0] for line, answer in plain["answers"].items()} == REQUESTS
     assert shop["answers"] == plain["answers"]
 
 
-def test_the_document_of_a_site_has_none_of_our_paths(shop: Any) -> None:
+def test_site_openapi_document_excludes_node_endpoints(shop: Any) -> None:
     assert (shop["document"]["info"]["title"], shop["document"]["paths"]) == ("Shop", {})
 
 
-def test_our_document_says_where_the_site_includes_our_urls(plain: Any) -> None:
+def test_node_openapi_server_url_is_prefix_of_included_urls(plain: Any) -> None:
     assert json.loads(plain["answers"]["GET /api/schema"][2])["servers"] == [{"url": "/cluster"}]
 
 
-def test_serving_the_document_does_not_load_drf_spectacular(plain: Any) -> None:
+def test_serving_openapi_document_does_not_import_drf_spectacular(plain: Any) -> None:
     assert not plain["loaded"]
 
 
@@ -156,7 +156,9 @@ def compressing(settings: Any) -> None:
 
 @pytest.mark.usefixtures("compressing")
 @pytest.mark.parametrize("path", [b"/gossip/data", b"/gossip/state"])
-async def test_a_list_in_several_parts_passes_gzip_middleware(port: FakePort, path: bytes) -> None:
+async def test_gzip_middleware_does_not_compress_streamed_listing(
+    port: FakePort, path: bytes
+) -> None:
     port.hold(*(Entry(f"k{number}", 1, b'"%b"' % (b"x" * 2_000)) for number in range(99)))
     answer = await ask(ASGIHandler(), scope("GET", path, headers=GZIP))
     assert "content-encoding" not in answer.headers
@@ -164,7 +166,7 @@ async def test_a_list_in_several_parts_passes_gzip_middleware(port: FakePort, pa
 
 
 @pytest.mark.usefixtures("compressing")
-async def test_events_pass_gzip_middleware_change_by_change(port: FakePort) -> None:
+async def test_gzip_middleware_does_not_buffer_event_stream(port: FakePort) -> None:
     answer = await AsyncClient().get("/gossip/events", headers=GZIP)
     async with aclosing(aiter(answer)) as events, asyncio.timeout(10):
         assert b"event: hello" in await anext(events)
@@ -173,9 +175,7 @@ async def test_events_pass_gzip_middleware_change_by_change(port: FakePort) -> N
             assert b'"value":%d' % number in await anext(events)
 
 
-async def test_only_a_batch_may_have_a_mebibyte_whatever_the_site_allows(
-    port: FakePort, settings: Any
-) -> None:
+async def test_body_size_limits_ignore_site_upload_limit(port: FakePort, settings: Any) -> None:
     settings.DATA_UPLOAD_MAX_MEMORY_SIZE = 1_000
     body = b'{"writes":[{"key":"k","value":1}]}'.ljust(MAX_BATCH)
     for path, text, status in (

@@ -1,4 +1,4 @@
-"""The HTTP interface within a host project, whose server may not support ASGI."""
+"""Tests of the API in a Django site that runs under WSGI."""
 
 from collections.abc import Iterator
 
@@ -12,7 +12,7 @@ from gossip.testing import memory_node
 
 @pytest.fixture
 def client() -> Iterator[Client]:
-    """A client through WSGI, in a project that runs each view in a transaction."""
+    """A WSGI test client, for a project that has `ATOMIC_REQUESTS` enabled."""
     with memory_node(), pytest.MonkeyPatch.context() as patch:
         patch.setitem(connections.settings["default"], "ATOMIC_REQUESTS", True)
         yield Client(headers={"host": "localhost"})
@@ -25,11 +25,11 @@ def test_a_long_listing_through_wsgi_is_complete(client: Client) -> None:
     assert len(found) == 700
 
 
-def test_events_through_wsgi_say_that_they_need_an_asgi_server(client: Client) -> None:
+def test_event_stream_under_wsgi_gets_501(client: Client) -> None:
     answer = client.get("/gossip/events")
     assert (answer.status_code, answer.json()["message"]) == (501, "Events need an ASGI server")
 
 
-def test_pages_do_not_run_in_a_transaction_of_the_project(client: Client) -> None:
+def test_node_views_work_with_atomic_requests_enabled(client: Client) -> None:
     assert client.get("/").status_code == 200
     assert client.get("/gossip/health").status_code == 200

@@ -34,7 +34,7 @@ async def test_a_deleted_key_gets_404(client: httpx.AsyncClient, port: FakePort)
     assert (await client.get("/gossip/data/k")).status_code == 404
 
 
-async def test_a_missing_key_gets_200_if_compatibility_is_set(
+async def test_missing_key_gets_200_with_compat_missing_200_setting(
     configure: Configure, port: FakePort
 ) -> None:
     answer = await configure(compat_missing_200=True).get("/gossip/data/k")
@@ -96,7 +96,7 @@ async def test_a_key_in_the_path_may_have_512_bytes(port: FakePort) -> None:
     assert (await ask(ApiHandler(), scope("PUT", raw, headers=JSON), b"1")).status == 201
 
 
-async def test_a_key_is_found_below_a_mount_point(port: FakePort) -> None:
+async def test_key_is_found_when_app_has_root_path(port: FakePort) -> None:
     port.hold(Entry("a/b", NOW, b"1"))
     request = scope("GET", b"/node%20one/gossip/data/a%2Fb", root_path="/node one")
     assert (await ask(ApiHandler(), request)).status == 200
@@ -109,7 +109,7 @@ async def test_a_key_is_decoded_if_the_server_gives_no_raw_path(port: FakePort) 
     assert [entry.key for entry in await port.held()] == ["é%"]
 
 
-# Validators
+# ETags and conditional reads
 
 
 async def test_the_etag_has_version_and_hash(client: httpx.AsyncClient, port: FakePort) -> None:
@@ -123,11 +123,11 @@ async def test_the_etag_has_version_and_hash(client: httpx.AsyncClient, port: Fa
     "form",
     [
         *("{}", 'W/{}, "other"', '"other", {}', "*"),
-        # As a proxy gives it to a client whose answer it compressed.
+        # A proxy modifies the ETag like this when it compresses a response.
         *('"{bare}-gzip"', '"{bare}-br"'),
     ],
 )
-async def test_a_client_that_has_the_value_gets_304(
+async def test_matching_if_none_match_gets_304(
     client: httpx.AsyncClient, port: FakePort, form: str
 ) -> None:
     port.hold(Entry("k", 5, b"1"))
@@ -139,7 +139,7 @@ async def test_a_client_that_has_the_value_gets_304(
 
 
 @pytest.mark.parametrize("form", ['"4-00000000"', "nonsense", ""])
-async def test_a_client_that_has_another_value_gets_the_current_one(
+async def test_non_matching_if_none_match_gets_200(
     client: httpx.AsyncClient, port: FakePort, form: str
 ) -> None:
     port.hold(Entry("k", 5, b"1"))
@@ -158,7 +158,7 @@ async def test_head_has_the_headers_of_get(port: FakePort) -> None:
 # Writing
 
 
-async def test_put_takes_the_body_as_the_value(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_put_stores_request_body_as_value(client: httpx.AsyncClient, port: FakePort) -> None:
     answer = await client.put("/gossip/data/k", content=' { "a" : 1e2 } ', headers=JSON)
     assert answer.status_code == 201
     assert answer.json() == {

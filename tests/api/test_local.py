@@ -1,4 +1,4 @@
-"""`GOSSIP_HTTP_ACCESS=local`."""
+"""Tests of `GOSSIP_HTTP_ACCESS=local`, which restricts the HTTP API to clients on this machine."""
 
 from pathlib import Path
 
@@ -19,7 +19,7 @@ SAFE = {
 }
 
 
-async def test_this_machine_writes_without_a_token_although_the_node_listens_for_others(
+async def test_local_access_mode_allows_tokenless_local_write_on_public_interface(
     configure: Configure, port: FakePort
 ) -> None:
     client = configure(local_http=True, host="0.0.0.0")
@@ -31,7 +31,7 @@ async def test_this_machine_writes_without_a_token_although_the_node_listens_for
     assert (await guarded.put("/gossip/data/k", json=1)).status_code == 401
 
 
-def test_a_real_node_keeps_its_admin_and_its_files_from_others(tmp_path: Path) -> None:
+def test_local_access_mode_blocks_proxied_requests_except_probes(tmp_path: Path) -> None:
     closed = ("/", "/admin/login/", "/static/gossip/icon.svg", "/metrics", "/gossip/data")
     settings = {"GOSSIP_HTTP_ACCESS": "local"}
     with (
@@ -45,7 +45,7 @@ def test_a_real_node_keeps_its_admin_and_its_files_from_others(tmp_path: Path) -
         assert [client.get(path).status_code for path in probes] == [200, 200, 200, 426]
 
 
-def test_a_safe_node_starts_without_a_warning(tmp_path: Path) -> None:
+def test_local_access_mode_with_cluster_keys_has_no_startup_warnings(tmp_path: Path) -> None:
     assert load(SAFE, tmp_path).warnings == ()
 
 
@@ -61,7 +61,7 @@ def test_a_safe_node_starts_without_a_warning(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_a_node_warns_of_what_is_missing(
+def test_open_access_or_wrong_public_url_causes_startup_warning(
     tmp_path: Path, change: dict[str, str], warned: str
 ) -> None:
     assert any(warned in warning for warning in load(SAFE | change, tmp_path).warnings)

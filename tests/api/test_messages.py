@@ -1,4 +1,4 @@
-"""`/gossip/messages`: sending, listening and queries, and who may do them."""
+"""Tests of `/gossip/messages`: sending, listening, queries, and access control."""
 
 import asyncio
 import json
@@ -25,7 +25,7 @@ def named(body: bytes) -> list[Any]:
     return [event for event in parse(body) if event.kind != ":"]
 
 
-async def test_a_listener_gets_the_messages_of_its_topics_and_all_gaps(
+async def test_listener_receives_messages_matching_prefix_and_all_gap_events(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     async with browsing(b"prefix=new", path=PATH.encode()) as listener:
@@ -47,7 +47,7 @@ async def test_a_listener_gets_the_messages_of_its_topics_and_all_gaps(
     await until(lambda: port.listener_counts.watching == 0)
 
 
-async def test_equal_messages_keep_their_positions(port: FakePort) -> None:
+async def test_identical_messages_are_streamed_with_distinct_positions(port: FakePort) -> None:
     async with browsing(path=PATH.encode()) as listener:
         port.listeners.deliver(
             [DeliveredMessage("0xa", "t", b"1", position=(7, n, 0)) for n in (1, 2)]
@@ -56,7 +56,9 @@ async def test_equal_messages_keep_their_positions(port: FakePort) -> None:
     assert positions == [[7, 1, 0], [7, 2, 0]]
 
 
-async def test_a_query_has_its_deadline_by_the_clock_of_hello(port: FakePort) -> None:
+async def test_query_events_include_deadline_and_expired_queries_are_skipped(
+    port: FakePort,
+) -> None:
     async with browsing(path=PATH.encode()) as listener:
         await until(lambda: listener.events)
         now = listener.events[0].data["now"]
@@ -69,7 +71,7 @@ async def test_a_query_has_its_deadline_by_the_clock_of_hello(port: FakePort) ->
     assert delivered == [now + 60_000, now + 70_000]
 
 
-async def test_heartbeats_are_events_only_for_a_listener_that_asks(port: FakePort) -> None:
+async def test_listener_gets_heartbeat_events_only_with_beats_option(port: FakePort) -> None:
     async with (
         browsing(b"heartbeat=1", path=PATH.encode()) as plain,
         browsing(b"heartbeat=1&beats=true", path=PATH.encode()) as with_beats,
@@ -80,7 +82,9 @@ async def test_heartbeats_are_events_only_for_a_listener_that_asks(port: FakePor
         assert [event.kind for event in named(plain.body)] == ["hello"]
 
 
-async def test_heartbeats_are_events_only_for_an_asker_that_asks(client: httpx.AsyncClient) -> None:
+async def test_reply_stream_gets_heartbeat_events_only_with_beats_option(
+    client: httpx.AsyncClient,
+) -> None:
     urls = f"{PATH}?heartbeat=1", f"{PATH}?heartbeat=1&beats=true"
     responses = await asyncio.gather(*(client.post(url, json=NEWS | {"wait": 2}) for url in urls))
     kinds = [{event.kind for event in named(response.content)} for response in responses]
@@ -107,7 +111,7 @@ async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient
         ('{"\\n\x7f€":1,"\\n\x7f€":9007199254740993}', ["rounded", "repeated_name"]),
     ],
 )
-async def test_an_asker_is_warned_of_a_changed_value_before_any_reply(
+async def test_query_with_altered_value_returns_warnings_in_header(
     client: httpx.AsyncClient, value: str, reasons: list[str]
 ) -> None:
     body = f'{{"topic":"t","wait":0.01,"value":{value}}}'
@@ -119,7 +123,7 @@ async def test_an_asker_is_warned_of_a_changed_value_before_any_reply(
     assert [event.kind for event in named(response.content)] == ["end"]
 
 
-async def test_messages_never_show_among_the_events(
+async def test_messages_do_not_appear_in_change_event_stream(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     async with browsing() as watcher:
@@ -128,7 +132,7 @@ async def test_messages_never_show_among_the_events(
         assert [event.kind for event in await heard(watcher, 1)] == ["data_set"]
 
 
-async def test_several_messages_are_sent_in_order_and_may_exceed_the_size_of_one(
+async def test_message_batch_is_sent_in_order_and_may_exceed_single_message_size(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     messages = [{"topic": str(number), "value": "x" * 500} for number in range(LIMITS.batch_keys)]
@@ -169,14 +173,14 @@ async def test_a_refused_request_sends_nothing(
 
 
 @pytest.mark.parametrize("depth", [LIMITS.depth + 1, 100_000])
-async def test_a_deep_value_is_refused(client: httpx.AsyncClient, depth: int) -> None:
+async def test_too_deeply_nested_message_gets_400(client: httpx.AsyncClient, depth: int) -> None:
     body = b'{"topic":"t","value":%b%b}' % (b"[" * depth, b"]" * depth)
     answer = await client.post(PATH, content=body, headers={"Content-Type": "application/json"})
     assert (answer.status_code, "nested" in answer.json()["message"]) == (400, True)
 
 
 @pytest.mark.parametrize("option", ["to=0xa", "wait=1", "ttl=1"])
-async def test_an_option_in_the_url_is_not_ignored(
+async def test_send_options_in_query_string_get_400(
     client: httpx.AsyncClient, port: FakePort, option: str
 ) -> None:
     assert (await client.post(f"{PATH}?{option}", json=NEWS)).status_code == 400
@@ -185,7 +189,7 @@ async def test_an_option_in_the_url_is_not_ignored(
 
 @pytest.mark.parametrize("body", [NEWS, NEWS | {"wait": 1}])
 @pytest.mark.parametrize(("reason", "status"), [("overloaded", 429), ("stopping", 503)])
-async def test_a_sender_is_told_to_come_again(
+async def test_overloaded_or_stopping_node_rejects_send_with_retry_after(
     client: httpx.AsyncClient, port: FakePort, body: Any, reason: str, status: int
 ) -> None:
     port.send_refusal = SendRefused(reason)
@@ -193,7 +197,7 @@ async def test_a_sender_is_told_to_come_again(
     assert (answer.status_code, answer.headers["Retry-After"]) == (status, "1")
 
 
-async def test_a_query_streams_its_replies_until_its_time_is_over(
+async def test_query_streams_replies_until_wait_expires(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     posting = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 0.3}))
@@ -240,7 +244,7 @@ async def test_sending_and_listening_need_the_right_to_write(
         ("192.0.2.1", {}, 403),
     ],
 )
-async def test_without_tokens_only_this_machine_and_our_pages_may_listen(
+async def test_without_tokens_only_local_clients_and_allowed_origins_may_listen(
     configure: Configure, port: FakePort, address: str, headers: dict[str, str], status: int
 ) -> None:
     client = configure(address=address, cors_origins=frozenset({"https://our.example"}))

@@ -1,4 +1,4 @@
-"""The `Host` header and cross-origin reading."""
+"""Tests of the `Host` header check and of CORS."""
 
 from typing import Any
 
@@ -33,7 +33,7 @@ async def get(client: httpx.AsyncClient, host: str, path: str = "/gossip/stats")
         "extra.example",
         "a.b.wild.example",
         "gossip_node-1:3001",
-        # Another site can point its name here, but then the header has that name, not an address.
+        # Any IP address is allowed. A DNS rebinding attack would have a name in `Host` instead.
         "10.42.0.17:3001",
         "[2001:db8::1]:3001",
     ],
@@ -72,14 +72,16 @@ async def test_a_request_with_two_host_headers_is_refused(port: FakePort) -> Non
 
 
 async def test_a_request_without_a_host_header_is_accepted(port: FakePort) -> None:
-    """A probe may send none; a browser always sends one."""
+    """Health checks may omit `Host`. Allowing that is safe, as browsers always send it."""
     request = scope("GET", b"/gossip/stats", http_version="1.0")
     request["headers"].clear()
     assert (await ask(ApiHandler(), request)).status == 200
 
 
 @pytest.mark.parametrize("path", ["/healthz", "/readyz/", "/gossip/health", "/gossip/health/"])
-async def test_health_can_be_read_by_any_host_name(client: httpx.AsyncClient, path: str) -> None:
+async def test_health_endpoints_accept_any_host_header(
+    client: httpx.AsyncClient, path: str
+) -> None:
     assert (await get(client, "node-7.pods.example:3001", path)).status_code == 200
 
 
@@ -96,7 +98,7 @@ async def test_cross_origin_reading_is_off_by_default(client: httpx.AsyncClient)
 
 
 @pytest.mark.parametrize("path", ["/gossip/data", "/gossip/data/unknown"])
-async def test_a_page_of_a_named_origin_may_read(
+async def test_allowed_origin_gets_cors_headers(
     configure: Configure, port: FakePort, path: str
 ) -> None:
     client = configure(cors_origins=frozenset({APP}))
@@ -110,7 +112,7 @@ async def test_a_page_of_a_named_origin_may_read(
 
 
 @pytest.mark.parametrize("origin", ["https://evil.example", "null", f"{APP}.evil.example"])
-async def test_a_page_of_another_origin_may_not_read(
+async def test_unlisted_origin_gets_no_cors_headers(
     configure: Configure, port: FakePort, origin: str
 ) -> None:
     client = configure(cors_origins=frozenset({APP}))
@@ -133,7 +135,7 @@ async def test_a_preflight_request_allows_put_with_a_token(
 
 
 async def refusals(port: FakePort, client: httpx.AsyncClient) -> dict[int, httpx.Response]:
-    """Provoke each kind of refusal from a page of `APP`; return the answers by status."""
+    """Trigger each kind of error with `Origin: APP`, and return the responses by status code."""
     port.refusal = WriteRefused("journal", "the disk is full")
     json = {"content": b"1", "headers": {"Origin": APP, "Content-Type": "application/json"}}
     token = {"Authorization": "Bearer right"}
@@ -156,7 +158,7 @@ async def refusals(port: FakePort, client: httpx.AsyncClient) -> dict[int, httpx
     return {answer.status_code: answer for answer in answers}
 
 
-async def test_a_page_of_a_named_origin_may_read_why_it_was_refused(
+async def test_error_responses_have_cors_headers_for_allowed_origin(
     configure: Configure, port: FakePort
 ) -> None:
     client = configure(cors_origins=frozenset({APP}), api_tokens=frozenset({"right"}))
@@ -165,7 +167,7 @@ async def test_a_page_of_a_named_origin_may_read_why_it_was_refused(
     assert all(answer.json()["message"] for answer in found.values())
 
 
-async def test_a_page_may_read_that_its_query_is_not_utf8(
+async def test_invalid_utf8_query_error_has_cors_headers(
     configure: Configure, port: FakePort
 ) -> None:
     configure(cors_origins=frozenset({APP}))
@@ -175,9 +177,7 @@ async def test_a_page_may_read_that_its_query_is_not_utf8(
     assert answer.json() == {"success": False, "message": "The query string is not valid UTF-8"}
 
 
-async def test_a_page_may_read_that_remote_writes_are_refused(
-    configure: Configure, port: FakePort
-) -> None:
+async def test_refused_remote_write_has_cors_headers(configure: Configure, port: FakePort) -> None:
     client = configure(cors_origins=frozenset({APP}), address="192.0.2.7")
     answer = await client.delete("/gossip/data/k", headers={"Origin": APP})
     assert (answer.status_code, answer.headers[ALLOWED]) == (403, APP)

@@ -1,4 +1,4 @@
-"""Options in the query: they work where they make sense, and are refused where they do not."""
+"""Tests that query parameters either take effect or are rejected with a helpful error."""
 
 from typing import Any
 
@@ -100,9 +100,7 @@ async def test_a_read_ignores_cache_busters(
 
 
 @pytest.mark.parametrize("path", ["gossip/peers", "gossip/stats", "gossip/health", "p2p/peers"])
-async def test_a_read_of_something_else_ignores_the_options_of_the_data(
-    client: httpx.AsyncClient, path: str
-) -> None:
+async def test_non_data_endpoints_ignore_data_options(client: httpx.AsyncClient, path: str) -> None:
     assert (await client.get(f"/{path}?limit=1&after=a&prefix=a&ttl=1&copies=1")).is_success
 
 
@@ -128,19 +126,23 @@ async def test_an_option_with_two_values_is_refused(
 
 
 @pytest.mark.parametrize("path", ["data?limit=1&limit=1", "data?_=1&_=2", "peers?tag=a&tag=b"])
-async def test_a_repetition_that_loses_nothing_passes(client: httpx.AsyncClient, path: str) -> None:
+async def test_repeated_parameter_is_accepted_if_identical_unknown_or_list(
+    client: httpx.AsyncClient, path: str
+) -> None:
     assert (await client.get(f"/gossip/{path}")).is_success
 
 
 @pytest.mark.parametrize(("count", "status"), [(MOST_OTHERS, 200), (MOST_OTHERS + 1, 400)])
-async def test_an_entry_may_have_a_few_fields_that_resemble_none(
+async def test_merged_entry_may_have_limited_number_of_unknown_fields(
     client: httpx.AsyncClient, count: int, status: int
 ) -> None:
     entry = {"key": "k", "value": 1, "version": NOW} | {f"note{n}": n for n in range(count)}
     assert (await client.post("/gossip/batch", json={"entries": [entry]})).status_code == status
 
 
-async def test_probes_and_preflights_take_any_query(client: httpx.AsyncClient) -> None:
+async def test_probes_and_cors_preflights_accept_any_query_string(
+    client: httpx.AsyncClient,
+) -> None:
     assert (await client.get("/healthz?limit=1")).is_success
     assert (await client.options("/gossip/data/k?ttl=1")).is_success
 
@@ -163,7 +165,7 @@ async def test_probes_and_preflights_take_any_query(client: httpx.AsyncClient) -
         ("POST", "batch", "Copies", "copies"),
     ],
 )
-async def test_a_near_miss_is_refused_with_the_right_name(
+async def test_misspelt_parameter_gets_400_suggesting_correct_name(
     client: httpx.AsyncClient, port: FakePort, method: str, path: str, wrong: str, right: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
@@ -178,7 +180,7 @@ async def test_a_near_miss_is_refused_with_the_right_name(
 
 
 @pytest.mark.parametrize("route", [each for each, view in VIEWS.items() if hasattr(view, "query")])
-async def test_each_option_of_each_route_is_named_for_its_typos(
+async def test_every_query_parameter_is_suggested_for_common_typos(
     client: httpx.AsyncClient, route: str
 ) -> None:
     fields = vars(VIEWS[route])["query"].fields
@@ -200,7 +202,7 @@ async def test_each_option_of_each_route_is_named_for_its_typos(
         ("batch", {"entries": [{"key": "k", "value": 1, "Version": 1}]}, "version"),
     ],
 )
-async def test_a_near_miss_in_a_body_is_refused_with_the_right_name(
+async def test_misspelt_body_field_gets_400_suggesting_correct_name(
     client: httpx.AsyncClient, port: FakePort, path: str, body: object, right: str
 ) -> None:
     response = await client.post(f"/gossip/{path}", json=body)
@@ -209,7 +211,9 @@ async def test_a_near_miss_in_a_body_is_refused_with_the_right_name(
     assert await port.get("k") is None
 
 
-async def test_the_state_is_paged_like_the_data(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_state_endpoint_supports_prefix_after_and_limit(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
     port.hold(*(Entry(key, NOW, b"1") for key in ("a", "b1", "b3", "c")), Entry("b2", NOW, None))
     answer = await client.get("/gossip/state?prefix=b&after=b1&limit=1")
     assert list(answer.json()["state"]["data"]) == ["b2"]
@@ -218,7 +222,7 @@ async def test_the_state_is_paged_like_the_data(client: httpx.AsyncClient, port:
 
 
 @pytest.mark.parametrize(("prefix", "keys"), [(" ", [" a"]), ("a ", ["a b"]), ("\0", [])])
-async def test_a_prefix_is_taken_exactly_as_it_was_sent(
+async def test_prefix_keeps_whitespace_and_null_characters(
     client: httpx.AsyncClient, port: FakePort, prefix: str, keys: list[str]
 ) -> None:
     port.hold(*(Entry(key, NOW, b"1") for key in (" a", "a b", "ab")))
@@ -237,7 +241,7 @@ async def test_a_limit_is_a_positive_integer_in_plain_digits(
 
 @pytest.mark.parametrize("only_if", [True, (services.Absent(),)])
 @pytest.mark.parametrize("what", [{"value": 1}, {"delete": True}])
-async def test_a_batch_refuses_what_is_no_condition(
+async def test_batch_rejects_invalid_only_if_argument(
     port: FakePort, only_if: Any, what: dict[str, Any]
 ) -> None:
     with pytest.raises(services.EntryFault, match="`only_if` is"):

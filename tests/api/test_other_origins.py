@@ -1,4 +1,4 @@
-"""Every route that shows data, requested as a browser does for a page of another origin."""
+"""Tests of every read endpoint with the headers that browsers send for cross-origin requests."""
 
 from typing import Any
 
@@ -30,7 +30,7 @@ async def head(handler: Any, url: str, headers: dict[str, str]) -> Any:
 
 
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
-async def test_no_route_but_the_probes_can_be_loaded_as_a_script(
+async def test_cross_origin_script_load_gets_403_except_for_probes(
     port: FakePort, kind: type[ASGIHandler]
 ) -> None:
     handler, script = kind(), fetch("cross-site", "no-cors", "script")
@@ -39,11 +39,11 @@ async def test_no_route_but_the_probes_can_be_loaded_as_a_script(
 
 
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
-async def test_every_response_with_data_tells_the_browser_to_isolate_it(
+async def test_read_responses_have_cross_origin_isolation_headers(
     port: FakePort, kind: type[ASGIHandler]
 ) -> None:
     handler = kind()
-    # The head of a listener's stream is the same whatever the node holds.
+    # Skip the message stream, whose status and headers reveal nothing about the node's data.
     for path in sorted(set(READS) - {"/gossip/messages"}):
         headers = (await head(handler, path, {})).headers
         assert headers["cross-origin-resource-policy"] == "same-origin", path
@@ -63,12 +63,12 @@ async def test_every_response_with_data_tells_the_browser_to_isolate_it(
         (fetch("cross-site", "navigate", "empty"), 200),
         (fetch("same-origin", "no-cors", "script"), 200),
         (fetch("none", "navigate", "document"), 200),
-        # The `fetch` of Node.js.
+        # Node.js's `fetch` sends only this header.
         ({"sec-fetch-mode": "cors"}, 200),
     ],
     ids=str,
 )
-async def test_links_our_own_pages_and_named_origins_may_read(
+async def test_browser_reads_are_allowed_only_for_links_own_origin_and_cors_origins(
     configure: Configure, port: FakePort, headers: dict[str, str], status: int
 ) -> None:
     client = configure(cors_origins=frozenset({APP}))
@@ -76,7 +76,9 @@ async def test_links_our_own_pages_and_named_origins_may_read(
         assert (await client.get(path, headers=headers)).status_code == status, path
 
 
-async def test_a_host_project_decides_on_cors_itself(configure: Configure, port: FakePort) -> None:
+async def test_embedded_node_leaves_cors_reads_to_site_but_blocks_script_loads(
+    configure: Configure, port: FakePort
+) -> None:
     client = configure(embedded=True)
     with_cors = fetch("cross-site", "cors", "empty", origin=APP)
     assert (await client.get("/gossip/data", headers=with_cors)).status_code == 200

@@ -1,4 +1,4 @@
-"""Whatever clients send, keys come back unchanged and no request raises an unexpected error."""
+"""Property tests: keys and values survive parsing, and no body causes an unexpected exception."""
 
 from io import BytesIO
 from urllib.parse import quote
@@ -36,12 +36,12 @@ def status_of(body: bytes) -> int:
 
 
 @given(st.integers(0, len(VALID)), st.integers(0, 3), st.binary(max_size=6))
-def test_any_body_is_either_a_write_or_refused(at: int, cut: int, junk: bytes) -> None:
+def test_corrupted_body_is_parsed_or_rejected_with_400(at: int, cut: int, junk: bytes) -> None:
     assert status_of(VALID[:at] + junk + VALID[at + cut :]) in {201, 400}
 
 
 @given(st.recursive(st.none() | st.integers() | st.text(), st.lists, max_leaves=5))
-def test_the_value_arrives_as_it_was_written(value: object) -> None:
+def test_parsed_value_equals_sent_value(value: object) -> None:
     body = b'{"value": %b, "key": "k"}' % msgspec.json.encode(value)
     request = ASGIRequest(scope("POST", b"/gossip/data", headers=JSON), BytesIO(body))
     assert parse(bytes(parsers.write(request).value)) == value

@@ -1,4 +1,4 @@
-"""`POST /gossip/data` takes a form as legacy nodes do, but only with a valid bearer token."""
+"""Tests of form bodies, which `POST /gossip/data` accepts only with a valid bearer token."""
 
 import base64
 
@@ -35,7 +35,7 @@ async def data(client: httpx.AsyncClient) -> object:
         ("key=a%2Fb+c&value=gr%C3%B6ße%26%3D;100%", {"a/b c": "größe&=;100%"}),
     ],
 )
-async def test_the_value_of_a_form_is_a_text(
+async def test_form_value_is_stored_as_string(
     client: httpx.AsyncClient, form: str, stored: object
 ) -> None:
     assert (await post(client, form)).status_code == 201
@@ -47,7 +47,7 @@ async def test_a_form_may_be_in_latin_1(client: httpx.AsyncClient) -> None:
     assert await data(client) == {"a": "ö"}
 
 
-async def test_a_form_takes_the_options_of_a_write(client: httpx.AsyncClient) -> None:
+async def test_form_accepts_ttl_and_if_version(client: httpx.AsyncClient) -> None:
     assert "expiresAt" in (await post(client, "key=a&value=1&ttl=60&ifVersion=0")).json()
     assert (await post(client, "key=a&value=2&ifVersion=0")).status_code == 409
 
@@ -92,7 +92,7 @@ async def test_an_invalid_form_is_refused(
         ({"Content-Encoding": "gzip"}, 415),
     ],
 )
-async def test_a_form_with_other_headers_is_refused(
+async def test_form_with_invalid_token_origin_or_encoding_is_refused(
     client: httpx.AsyncClient, headers: dict[str, str], status: int
 ) -> None:
     assert (await post(client, "key=a&value=1", **headers)).status_code == status
@@ -100,7 +100,7 @@ async def test_a_form_with_other_headers_is_refused(
 
 
 @pytest.mark.parametrize("authorization", ["", "Bearer writer"])
-async def test_a_node_without_tokens_takes_no_form(
+async def test_node_without_tokens_rejects_forms(
     configure: Configure, port: FakePort, authorization: str
 ) -> None:
     answer = await post(configure(), "key=a&value=1", Authorization=authorization)
@@ -113,7 +113,7 @@ async def test_a_node_without_tokens_takes_no_form(
     ("method", "path"),
     [("PUT", "/gossip/data/a"), ("POST", "/gossip/batch"), ("POST", "/gossip/messages")],
 )
-async def test_no_other_request_takes_a_form(
+async def test_put_batch_and_messages_reject_forms(
     client: httpx.AsyncClient, method: str, path: str
 ) -> None:
     answer = await client.request(method, path, content="key=a&value=1", headers=HEADERS)

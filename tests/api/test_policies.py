@@ -1,4 +1,4 @@
-"""The project's REST framework policies in front of the node's views."""
+"""Tests that the project's REST framework permission classes apply to the node's views."""
 
 import json
 
@@ -11,11 +11,11 @@ class OnlyDrafts(BasePermission):
     message = "Only drafts may be written"
 
     def has_permission(self, request, view):
-        # Unlike `data`, this uses up the stream in every version of REST framework.
+        # Read `request.stream`. Unlike `request.data`, it consumes the body in every DRF version.
         return json.load(request.stream)["key"].startswith("drafts/")
 
 
-async def test_a_permission_may_decide_by_the_body_and_refuses_in_json(client, settings):
+async def test_permission_can_read_body_stream_and_denial_is_json(client, settings):
     settings.REST_FRAMEWORK = {
         "DEFAULT_AUTHENTICATION_CLASSES": [],
         "DEFAULT_PERMISSION_CLASSES": [f"{__name__}.OnlyDrafts"],

@@ -1,4 +1,4 @@
-"""The answers of a node that is full, or that has not caught up."""
+"""Tests of the responses of a node that is over its quota or hasn't finished its initial sync."""
 
 import httpx
 import pytest
@@ -23,7 +23,7 @@ async def test_a_write_beyond_the_quota_gets_507_without_retry_after(
 
 
 @pytest.mark.parametrize("reason", ["behind", "damaged"])
-async def test_a_condition_that_cannot_be_judged_gets_503_and_no_conflict(
+async def test_conditional_write_on_behind_or_damaged_node_gets_503_not_409(
     client: httpx.AsyncClient, port: FakePort, reason: str
 ) -> None:
     port.refusal = WriteRefused(reason, "the condition cannot be judged")
@@ -43,7 +43,7 @@ async def test_a_condition_that_cannot_be_judged_gets_503_and_no_conflict(
         "GET /readyz",
     ],
 )
-async def test_what_depends_on_absence_gets_a_whole_503_while_the_node_catches_up(
+async def test_requests_needing_complete_data_get_503_during_initial_sync(
     client: httpx.AsyncClient, port: FakePort, request_line: str
 ) -> None:
     port.hold(Entry("k", 1, b"1"))

@@ -1,4 +1,4 @@
-"""Every route with each kind of token. A route or a method that is not listed here fails."""
+"""Tests every route with each kind of token. Every route and method must be in `REQUESTS`."""
 
 import asyncio
 import hashlib
@@ -79,11 +79,11 @@ REQUESTS: list[tuple[str, str, bytes, set[str]]] = [
         {"api", "listen", "other"},
     ),
 ]
-"""Method, path, body, and the tokens that may."""
+"""Each row has a method, a path, a body, and the tokens that are allowed to make the request."""
 
 
 def table(name: str, rights: str) -> str:
-    """The table of a token that is its own name."""
+    """Return the TOML table for a tokens file entry whose secret is the same as its name."""
     return f'[{name}]\nsha256 = "{hashlib.sha256(name.encode()).hexdigest()}"\n{rights}\n'
 
 
@@ -102,7 +102,7 @@ def tokens(tmp_path: Path) -> dict[str, Any]:
 async def status(
     handler: ASGIHandler, method: str, where: str, body: bytes, token: str, **changes: Any
 ) -> int:
-    """Return the status of the answer, and leave: some answers have no end."""
+    """Make a request and return its status. Disconnect early, because some streams never end."""
     kind = "x-www-form-urlencoded" if body.startswith(b"key=") else "json"
     headers = {"content-type": f"application/{kind}"}
     headers |= {"authorization": f"Bearer {token}"} if token else {}
@@ -126,9 +126,9 @@ def views(patterns: list[URLPattern | URLResolver]) -> Iterator[Any]:
         yield from views(each.url_patterns) if isinstance(each, URLResolver) else [each.callback]
 
 
-async def test_the_list_has_every_method_of_every_route(port: FakePort) -> None:
+async def test_access_table_covers_every_method_of_every_route(port: FakePort) -> None:
     paths = {resolve(where).func: where for _, where, _, _ in REQUESTS}
-    # tests/consul/test_access.py has such a list for the routes below /v1/.
+    # Skip the routes under /v1/, which tests/consul/test_access.py covers in the same way.
     ours = {
         view
         for view in views(get_resolver("gossip.urls").url_patterns)
@@ -144,7 +144,7 @@ async def test_the_list_has_every_method_of_every_route(port: FakePort) -> None:
 
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
 @pytest.mark.parametrize("token", sorted(ANYBODY))
-async def test_each_token_gets_what_its_rights_allow_and_nothing_else(
+async def test_each_token_can_make_only_requests_allowed_by_scope(
     configure: Configure,
     port: FakePort,
     tokens: dict[str, Any],
@@ -166,7 +166,7 @@ async def test_each_token_gets_what_its_rights_allow_and_nothing_else(
 
 
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
-async def test_a_local_interface_gives_other_machines_only_the_probes(
+async def test_local_access_mode_allows_remote_clients_only_probes(
     configure: Configure, port: FakePort, tokens: dict[str, Any], kind: type[ASGIHandler]
 ) -> None:
     configure(**tokens, local_http=True)
@@ -178,7 +178,7 @@ async def test_a_local_interface_gives_other_machines_only_the_probes(
 
 @pytest.mark.parametrize("setting", ["read_tokens", "tokens_file"])
 @pytest.mark.parametrize("closed", [True, False])
-async def test_with_any_token_or_an_empty_file_this_machine_needs_a_token_too(
+async def test_read_tokens_or_empty_tokens_file_disable_tokenless_local_writes(
     configure: Configure, port: FakePort, tokens: dict[str, Any], setting: str, *, closed: bool
 ) -> None:
     tokens["tokens_file"].write_text("")
@@ -188,7 +188,7 @@ async def test_with_any_token_or_an_empty_file_this_machine_needs_a_token_too(
             assert await status(ApiHandler(), method, where, body, "") == 401, (method, where)
 
 
-async def test_a_refused_body_is_not_awaited(
+async def test_unauthorized_request_is_rejected_before_body_arrives(
     configure: Configure, port: FakePort, tokens: dict[str, Any]
 ) -> None:
     configure(**tokens)
@@ -215,7 +215,7 @@ async def bare(_request: HttpRequest) -> HttpResponse:
 urlpatterns = [unnamed_path("silent", Silent), path("bare", bare)]
 
 
-async def test_a_route_that_does_not_say_what_it_needs_is_closed(port: FakePort) -> None:
+async def test_route_without_declared_access_level_rejects_requests(port: FakePort) -> None:
     with override_settings(ROOT_URLCONF=__name__):
         assert (await ask(ApiHandler(), scope("GET", b"/silent"))).status == 405
         assert (await ask(ApiHandler(), scope("GET", b"/bare"))).status == 403

@@ -1,4 +1,4 @@
-"""What a token with a scope sees, and what a change of the file does."""
+"""Tests of scoped tokens, and of reloading the tokens file when it changes."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -86,7 +86,7 @@ async def streaming(path: bytes, token: str = "shop", query: bytes = b"") -> Asy
         ("after=g", []),
     ],
 )
-async def test_listings_page_through_the_keys_of_the_scope(
+async def test_paged_listings_include_only_keys_in_token_scope(
     shop: httpx.AsyncClient, query: str, keys: list[str]
 ) -> None:
     data = await shop.get(f"/gossip/data?{query}")
@@ -109,7 +109,7 @@ async def test_listings_page_through_the_keys_of_the_scope(
         "/gossip/events?prefix=c&types=data_set,data_deleted&current=true",
     ],
 )
-async def test_a_listing_or_watch_that_can_never_show_a_key_is_refused(
+async def test_listing_or_watch_of_prefix_outside_scope_gets_403(
     shop: httpx.AsyncClient, path: str
 ) -> None:
     async with asyncio.timeout(10):
@@ -119,14 +119,14 @@ async def test_a_listing_or_watch_that_can_never_show_a_key_is_refused(
 
 
 @pytest.mark.parametrize("types", [b"", b"&types=data_set,peer_joined"])
-async def test_a_stream_with_the_events_of_members_is_never_refused_for_its_prefix(
+async def test_stream_with_member_events_accepts_prefix_outside_scope(
     shop: httpx.AsyncClient, types: bytes
 ) -> None:
     async with streaming(b"/gossip/events", query=b"prefix=c&current=true" + types) as watcher:
         assert [event.kind for event in await heard(watcher, 1)] == ["synced"]
 
 
-def test_a_prefix_that_ends_in_a_star_gets_a_warning_at_the_start_and_after_a_change(
+def test_scope_prefix_ending_in_star_logs_warning_on_load_and_reload(
     file: Path,
 ) -> None:
     file.write_text(table("shop", 'write = ["flags/*", "a*b"]'))
@@ -146,14 +146,14 @@ async def test_an_export_has_and_counts_only_the_keys_of_the_scope(shop: httpx.A
     assert text.endswith('{"entries":4}\n')
 
 
-async def test_a_refusal_names_the_token_and_the_right(shop: httpx.AsyncClient) -> None:
+async def test_scope_error_includes_token_name_and_missing_right(shop: httpx.AsyncClient) -> None:
     refused = (await shop.put("/gossip/data/b/1", json=2)).json()
     assert refused["message"] == "Token 'shop' lacks the right `write` for 'b/1'"
     assert refused["key"] == "b/1"
     assert (await shop.get("/gossip/events?key=a/1")).status_code == 403
 
 
-async def test_streams_leave_out_what_is_beyond_the_scope(
+async def test_streams_omit_keys_and_topics_outside_scope(
     shop: httpx.AsyncClient, port: FakePort
 ) -> None:
     async with streaming(b"/gossip/events") as watcher, streaming(b"/gossip/messages") as listener:
@@ -166,7 +166,7 @@ async def test_streams_leave_out_what_is_beyond_the_scope(
 
 @pytest.mark.parametrize("path", [b"/gossip/events", b"/gossip/messages"])
 @pytest.mark.parametrize("left", ["", table("shop", 'read = ["b/"]')], ids=["removed", "narrowed"])
-async def test_a_change_of_a_token_ends_its_streams_and_no_others(
+async def test_changing_token_ends_only_streams_of_that_token(
     port: FakePort, change: Callable[[str], None], path: bytes, left: str
 ) -> None:
     async with streaming(path) as ours, streaming(b"/gossip/events", "other") as others:
@@ -177,7 +177,7 @@ async def test_a_change_of_a_token_ends_its_streams_and_no_others(
         assert [event.kind for event in await heard(others, 1)] == ["data_set"]
 
 
-async def test_removing_a_token_breaks_its_listing_off(change: Callable[[str], None]) -> None:
+async def test_removing_token_aborts_listing_in_progress(change: Callable[[str], None]) -> None:
     followed = tokens_file(settings.GOSSIP)
     rights = followed and followed.find(b"shop")
     assert rights is not None
@@ -203,27 +203,27 @@ async def test_removing_a_token_breaks_its_listing_off(change: Callable[[str], N
         (table("api", ""), 5),
     ],
 )
-def test_a_wrong_file_is_refused_with_its_line(file: Path, text: str, line: int) -> None:
+def test_invalid_tokens_file_error_includes_line_number(file: Path, text: str, line: int) -> None:
     file.write_text(OTHER + text)
     with pytest.raises(ConfigurationError, match=rf"GOSSIP_TOKENS_FILE=.*line {line}\b") as error:
         TokensFile(file, frozenset({"api"}))
     assert "a-secret" not in str(error.value)
 
 
-async def test_a_site_without_its_file_lets_no_token_in(
+async def test_write_gets_503_if_tokens_file_is_missing(
     configure: Configure, port: FakePort, tmp_path: Path
 ) -> None:
     client = configure(tokens_file=tmp_path / "missing")
     assert (await client.put("/gossip/data/k", json=1)).status_code == 503
 
 
-def test_scopes_without_closed_reading_get_a_warning(tmp_path: Path) -> None:
+def test_tokens_file_without_token_read_access_causes_warning(tmp_path: Path) -> None:
     [warning] = load({"GOSSIP_TOKENS_FILE": "tokens"}, tmp_path).warnings
     assert "GOSSIP_READ_ACCESS=token" in warning
 
 
 @pytest.mark.full
-def test_a_node_and_a_web_process_follow_their_files(tmp_path: Path, file: Path) -> None:
+def test_node_and_web_process_reload_changed_tokens_file(tmp_path: Path, file: Path) -> None:
     copy = tmp_path / "copy.toml"
     copy.write_text("[shop]")
     named = {"GOSSIP_TOKENS_FILE": str(copy)}
@@ -254,7 +254,7 @@ def test_a_node_and_a_web_process_follow_their_files(tmp_path: Path, file: Path)
         follows(node, file)
 
 
-async def test_neither_health_nor_the_probe_names_keys_outside_the_scope(
+async def test_health_and_readiness_hide_key_names_from_scoped_token(
     shop: httpx.AsyncClient, port: FakePort, node
 ) -> None:
     reasons = "damaged: 'a/1': the stored rows failed their check", "withheld: 'c/1': old"
@@ -264,7 +264,7 @@ async def test_neither_health_nor_the_probe_names_keys_outside_the_scope(
     assert "a/1" not in (await shop.get("/readyz")).text
 
 
-async def test_the_present_entries_and_their_changes_are_limited_to_the_scope(
+async def test_stream_with_current_entries_is_limited_to_token_scope(
     shop: httpx.AsyncClient, port: FakePort
 ) -> None:
     tokens = tokens_file(settings.GOSSIP)

@@ -1,4 +1,4 @@
-"""What programs may ask of the node in their process, from coroutines and from threads."""
+"""Tests of the `gossip.services` Python API, called from coroutines and from threads."""
 
 import asyncio
 import math
@@ -44,7 +44,7 @@ async def test_get_returns_an_entry_only_if_it_has_a_value(port: FakePort) -> No
     assert await services.aget("never") is None
 
 
-async def test_expired_entries_are_neither_found_nor_deleted(port: FakePort) -> None:
+async def test_expired_key_is_treated_as_missing_by_get_list_and_delete(port: FakePort) -> None:
     port.hold(Entry("past", 5, b"1", 1), Entry("future", 5, b"1", 2**53 - 1))
     assert await services.aget("past") is None
     assert await services.aget("future") is not None
@@ -103,7 +103,7 @@ async def test_a_listing_shows_the_state_at_the_time_of_the_call(port: FakePort)
     assert [step async for step in services.aslices(tombstones=True)] == [[Entry("k", 1, None)]]
 
 
-async def test_a_listing_in_a_thread_shows_the_state_of_its_call(port: FakePort) -> None:
+async def test_listing_in_thread_is_snapshot_from_time_of_call(port: FakePort) -> None:
     port.hold(Entry("a", 1, b"1"))
     steps = await asyncio.to_thread(services.slices)
     port.hold(Entry("b", 1, b"1"))
@@ -152,7 +152,7 @@ async def test_blocking_calls_in_the_nodes_own_event_loop_are_refused(port: Fake
     assert services.get("k") == services.get_many(["k", "other"])["k"] == Entry("k", 1, b"1")
 
 
-def test_without_a_node_the_error_says_how_to_get_one() -> None:
+def test_no_engine_error_suggests_rungossip() -> None:
     for call in (services.overview, services.members, services.slices, services.health):
         with pytest.raises(NoEngine, match="rungossip"):
             call()
@@ -294,7 +294,7 @@ async def test_refused_delete_of_missing_key_raises_unknown_key_only_for_other_o
         await services.adelete("k")
 
 
-async def test_a_refusal_reaches_the_writer(port: FakePort) -> None:
+async def test_write_refusal_is_raised_by_set_and_aset(port: FakePort) -> None:
     port.refusal = WriteRefused("clock", "off by an hour")
     with pytest.raises(WriteRefused, match="off by an hour"):
         await services.aset("k", 1)
@@ -302,7 +302,7 @@ async def test_a_refusal_reaches_the_writer(port: FakePort) -> None:
         await asyncio.to_thread(services.set, "k", 1)
 
 
-async def test_a_write_without_an_answer_times_out_and_may_still_happen(
+async def test_unanswered_write_times_out_with_write_unanswered(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dispatch, "TIMEOUT", 0.01)
@@ -326,7 +326,7 @@ async def test_a_member_can_be_forgotten_unless_it_is_connected(port: FakePort) 
         await services.aforget("0xb")
 
 
-async def test_the_functions_for_deferred_updates_find_none(port: FakePort) -> None:
+async def test_deprecated_aside_functions_find_no_deferred_updates(port: FakePort) -> None:
     assert await services.aaside() == await asyncio.to_thread(services.aside) == []
     with pytest.raises(UnknownKey):
         await services.adrop_aside("k")
@@ -370,7 +370,7 @@ async def test_a_watch_works_in_another_event_loop(port: FakePort) -> None:
     await until(lambda: port.watch_counts.watching == 0)
 
 
-async def test_a_watch_needs_a_node() -> None:
+async def test_watch_without_running_node_raises_no_engine() -> None:
     with pytest.raises(NoEngine):
         async with services.watch():
             pass

@@ -1,4 +1,4 @@
-"""`Gossip-Stale`: the mark on the answers of a node that is in doubt."""
+"""Tests of the `Gossip-Stale` header, which warns that a response may be incomplete or outdated."""
 
 import httpx
 import pytest
@@ -19,7 +19,7 @@ async def marks(client: httpx.AsyncClient, *paths: str) -> set[str | None]:
 
 
 @pytest.mark.parametrize("word", [None, "minority"])
-async def test_answers_about_keys_and_members_have_the_word_of_the_node(
+async def test_key_and_member_responses_have_stale_header_if_node_is_stale(
     client: httpx.AsyncClient, port: FakePort, word: str | None
 ) -> None:
     port.hold(Entry("k", 1, b"1"))
@@ -36,7 +36,7 @@ async def test_answers_about_keys_and_members_have_the_word_of_the_node(
     assert await marks(client, "/healthz", "/api/schema") == {None}
 
 
-async def test_only_listings_are_partial_and_a_greater_doubt_comes_first(
+async def test_partial_applies_only_to_listings_and_other_stale_values_override_it(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.partial = True
@@ -48,7 +48,7 @@ async def test_only_listings_are_partial_and_a_greater_doubt_comes_first(
     assert await marks(client, *LISTINGS) == {"behind"}
 
 
-async def test_a_client_that_may_not_read_learns_nothing(
+async def test_unauthorized_response_has_no_stale_header(
     configure: Configure, port: FakePort
 ) -> None:
     port.stale = "minority"
@@ -57,7 +57,7 @@ async def test_a_client_that_may_not_read_learns_nothing(
 
 
 @pytest.mark.parametrize("kind", ["events", "messages"])
-async def test_each_heartbeat_has_the_present_word(port: FakePort, kind: str) -> None:
+async def test_heartbeat_comment_contains_current_stale_value(port: FakePort, kind: str) -> None:
     changes = events.stream(frozenset(ChangeKind), "", None, 0.0)
     stream = changes if kind == "events" else messages.stream("", 0.0)
     await anext(stream)

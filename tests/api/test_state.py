@@ -36,7 +36,7 @@ async def test_an_expired_key_is_listed_without_its_value(
     }
 
 
-async def test_an_empty_state_gives_the_start_as_its_update(
+async def test_last_updated_of_empty_node_is_start_time(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.set_overview(started=1_000)
@@ -50,7 +50,9 @@ async def test_an_empty_state_gives_the_start_as_its_update(
     }
 
 
-async def test_a_large_state_is_complete(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_state_response_spanning_several_chunks_is_complete(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
     port.hold(*(Entry(f"k{number}", 1, b"1") for number in range(3 * STEP + 1)))
     state = (await client.get("/gossip/state")).json()["state"]
     assert state["dataCount"] == len(state["data"]) == 3 * STEP + 1

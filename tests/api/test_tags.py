@@ -1,4 +1,4 @@
-"""`/gossip/tags`, and members by their tags."""
+"""Tests of `/gossip/tags`, and of filtering `/gossip/peers` by tag."""
 
 from typing import Any
 
@@ -40,7 +40,7 @@ async def test_an_invalid_tag_is_refused(
 
 
 @pytest.mark.parametrize(("reason", "status"), [("tags", 413), ("setting", 409)])
-async def test_a_refusal_that_lasts_has_no_retry_after(
+async def test_permanent_tag_errors_have_no_retry_after(
     client: httpx.AsyncClient, port: FakePort, reason: str, status: int
 ) -> None:
     port.refusal = WriteRefused(reason)
@@ -48,13 +48,13 @@ async def test_a_refusal_that_lasts_has_no_retry_after(
     assert (answer.status_code, answer.headers.get("Retry-After")) == (status, None)
 
 
-async def test_a_tag_needs_the_right_to_write(configure: Configure, port: FakePort) -> None:
+async def test_changing_tags_requires_write_token(configure: Configure, port: FakePort) -> None:
     client = configure(api_tokens=frozenset({"writer"}))
     assert (await client.put("/gossip/tags/role", json="signer")).status_code == 401
     assert (await client.delete("/gossip/tags/role")).status_code == 401
 
 
-async def test_members_are_found_by_all_given_tags(
+async def test_tag_filter_returns_members_with_all_given_tags(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa", tags={"role": "signer", "url": "http://a/?b=c"})
@@ -69,5 +69,5 @@ async def test_members_are_found_by_all_given_tags(
 
 
 @pytest.mark.parametrize("query", ["tag=", "tag==signer", "format=xml"])
-async def test_an_impossible_search_is_refused(client: httpx.AsyncClient, query: str) -> None:
+async def test_invalid_tag_filter_or_format_gets_400(client: httpx.AsyncClient, query: str) -> None:
     assert (await client.get(f"/gossip/peers?{query}")).status_code == 400

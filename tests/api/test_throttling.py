@@ -1,4 +1,4 @@
-"""Large requests take turns."""
+"""Tests of the throttle that processes large request bodies one at a time."""
 
 import asyncio
 
@@ -22,7 +22,7 @@ async def test_other_tasks_run_between_large_requests_and_small_ones_do_not_wait
     assert order == ["a", "c", "after a", "after c", "b", "after b"]
 
 
-async def test_a_request_that_gets_no_turn_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_throttle_timeout_raises_overloaded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(throttling, "THROTTLE_TIMEOUT", 0)
     await throttling.throttle(throttling.SMALL + 1, SendRefused)
     with pytest.raises(SendRefused) as refusal:
@@ -33,7 +33,7 @@ async def test_a_request_that_gets_no_turn_is_refused(monkeypatch: pytest.Monkey
 @pytest.mark.parametrize(
     ("field", "item"), [("writes", {}), ("entries", {"version": 1, "timestamp": 1})]
 )
-async def test_a_large_batch_that_gets_no_turn_writes_nothing(
+async def test_large_batch_gets_503_and_writes_nothing_after_throttle_timeout(
     client: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, field: str, item: dict[str, int]
 ) -> None:
     monkeypatch.setattr(throttling, "THROTTLE_TIMEOUT", 0)

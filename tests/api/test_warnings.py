@@ -1,4 +1,4 @@
-"""A response says what the node has changed in a value."""
+"""Tests of the `warnings` field, which reports values that weren't stored exactly as sent."""
 
 import json
 from typing import Any
@@ -40,7 +40,7 @@ async def write(client: httpx.AsyncClient, way: str, value: str) -> Any:
 
 
 @pytest.mark.parametrize("way", WAYS)
-async def test_a_changed_value_is_written_with_warnings(
+async def test_rounded_integer_and_duplicate_name_are_stored_with_warnings(
     client: httpx.AsyncClient, way: str
 ) -> None:
     body = await write(client, way, '{"a": 1, "a": 2, "id": 9007199254740993}')
@@ -61,7 +61,7 @@ async def test_a_changed_value_is_written_with_warnings(
 
 
 @pytest.mark.parametrize("way", WAYS)
-async def test_a_write_that_lacks_copies_is_made_and_has_its_warnings(
+async def test_unconfirmed_write_response_includes_warnings(
     client: httpx.AsyncClient, port: FakePort, way: str
 ) -> None:
     port.refusal = services.WriteUnconfirmed(1)
@@ -74,12 +74,16 @@ async def test_a_write_that_lacks_copies_is_made_and_has_its_warnings(
 
 
 @pytest.mark.parametrize("way", WAYS)
-async def test_other_responses_lack_the_field(client: httpx.AsyncClient, way: str) -> None:
+async def test_response_has_no_warnings_if_value_is_unchanged(
+    client: httpx.AsyncClient, way: str
+) -> None:
     assert "warnings" not in await write(client, way, '{"a": 1.0, "id": "9007199254740993"}')
 
 
 @pytest.mark.parametrize("more", [0, 1, 900])
-async def test_a_list_that_is_cut_says_so(client: httpx.AsyncClient, more: int) -> None:
+async def test_truncated_warning_list_reports_number_omitted(
+    client: httpx.AsyncClient, more: int
+) -> None:
     writes = [{"key": f"k{n}", "value": 2**53 + 1} for n in range(MAX_WARNINGS + more)]
     response = await client.post(
         "/gossip/batch", content=json.dumps({"writes": writes}), headers=JSON
@@ -92,7 +96,7 @@ async def test_a_list_that_is_cut_says_so(client: httpx.AsyncClient, more: int) 
     assert warnings[MAX_WARNINGS:] == ([{"reason": "rounded", "message": message}] if more else [])
 
 
-async def test_the_services_warn_at_the_line_of_their_caller(port: FakePort) -> None:
+async def test_services_runtime_warning_points_to_calling_file(port: FakePort) -> None:
     with pytest.warns(RuntimeWarning, match="rounded") as caught:
         await services.aset("k", {"id": 2**53 + 1})
     with pytest.warns(RuntimeWarning, match="rounded") as more:

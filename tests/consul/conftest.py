@@ -1,4 +1,4 @@
-"""The fixtures of the HTTP interface, and a real node for all tests of a file."""
+"""Reuses the HTTP API fixtures, and adds a real node that the tests of one module share."""
 
 from collections.abc import Iterator
 
@@ -13,7 +13,7 @@ __all__ = ["client", "configure", "node", "port"]
 
 @pytest.fixture(scope="module")
 def real(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    """A lone node that offers the service `shop`."""
+    """A single real node that announces the service `shop`."""
     settings = {"GOSSIP_NODE_NAME": "one", "GOSSIP_TAGS": "shop=http://10.0.0.1:8080,shop.tags=v1"}
     with NodeProcess(free_port(), tmp_path_factory.mktemp("real") / "n", settings=settings) as one:
         yield one

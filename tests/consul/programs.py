@@ -1,4 +1,4 @@
-"""Consul's command and other programs, kept away from the settings of whoever runs the tests."""
+"""Runs `consul` and other external programs, isolated from the developer's environment."""
 
 import os
 import signal
@@ -11,13 +11,13 @@ from tests.support.system import program
 
 
 def environment(directory: Path) -> dict[str, str]:
-    """Without tokens and proxies, and without Consul's check for updates."""
+    """Return an environment without tokens or proxies, and with Consul's update check off."""
     return {"PATH": os.environ["PATH"], "HOME": str(directory), "CHECKPOINT_DISABLE": "1"}
 
 
 @contextmanager
 def running(directory: Path, command: Sequence[str], **variables: str) -> Iterator[Path]:
-    """Run a program and its children during the block; yield the file with its output."""
+    """Run a program for the duration of the block, and yield the path of its log file."""
     log = directory / f"{command[0]}.log"
     with log.open("ab") as output:
         process = subprocess.Popen(
@@ -34,5 +34,5 @@ def running(directory: Path, command: Sequence[str], **variables: str) -> Iterat
     finally:
         os.killpg(process.pid, signal.SIGKILL)
         process.wait()
-        # pytest shows it if the test has failed.
+        # Print the end of the log, which pytest shows if the test has failed.
         print(log.read_text()[-4_000:])

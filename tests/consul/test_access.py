@@ -1,4 +1,4 @@
-"""Every route below `/v1/` with each kind of token, and requests that must change nothing."""
+"""Tests every `/v1/` route with each kind of token, and that rejected requests change nothing."""
 
 import asyncio
 from typing import Any
@@ -32,20 +32,20 @@ REQUESTS = [
     *((method, where, {"api", "write"}) for method, where in WRITES),
     ("DELETE", "kv/shop?recurse", {"api"}),
 ]
-"""Method, path, and the tokens that may."""
+"""Each row has a method, a path, and the tokens that are allowed to make the request."""
 KEY = Entry("shop/k", 5, b"1")
 
 urlpatterns = [path("cluster/", include("gossip.consul.urls"))]
 
 
-def test_the_list_has_every_route() -> None:
+def test_access_table_covers_every_consul_route() -> None:
     listed = {resolve(f"/v1/{where.partition('?')[0]}").func for _, where, _ in REQUESTS}
     assert listed == {pattern.callback for pattern in urls.urlpatterns}
 
 
 @pytest.mark.parametrize("header", ["X-Consul-Token: ", "Authorization: Bearer "])
 @pytest.mark.parametrize("token", sorted(ANYBODY))
-async def test_each_token_gets_what_its_rights_allow(
+async def test_each_token_can_make_only_requests_allowed_by_scope(
     configure: Configure, port: FakePort, tokens: dict[str, Any], header: str, token: str
 ) -> None:
     client = configure(**tokens)
@@ -60,7 +60,7 @@ async def test_each_token_gets_what_its_rights_allow(
             assert await port.held() == [KEY]
 
 
-async def test_a_listing_has_only_the_keys_of_its_token_even_beside_another(
+async def test_concurrent_listings_with_different_tokens_do_not_share_results(
     configure: Configure, port: FakePort, tokens: dict[str, Any]
 ) -> None:
     client = configure(**tokens)
@@ -72,7 +72,7 @@ async def test_a_listing_has_only_the_keys_of_its_token_even_beside_another(
 
 
 @pytest.mark.parametrize(("method", "where"), WRITES)
-async def test_no_page_of_another_site_and_no_other_machine_can_write(
+async def test_cross_origin_and_remote_writes_are_refused(
     configure: Configure, port: FakePort, method: str, where: str
 ) -> None:
     port.hold(KEY)
@@ -81,7 +81,7 @@ async def test_no_page_of_another_site_and_no_other_machine_can_write(
     assert (await client.request(method, url, headers=foreign)).status_code == 403
     assert (await client.request(method, url, headers={"Origin": "null"})).status_code == 403
     assert (await client.request(method, url, headers={"Host": "other.example"})).status_code == 400
-    # A form, and a script without a preflight, can only POST.
+    # Forms, and scripts without a CORS preflight, can write only with POST, so POST must fail.
     assert (await client.post(url, headers={"X-HTTP-Method-Override": method})).status_code == 405
     preflight = await client.options(
         url, headers=foreign | {"Access-Control-Request-Method": method}
@@ -94,7 +94,7 @@ async def test_no_page_of_another_site_and_no_other_machine_can_write(
     assert await port.held() == [KEY]
 
 
-async def test_a_browser_does_not_run_a_raw_value(client: httpx.AsyncClient) -> None:
+async def test_raw_value_is_served_as_plain_text_with_nosniff(client: httpx.AsyncClient) -> None:
     await client.put("/v1/kv/page", content="<b>bold</b>")
     headers = (await client.get("/v1/kv/page?raw")).headers
     assert headers["Content-Type"].startswith("text/plain")
@@ -127,7 +127,7 @@ async def test_a_browser_does_not_run_a_raw_value(client: httpx.AsyncClient) -> 
     ],
     ids=lambda each: str(each)[:40],
 )
-async def test_what_we_cannot_do_is_refused_in_one_line(
+async def test_unsupported_or_invalid_request_gets_one_line_error_and_changes_nothing(
     client: httpx.AsyncClient, port: FakePort, line: str, more: dict[str, Any], status: int
 ) -> None:
     port.hold(KEY)
@@ -152,7 +152,7 @@ async def test_a_site_can_include_the_routes(port: FakePort) -> None:
         assert (await ask(ASGIHandler(), request)).body == b"1"
 
 
-async def test_no_blocking_query_holds_a_worker_of_a_wsgi_site(port: FakePort) -> None:
+async def test_blocking_query_under_wsgi_gets_501(port: FakePort) -> None:
     port.hold(KEY)
 
     def statuses() -> list[int]:
@@ -163,7 +163,9 @@ async def test_no_blocking_query_holds_a_worker_of_a_wsgi_site(port: FakePort) -
         assert await asyncio.to_thread(statuses) == [200, 200, 501]
 
 
-async def test_a_wsgi_site_does_not_take_a_chunked_body_for_an_empty_one(port: FakePort) -> None:
+async def test_chunked_put_under_wsgi_gets_501_instead_of_storing_empty_value(
+    port: FakePort,
+) -> None:
     port.hold(KEY)
     chunked = {"Transfer-Encoding": "chunked"}
     with override_settings(ROOT_URLCONF=__name__):

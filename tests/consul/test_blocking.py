@@ -1,4 +1,4 @@
-"""Blocking queries and the bounds of responses, at a node whose state the test sets."""
+"""Tests of Consul blocking queries and of the memory limit for responses, using a fake node."""
 
 import asyncio
 import time
@@ -32,7 +32,7 @@ INDEX = "X-Consul-Index"
 async def waiting(
     client: httpx.AsyncClient, port: FakePort, where: str, count: int = 1
 ) -> "list[asyncio.Task[httpx.Response]]":
-    """Start blocking queries, and return when they have found nothing new."""
+    """Start `count` blocking queries, and return their tasks once all of them are waiting."""
     index = (await client.get(where)).headers[INDEX]
     tasks = [asyncio.create_task(client.get(f"{where}&index={index}")) for _ in range(count)]
     await until(lambda: port.watch_counts.watching == count)
@@ -41,7 +41,7 @@ async def waiting(
     return tasks
 
 
-async def test_a_change_that_leaves_the_body_alone_ends_no_wait(
+async def test_blocking_query_keeps_waiting_if_change_does_not_affect_response(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.hold(Entry("a/1", 5, b"1"))
@@ -53,7 +53,7 @@ async def test_a_change_that_leaves_the_body_alone_ends_no_wait(
 
 
 def count_steps(port: FakePort, monkeypatch: pytest.MonkeyPatch) -> list[int]:
-    """Return a list that gets the length of each step that a listing takes."""
+    """Patch the fake node to record the size of each listing chunk, and return that list."""
     lengths, entries = list[int](), port.entries
 
     async def counted(*given: str) -> AsyncIterator[list[Entry]]:
@@ -66,7 +66,7 @@ def count_steps(port: FakePort, monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
 
 @pytest.mark.parametrize("options", ["keys", "keys&separator=/"])
-async def test_a_write_to_a_listed_name_costs_no_listing(
+async def test_write_to_already_listed_key_does_not_rerun_keys_query(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch, options: str
 ) -> None:
     port.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e"\n')))
@@ -80,7 +80,7 @@ async def test_a_write_to_a_listed_name_costs_no_listing(
 
 
 @pytest.mark.parametrize("new", ["a", "b", "c", "e", '"bc', "bc/", "z/1"])
-async def test_a_name_that_resembles_a_listed_one_ends_a_wait(
+async def test_new_key_similar_to_listed_name_wakes_blocking_query(
     client: httpx.AsyncClient, port: FakePort, new: str
 ) -> None:
     port.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e')))
@@ -89,7 +89,7 @@ async def test_a_name_that_resembles_a_listed_one_ends_a_wait(
     assert len((await asyncio.wait_for(task, 10)).json()) == 4
 
 
-async def test_a_wait_remembers_no_long_list_of_names(
+async def test_keys_query_with_long_result_is_rerun_on_any_write(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     port.hold(*(Entry(f"{n:0200}", 5, b"1") for n in range(100)))
@@ -101,7 +101,7 @@ async def test_a_wait_remembers_no_long_list_of_names(
     assert len((await task).json()) == 101
 
 
-async def test_a_list_of_folders_skips_their_keys(
+async def test_listing_with_separator_skips_reading_folder_contents(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     last = "\U0010ffff"
@@ -115,7 +115,7 @@ async def test_a_list_of_folders_skips_their_keys(
 
 
 @pytest.mark.parametrize("options", ["", "raw"])
-async def test_the_index_of_one_key_is_its_version(
+async def test_index_of_single_key_equals_key_version(
     client: httpx.AsyncClient, port: FakePort, options: str
 ) -> None:
     where = f"/v1/kv/k?{options}"
@@ -131,7 +131,7 @@ async def test_the_index_of_one_key_is_its_version(
 @pytest.mark.parametrize(
     "change", [Entry("k", NOW, b"2"), Entry("k", NOW + 2, None)], ids=["tie", "delete"]
 )
-async def test_a_change_without_a_greater_version_gets_a_greater_index(
+async def test_index_increases_after_delete_or_same_version_write(
     client: httpx.AsyncClient, port: FakePort, change: Entry
 ) -> None:
     port.hold(Entry("k", NOW, b"1"))
@@ -145,7 +145,7 @@ async def test_a_change_without_a_greater_version_gets_a_greater_index(
     assert (later.content, int(later.headers[INDEX]) > int(index)) == (b"3", True)
 
 
-async def test_a_tie_during_the_first_pause_ends_a_wait(
+async def test_same_version_write_during_initial_pause_wakes_blocking_query(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(blocking, "PAUSE", 0.3)
@@ -158,7 +158,7 @@ async def test_a_tie_during_the_first_pause_ends_a_wait(
 
 
 @pytest.mark.parametrize("count", [1, 1_000])
-async def test_an_index_of_an_earlier_release_or_before_a_restore_never_goes_back(
+async def test_index_from_older_release_or_before_restore_never_decreases(
     client: httpx.AsyncClient, port: FakePort, count: int
 ) -> None:
     port.hold(Entry("k", NOW, b"1"))
@@ -171,7 +171,7 @@ async def test_an_index_of_an_earlier_release_or_before_a_restore_never_goes_bac
     assert await index_after(NOW + count) > NOW + count
 
 
-async def test_an_empty_value_is_not_taken_for_a_missing_one(
+async def test_creating_key_with_empty_value_wakes_blocking_query(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     [task] = await waiting(client, port, "/v1/kv/k?raw")
@@ -179,7 +179,7 @@ async def test_an_empty_value_is_not_taken_for_a_missing_one(
     assert (await task).status_code == 200
 
 
-async def test_an_unknown_index_returns_soon_but_lets_no_client_spin(
+async def test_unknown_index_returns_after_short_pause_to_prevent_busy_loop(
     client: httpx.AsyncClient,
 ) -> None:
     began = time.monotonic()
@@ -189,9 +189,7 @@ async def test_an_unknown_index_returns_soon_but_lets_no_client_spin(
     assert 0 < int(response.headers[INDEX]) < 2**53
 
 
-async def test_a_client_that_takes_only_greater_indexes_misses_no_change(
-    client: httpx.AsyncClient, port: FakePort
-) -> None:
+async def test_index_increases_with_every_change(client: httpx.AsyncClient, port: FakePort) -> None:
     index = int((await client.get("/v1/kv/k")).headers[INDEX])
     for version, value in enumerate([b"1", b"2", None] * 3, 1):
         port.hold(Entry("k", version, value))
@@ -203,13 +201,13 @@ async def test_a_client_that_takes_only_greater_indexes_misses_no_change(
     assert int(unchanged.headers[INDEX]) == index
 
 
-async def test_the_greatest_index_is_followed_by_a_valid_one(client: httpx.AsyncClient) -> None:
+async def test_maximum_index_wraps_around_to_valid_index(client: httpx.AsyncClient) -> None:
     index = (await client.get(f"/v1/kv/k?index={2**53 - 1}")).headers[INDEX]
     assert 0 < int(index) < 2**53
     assert (await client.get(f"/v1/kv/k?index={index}&wait=1ms")).headers[INDEX] == index
 
 
-async def test_a_wait_that_times_out_gives_the_same_index_and_keeps_nothing(
+async def test_timed_out_query_returns_same_index_and_frees_resources(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.hold(Entry("k", 5, b"1"))
@@ -221,7 +219,7 @@ async def test_a_wait_that_times_out_gives_the_same_index_and_keeps_nothing(
     assert (blocking.Result.held, port.watch_counts.watching) == (0, 0)
 
 
-async def test_a_change_costs_one_listing_for_all_who_wait_and_they_hold_no_body(
+async def test_identical_waiting_queries_share_listing_and_hold_no_response_body(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     port.hold(Entry("a/1", 5, b"1"))
@@ -231,11 +229,11 @@ async def test_a_change_costs_one_listing_for_all_who_wait_and_they_hold_no_body
     monkeypatch.setattr(port, "entries", lambda *given: listings.append(given) or entries(*given))
     port.hold(Entry("a/2", 5, b"1"))
     assert {len(response.json()) for response in await asyncio.gather(*tasks)} == {2}
-    # On a busy machine, their first read may begin only now.
+    # Allow one extra listing, because on a busy machine the queries' first read may start late.
     assert len(listings) <= 2
 
 
-async def test_a_read_that_began_before_a_write_is_not_shared_after_it(
+async def test_query_after_write_does_not_share_read_started_before_write(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     entries, began, go_on = port.entries, asyncio.Event(), asyncio.Event()
@@ -257,7 +255,7 @@ async def test_a_read_that_began_before_a_write_is_not_shared_after_it(
     assert [(await task).json() for task in (early, late)] == [[], ["k"]]
 
 
-async def test_waits_count_as_watchers(
+async def test_blocking_queries_count_towards_watcher_limit(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watchers, "WATCHERS", 2)
@@ -268,7 +266,7 @@ async def test_waits_count_as_watchers(
     assert [(await task).status_code for task in tasks] == [503, 503]
 
 
-async def test_a_batch_that_overruns_the_watcher_ends_its_wait_well(
+async def test_blocking_query_returns_full_result_after_watch_queue_overflow(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     [task] = await waiting(client, port, "/v1/kv/?keys")
@@ -276,7 +274,7 @@ async def test_a_batch_that_overruns_the_watcher_ends_its_wait_well(
     assert len((await task).json()) == 50
 
 
-async def test_a_wait_ends_when_its_token_is_revoked(
+async def test_blocking_query_gets_503_when_token_is_revoked(
     configure: Configure, port: FakePort, tokens: dict[str, Any]
 ) -> None:
     client = configure(**tokens)
@@ -288,7 +286,7 @@ async def test_a_wait_ends_when_its_token_is_revoked(
 
 
 @pytest.mark.parametrize("word", ["provisional", "behind", "worker", "minority"])
-async def test_a_node_that_may_lack_data_gives_an_error(
+async def test_stale_node_responds_with_503_unless_only_in_minority(
     client: httpx.AsyncClient, port: FakePort, word: str
 ) -> None:
     port.stale = word
@@ -299,7 +297,7 @@ async def test_a_node_that_may_lack_data_gives_an_error(
 
 
 @pytest.mark.parametrize("where", ["/v1/kv/k", "/v1/kv/k?recurse"])
-async def test_a_delete_that_gets_an_error_deletes_nothing(
+async def test_delete_on_provisional_node_gets_503_and_deletes_nothing(
     client: httpx.AsyncClient, port: FakePort, where: str
 ) -> None:
     port.hold(Entry("k", 5, b"1"))
@@ -309,7 +307,7 @@ async def test_a_delete_that_gets_an_error_deletes_nothing(
     assert (await client.get("/v1/kv/k?raw")).content == b"1"
 
 
-async def test_a_node_that_catches_up_or_has_damaged_keys_lists_nothing(
+async def test_listing_gets_503_during_initial_sync_or_with_damaged_keys(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.fall_behind()
@@ -320,7 +318,7 @@ async def test_a_node_that_catches_up_or_has_damaged_keys_lists_nothing(
     assert (await client.get("/v1/kv/?recurse")).status_code == 503
 
 
-async def test_stalled_readers_hold_a_bounded_sum_until_they_leave(
+async def test_stalled_reader_counts_towards_memory_limit_until_disconnect(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(blocking, "HELD", 1_000_000)
@@ -346,7 +344,7 @@ async def test_stalled_readers_hold_a_bounded_sum_until_they_leave(
 
 
 @pytest.mark.parametrize(("spare", "status"), [(32_767, 503), (32_768, 200)])
-async def test_a_response_counts_as_its_size_plus_32_kib(
+async def test_response_counts_towards_memory_limit_as_size_plus_32_kib(
     client: httpx.AsyncClient,
     port: FakePort,
     monkeypatch: pytest.MonkeyPatch,
@@ -360,7 +358,7 @@ async def test_a_response_counts_as_its_size_plus_32_kib(
     assert (await client.get("/v1/kv/?recurse")).status_code == status
 
 
-async def test_listings_between_two_steps_hold_little_more_than_they_count(
+async def test_paused_listings_use_little_more_memory_than_accounted(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     step, paused = [Entry(f"{n:03}", 5, b'"%b"' % (b"x" * 200)) for n in range(STEP)], list[str]()

@@ -1,4 +1,4 @@
-"""Which tags are services, and which members count."""
+"""Tests of how member tags and statuses map to Consul services and health checks."""
 
 import asyncio
 
@@ -24,7 +24,7 @@ from tests.support.runtime import until
         *((value, []) for value in ("file:///etc", "http://[", "[a]:1", "see http://a", "a:٥")),
     ],
 )
-async def test_a_tag_is_an_instance_if_it_has_an_address(
+async def test_tag_becomes_service_instance_only_if_value_is_address(
     client: httpx.AsyncClient, port: FakePort, value: str, expected: list[tuple[str, int]]
 ) -> None:
     port.know("0xa", tags={"shop": value})
@@ -32,7 +32,7 @@ async def test_a_tag_is_an_instance_if_it_has_an_address(
     assert [(each["ServiceAddress"], each["ServicePort"]) for each in found] == expected
 
 
-async def test_active_is_passing_suspected_is_critical_and_others_are_gone(
+async def test_active_member_is_passing_suspected_is_critical_and_others_are_omitted(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for status in ("active", "suspected", "inactive", "lost"):
@@ -68,7 +68,7 @@ async def test_active_is_passing_suspected_is_critical_and_others_are_gone(
     ids=lambda each: str(each)[:30],
 )
 @pytest.mark.parametrize("stale", [None, "minority"])
-async def test_consul_tags_are_whole_or_the_instance_is_critical(
+async def test_service_tags_are_parsed_and_malformed_list_makes_instance_critical(
     client: httpx.AsyncClient, port: FakePort, text: str, tags: list[str] | None, stale: str | None
 ) -> None:
     port.stale = stale
@@ -90,7 +90,7 @@ async def test_a_query_by_tag_ignores_case(
 
 
 @pytest.mark.parametrize("status", ["suspected", "lost"])
-async def test_a_node_in_the_minority_keeps_the_last_instances_of_a_service(
+async def test_minority_node_keeps_last_service_instances_passing(
     client: httpx.AsyncClient, port: FakePort, status: str
 ) -> None:
     def know(name: str, status: str, silent_since: int | None, *offered: str) -> None:
@@ -115,7 +115,7 @@ async def test_a_node_in_the_minority_keeps_the_last_instances_of_a_service(
 
 
 class Cluster:
-    """Changes the members of a port as a node does, and notes which services are read."""
+    """Changes the fake node's members, with events, and records which services are queried."""
 
     def __init__(self, client: httpx.AsyncClient, port: FakePort) -> None:
         self._client, self._port = client, port
@@ -137,7 +137,7 @@ class Cluster:
             port.feed.member(notice)
 
     async def wait_for(self, name: str) -> "asyncio.Task[httpx.Response]":
-        """Start a blocking query, and return when it has found nothing new."""
+        """Start a blocking query for a service, and return its task after the first read."""
         where = f"/v1/health/service/{name}?passing"
         index = (await self._client.get(where)).headers["X-Consul-Index"]
         self.read.clear()
@@ -162,7 +162,7 @@ async def hosts(query: "asyncio.Task[httpx.Response]") -> list[str]:
         ("new", "active", {"shop": "new:80"}, ["a", "new"]),
     ],
 )
-async def test_a_change_of_a_member_costs_only_the_queries_for_its_services(
+async def test_member_change_reruns_only_queries_for_services_of_that_member(
     client: httpx.AsyncClient,
     port: FakePort,
     node_id: str,
@@ -181,7 +181,7 @@ async def test_a_change_of_a_member_costs_only_the_queries_for_its_services(
     assert await hosts(blog) == []
 
 
-async def test_a_query_learns_of_a_minority_that_another_member_causes(
+async def test_service_query_wakes_when_unrelated_member_failure_causes_minority(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     cluster = Cluster(client, port)

@@ -1,4 +1,4 @@
-"""The real command `consul` against a node."""
+"""Runs the real `consul` command-line tool against a node."""
 
 import json
 import subprocess
@@ -36,7 +36,7 @@ def consul(real: NodeProcess, tmp_path: Path) -> Consul:
     return run
 
 
-def test_get_put_and_delete(consul: Consul, real: NodeProcess) -> None:
+def test_consul_kv_get_put_and_delete_work(consul: Consul, real: NodeProcess) -> None:
     consul("kv", "put", "app/name", "Zürich")
     version = real.client.set("app/limit", {"rate": 10})
     assert real.client.read("app/name").json["data"] == "Zürich"
@@ -51,7 +51,7 @@ def test_get_put_and_delete(consul: Consul, real: NodeProcess) -> None:
     assert real.client.data("app/") == {}
 
 
-def test_an_export_can_be_imported(consul: Consul, real: NodeProcess) -> None:
+def test_consul_kv_export_can_be_imported(consul: Consul, real: NodeProcess) -> None:
     data = {"saved/": "", "saved/a b": "ü\n", **{f"saved/{n}": "x" * 900 for n in range(40)}}
     for key, value in data.items():
         real.client.set(key, value)
@@ -62,14 +62,16 @@ def test_an_export_can_be_imported(consul: Consul, real: NodeProcess) -> None:
     assert real.client.data("saved/") == data
 
 
-def test_the_catalog_and_the_members(consul: Consul) -> None:
+def test_consul_catalog_and_members_commands_list_service_and_node(consul: Consul) -> None:
     assert consul("catalog", "services", "-tags").split() == ["shop", "v1"]
     assert "one" in consul("catalog", "nodes", "-service=shop").split()
     assert {"one", "alive"} <= set(consul("members").split())
 
 
 @pytest.mark.parametrize("what", [("key", "-key=seen/k"), ("keyprefix", "-prefix=seen/")])
-def test_a_watch_sees_each_change(real: NodeProcess, tmp_path: Path, what: tuple[str, str]) -> None:
+def test_consul_watch_reports_each_change(
+    real: NodeProcess, tmp_path: Path, what: tuple[str, str]
+) -> None:
     command = ["consul", "watch", f"-http-addr=127.0.0.1:{real.port}", f"-type={what[0]}", what[1]]
     with running(tmp_path, [*command, "cat"]) as log:
         for number in range(12):
@@ -80,7 +82,7 @@ def test_a_watch_sees_each_change(real: NodeProcess, tmp_path: Path, what: tuple
 
 
 @pytest.mark.parametrize("holders", ["1", "2"])
-def test_a_lock_fails_and_runs_nothing(
+def test_consul_lock_fails_without_running_command(
     consul: Consul, real: NodeProcess, tmp_path: Path, holders: str
 ) -> None:
     said = consul("lock", "-n", holders, "locks/job", "touch ran", fails=True)

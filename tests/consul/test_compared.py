@@ -1,4 +1,4 @@
-"""The same requests go to a real Consul and to a node. Each difference stands in the manual."""
+"""Sends the same requests to a real Consul and to a node. The manual must list each difference."""
 
 import json
 import time
@@ -49,7 +49,10 @@ SAME = [
     *("PUT cas?cas=0 again", "GET cas"),
     *("DELETE app/dir/", "DELETE app/b?recurse", "DELETE app/a", "GET ?recurse"),
 ]
-"""Method, path below `/v1/kv/`, and body. `NOW` is the `ModifyIndex` of the key."""
+"""Requests with identical responses: the method, the path under `/v1/kv/`, and the body.
+
+`NOW` is replaced with the key's current `ModifyIndex`.
+"""
 REFUSED = ["GET ", "PUT ", "DELETE ", "DELETE a?recurse&cas=1", "GET a?index=x", "GET a?wait=5"]
 DIFFERENT = [
     ("PUT d?flags=1 x", 200, 501, "nonzero `flags`"),
@@ -67,12 +70,12 @@ DIFFERENT = [
     ("GET none?stale&consistent", 400, 404, "ignores consistency options"),
     ("DELETE ?recurse", 200, 400, "empty prefix fails with 400"),
 ]
-"""A request, the status of Consul and of a node, and the words of the manual."""
+"""Each row has a request, Consul's status, the node's status, and a phrase from the manual."""
 
 
 @pytest.fixture(scope="module")
 def both(real: NodeProcess, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Client]]:
-    """Consul, then the node."""
+    """Two clients: the first for a real Consul agent, and the second for the node."""
     directory = tmp_path_factory.mktemp("consul")
     ports = dict(zip(("http", "serf_lan", "server"), free_ports(3), strict=True))
     settings = {
@@ -106,7 +109,7 @@ def send(client: Client, line: str) -> Answer:
 
 
 def comparable(answer: Answer, line: str) -> Any:
-    """All but the numbers of indexes, the spacing of JSON, and the type of a raw value."""
+    """Normalize a response, ignoring index numbers, JSON spacing and a raw value's content type."""
     headers = {
         name.lower(): int(value) > 0 if name.lower() == "x-consul-index" else value
         for name, value in answer.headers.items()
@@ -121,19 +124,21 @@ def comparable(answer: Answer, line: str) -> Any:
     return answer.status, headers, answer.headers["Content-Type"], body
 
 
-def test_keys_give_the_same_status_headers_and_body(both: list[Client]) -> None:
+def test_kv_responses_match_real_consul(both: list[Client]) -> None:
     for line in SAME:
         theirs, ours = (comparable(send(client, line), line) for client in both)
         assert ours == theirs, line
 
 
 @pytest.mark.parametrize("line", REFUSED)
-def test_both_refuse_a_bad_request(both: list[Client], line: str) -> None:
+def test_consul_and_node_both_reject_invalid_request_with_400(
+    both: list[Client], line: str
+) -> None:
     assert [send(client, line).status for client in both] == [400, 400]
 
 
 @pytest.mark.parametrize(("line", "theirs", "ours", "words"), DIFFERENT, ids=lambda x: str(x)[:30])
-def test_each_difference_is_in_the_manual(
+def test_each_difference_from_consul_is_documented(
     both: list[Client], line: str, theirs: int, ours: int, words: str
 ) -> None:
     assert [send(client, line).status for client in both] == [theirs, ours]
@@ -150,7 +155,9 @@ def test_each_difference_is_in_the_manual(
         ("w5/?keys&", "DELETE w5/?recurse"),
     ],
 )
-def test_waits_time_out_and_end_alike(both: list[Client], query: str, change: str) -> None:
+def test_blocking_queries_time_out_and_wake_like_real_consul(
+    both: list[Client], query: str, change: str
+) -> None:
     seen = []
     for client in both:
         send(client, f"PUT {query[:2]}/old x")
@@ -171,7 +178,7 @@ def test_waits_time_out_and_end_alike(both: list[Client], query: str, change: st
 
 
 @pytest.mark.parametrize("side", [0, 1], ids=["consul", "node"])
-def test_the_index_of_one_key_is_its_modify_index(both: list[Client], side: int) -> None:
+def test_index_of_single_key_equals_modify_index(both: list[Client], side: int) -> None:
     client = both[side]
     index = send(client, "GET index/k").headers["X-Consul-Index"]
     for value in ("one", "two"):
@@ -190,11 +197,14 @@ def test_the_index_of_one_key_is_its_modify_index(both: list[Client], side: int)
 
 
 OWN = {"ID", "ServiceID", "NodeID", "CheckID", "Output", "Name", "Addr", "Port", "Address", "Tags"}
-"""Fields whose values each server chooses, unless they are of a service."""
+"""Fields whose values may differ between Consul and the node, except inside `Service`."""
 
 
 def assert_part(ours: Any, theirs: Any, free: set[str] = OWN) -> None:
-    """Each of our fields is one of Consul's, with its type and its value."""
+    """Assert that each of the node's fields is in Consul's response, with the same type.
+
+    The values must be equal too, except for `Checks` and the fields in `free`.
+    """
     assert type(ours) is type(theirs) or theirs is None
     if isinstance(ours, list):
         assert len(ours) == len(theirs)
@@ -221,7 +231,9 @@ def assert_part(ours: Any, theirs: Any, free: set[str] = OWN) -> None:
         *("health/service/shop?near=_agent&pretty&filter=", "catalog/nodes?near=one"),
     ],
 )
-def test_the_catalog_is_a_part_of_that_of_consul(both: list[Client], path: str) -> None:
+def test_catalog_responses_are_subset_of_real_consul_responses(
+    both: list[Client], path: str
+) -> None:
     theirs, ours = (client.get(f"/v1/{path}") for client in both)
     assert ours.status == theirs.status == 200
     assert_part(ours.json, theirs.json)

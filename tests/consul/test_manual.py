@@ -46,7 +46,7 @@ class Shop(BaseHTTPRequestHandler):
 
 
 class Stage:
-    """Three nodes on free ports. Traefik asks the first, and the shop runs beside the second."""
+    """Runs the manual's example on three nodes. Traefik uses the first, and the shop the second."""
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         self.directory, self.stack, self.jobs = directory, stack, {}
@@ -101,7 +101,7 @@ class Stage:
         eventually(shows, within=30)
 
     def announce(self, service: str, greeting: str, at: int = 2) -> str:
-        """Start a service beside a node; return its address."""
+        """Start an HTTP server, announce it as a service on node `at`, and return its address."""
         address, client = f"127.0.0.1:{self.shop(greeting)}", self.cluster.clients[at]
         settings = SETTINGS if service == "shop" else "traefik.enable=true"
         for name, value in {f"{service}.tags": settings, service: address}.items():
@@ -110,7 +110,7 @@ class Stage:
         return address
 
     def greetings(self, path: str = "/") -> set[str]:
-        """The servers that get the next requests to Traefik."""
+        """Send several requests through Traefik, and return the distinct response bodies."""
         traefik = Client(self.ports["8000"])
         return {traefik.request("GET", path, **LOGIN).body.decode().strip() for _ in range(8)}
 
@@ -120,7 +120,7 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
     with ExitStack() as stack:
         stage = Stage(tmp_path, stack)
         file = tmp_path / "traefik.yml"
-        # Without polling, only a blocking query can bring a change.
+        # Effectively disable polling, so that Traefik sees changes only through blocking queries.
         text = file.read_text().replace("watch: true", "watch: true\n    refreshInterval: 1h")
         quiet = "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
         file.write_text(text + stage.local(FOR_KEYS) + quiet)
@@ -129,7 +129,7 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
         yield stage
 
 
-def test_the_shop_returns_with_its_password_after_its_node_restarts(stage: Stage) -> None:
+def test_traefik_route_and_basic_auth_return_after_service_node_restarts(stage: Stage) -> None:
     node = stage.cluster.nodes[1]
     node.stop()
     eventually(lambda: stage.greetings() == {"404 page not found"})
@@ -138,36 +138,36 @@ def test_the_shop_returns_with_its_password_after_its_node_restarts(stage: Stage
     assert Client(stage.ports["8000"]).get("/").status == 401
 
 
-def test_no_tag_of_the_example_has_the_hash_of_a_password(stage: Stage) -> None:
+def test_example_does_not_expose_password_hash_in_tags(stage: Stage) -> None:
     peers = stage.cluster.clients[2].get("/gossip/peers").body.decode()
     assert ("basicauth" in peers, "$apr1$" in peers) == (True, False)
 
 
-def test_a_shop_that_stops_is_taken_out_before_its_tag_would_expire(stage: Stage) -> None:
+def test_stopped_service_is_removed_from_traefik_before_tag_expires(stage: Stage) -> None:
     stage.jobs["python3"].close()
     eventually(lambda: stage.greetings() == {"404 page not found"}, within=20)
 
 
-def test_a_new_instance_gets_requests_until_its_node_is_killed(stage: Stage) -> None:
+def test_traefik_routes_to_new_instance_until_instance_node_is_killed(stage: Stage) -> None:
     rendered = stage.directory / "shop.conf"
     address = stage.announce("shop", SECOND)
     eventually(lambda: stage.greetings() == {FIRST, SECOND})
     eventually(lambda: address in rendered.read_text())
 
-    # The instance itself lives on: only the catalog can keep requests from it.
+    # Kill only the node. The service keeps running, so only the catalog can stop its traffic.
     stage.cluster.nodes[2].kill()
     eventually(lambda: stage.greetings() == {FIRST})
-    # So Traefik has not waited until the member is lost.
+    # The member is still only suspected, so Traefik dropped it before it was declared lost.
     assert stage.cluster.clients[0].get("/v1/health/state/critical").json
     eventually(lambda: address not in rendered.read_text())
 
 
-def test_traefik_keeps_its_routes_when_its_node_loses_all_others(stage: Stage) -> None:
+def test_traefik_keeps_routes_when_local_node_loses_all_peers(stage: Stage) -> None:
     own, *others = stage.cluster
     for node in others:
         node.kill()
     eventually(lambda: own.client.get("/gossip/peers").json["peers"][1:] == [])
-    # The route to this new service shows that Traefik has read the catalog since.
+    # Add a new service. Once its route works, Traefik must have read the catalog again.
     stage.announce("blog", SECOND, at=0)
     own.client.set("traefik/http/routers/blog/rule", "PathPrefix(`/blog`)")
     own.client.set("traefik/http/routers/blog/service", "blog@consulcatalog")
@@ -176,7 +176,7 @@ def test_traefik_keeps_its_routes_when_its_node_loses_all_others(stage: Stage) -
 
 
 @pytest.mark.parametrize("end", [NodeProcess.stop, NodeProcess.kill])
-def test_traefik_goes_on_when_its_node_restarts(
+def test_traefik_keeps_routing_while_local_node_restarts(
     stage: Stage, end: Callable[[NodeProcess], object]
 ) -> None:
     own, other, _ = stage.cluster
@@ -184,7 +184,7 @@ def test_traefik_goes_on_when_its_node_restarts(
     def restart() -> None:
         end(own)
         own.bring_up()
-        # This route works only once both providers follow the node again.
+        # This route works only when Traefik's KV and catalog providers have both reconnected.
         stage.announce("blog", SECOND)
         other.client.set("traefik/http/routers/blog/rule", "PathPrefix(`/blog`)")
         other.client.set("traefik/http/routers/blog/service", "blog@consulcatalog")

@@ -1,4 +1,4 @@
-"""Which options a request may carry, and what a client is told about registration."""
+"""Tests of which Consul options are ignored or rejected, and of the error for registration."""
 
 import httpx
 import pytest
@@ -15,7 +15,7 @@ NARROWING = ("filter=a", "filter=&filter=a", "node-meta=a:b", "ns=a", "peer=a", 
 
 
 @pytest.mark.parametrize("where", sorted({*READS, "kv/k", "kv/?recurse", "kv/?keys"}))
-async def test_a_read_ignores_only_what_cannot_change_its_data(
+async def test_read_ignores_harmless_options_and_rejects_filters(
     client: httpx.AsyncClient, port: FakePort, where: str
 ) -> None:
     port.hold(Entry("k", 5, b"1"))
@@ -27,7 +27,9 @@ async def test_a_read_ignores_only_what_cannot_change_its_data(
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
-async def test_a_write_ignores_no_option(client: httpx.AsyncClient, method: str) -> None:
+async def test_write_rejects_option_that_reads_ignore(
+    client: httpx.AsyncClient, method: str
+) -> None:
     assert (await client.request(method, "/v1/kv/k?near=_agent")).status_code == 501
 
 
@@ -38,7 +40,9 @@ async def test_a_write_ignores_no_option(client: httpx.AsyncClient, method: str)
         *("agent/check/register", "catalog/register", "catalog/deregister"),
     ],
 )
-async def test_registration_is_told_to_use_tags(client: httpx.AsyncClient, where: str) -> None:
+async def test_service_registration_gets_501_suggesting_tags(
+    client: httpx.AsyncClient, where: str
+) -> None:
     response = await client.put(f"/v1/{where}", json={"Name": "shop"})
     assert response.status_code == 501
     assert "Use tags" in response.json()["message"]

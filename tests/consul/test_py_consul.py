@@ -1,4 +1,4 @@
-"""The client py-consul against a real node."""
+"""Runs the py-consul client library against a real node."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -18,7 +18,7 @@ def consul(real: NodeProcess, monkeypatch: pytest.MonkeyPatch) -> Iterator[Consu
         yield client
 
 
-def test_keys_are_written_compared_listed_and_deleted(consul: Consul, real: NodeProcess) -> None:
+def test_kv_put_get_cas_list_and_delete_work(consul: Consul, real: NodeProcess) -> None:
     assert consul.kv.get("app/name")[1] is None
     assert consul.kv.put("app/name", "Zürich".encode(), cas=0)
     assert not consul.kv.put("app/name", "other", cas=0)
@@ -45,14 +45,16 @@ def test_a_blocking_query_returns_a_new_instance(consul: Consul, real: NodeProce
     assert consul.catalog.services()[1] == {"blog": [], "shop": ["v1"]}
 
 
-def test_the_node_describes_itself(consul: Consul, real: NodeProcess) -> None:
+def test_agent_catalog_and_leader_endpoints_report_local_node(
+    consul: Consul, real: NodeProcess
+) -> None:
     assert consul.agent.self()["Config"]["NodeName"] == "one"
     assert [member["Name"] for member in consul.agent.members()] == ["one"]
     assert [node["Node"] for node in consul.catalog.nodes()[1]] == ["one"]
     assert consul.status.leader().endswith(f":{real.port}")
 
 
-def test_locks_and_registration_raise(consul: Consul, real: NodeProcess) -> None:
+def test_locks_and_registration_raise_unsupported_error(consul: Consul, real: NodeProcess) -> None:
     for call in (
         consul.session.create,
         lambda: consul.session.info("any"),

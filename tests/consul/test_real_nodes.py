@@ -1,4 +1,4 @@
-"""Blocking queries at real nodes."""
+"""Tests of Consul blocking queries against real nodes."""
 
 import json
 import re
@@ -33,7 +33,7 @@ def watching(client: Client) -> int:
 
 @contextmanager
 def waiting(client: Client, where: str, count: int = 1) -> Iterator[list[socket.socket]]:
-    """Send blocking queries, and wait until the node counts them."""
+    """Send blocking queries, and yield their sockets once the node counts them as watchers."""
     request = get(f"{where}&index={client.get(where).headers[INDEX]}".encode())
     with ExitStack() as stack:
         sockets = [stack.enter_context(opened(client.port, request)) for _ in range(count)]
@@ -53,7 +53,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield two
 
 
-def test_a_late_write_a_delete_and_an_expiry_end_a_wait(cluster: Cluster) -> None:
+def test_old_version_write_delete_and_expiry_each_wake_blocking_query(cluster: Cluster) -> None:
     here, there = cluster.clients
     where = "/v1/kv/a/?keys"
     here.set("a/new", 1)
@@ -65,12 +65,12 @@ def test_a_late_write_a_delete_and_an_expiry_end_a_wait(cluster: Cluster) -> Non
         there.delete("a/late")
         assert response(sock) == (200, ["a/new"])
     with waiting(here, where) as [sock]:
-        # This write leaves the list of keys as it is.
+        # Setting a TTL doesn't change the list of keys, so only the expiry can end the wait.
         assert here.request("PUT", "/gossip/data/a/new?ttl=1", b"1").status == 201
         assert response(sock) == (404, b"")
 
 
-def test_an_index_holds_at_another_node_and_after_a_restart(cluster: Cluster) -> None:
+def test_index_is_same_on_other_node_and_after_restart(cluster: Cluster) -> None:
     first, second = cluster
     first.client.set("b/k", {"z": 1.0, "a": "ü"})
     second.client.request("PUT", "/gossip/tags/shop", b'"shop:80"')
@@ -89,20 +89,20 @@ def test_an_index_holds_at_another_node_and_after_a_restart(cluster: Cluster) ->
             return first.client.get("/v1/health/service/shop").headers.get(INDEX)
         return None
 
-    # Not even its first response lacks the instance.
+    # Even the first response after the restart must include the other node's service instance.
     first.start()
     assert eventually(first_index, pause=0.001) == indexes(second)[-1]
     cluster.revive()
     assert indexes(first) == indexes(second)
 
 
-def test_a_client_that_leaves_frees_its_watcher(real: NodeProcess) -> None:
+def test_disconnect_during_blocking_query_frees_watcher(real: NodeProcess) -> None:
     with waiting(real.client, "/v1/kv/k?stale", 3):
         pass
     eventually(lambda: watching(real.client) == 0)
 
 
-def test_a_provisional_node_gives_errors_until_it_has_the_state(tmp_path: Path) -> None:
+def test_provisional_node_responds_with_503_until_initial_sync_completes(tmp_path: Path) -> None:
     ours, theirs = free_ports(2)
     old = NodeProcess(theirs, tmp_path / "old")
     with old:
@@ -131,7 +131,7 @@ def test_a_provisional_node_gives_errors_until_it_has_the_state(tmp_path: Path) 
 
 
 @pytest.mark.full
-def test_a_web_process_waits_for_its_worker_and_frees_its_watchers(tmp_path: Path) -> None:
+def test_web_process_serves_blocking_queries_and_frees_watchers(tmp_path: Path) -> None:
     with ScaledNode(tmp_path / "node", web=1, workers=1) as node:
         [client] = node.clients
         with waiting(client, "/v1/kv/?keys") as [sock]:
@@ -147,9 +147,12 @@ def test_a_web_process_waits_for_its_worker_and_frees_its_watchers(tmp_path: Pat
 
 
 @pytest.mark.full
-def test_a_thousand_waits_cost_what_a_thousand_watchers_do(tmp_path: Path) -> None:
+def test_thousand_blocking_queries_cost_about_as_much_as_thousand_watchers(tmp_path: Path) -> None:
     def cost(name: str) -> tuple[float, int]:
-        """Seconds and bytes for clients that connect, sit out 200 other writes and get one."""
+        """Measure CPU time and memory for 1,000 clients that wait through 200 unrelated writes.
+
+        A final write then wakes all of them.
+        """
         with NodeProcess(free_port(), tmp_path / name) as node, ExitStack() as stack:
             for number in range(50):
                 node.client.set(f"a/{number}", number)
@@ -174,9 +177,9 @@ def test_a_thousand_waits_cost_what_a_thousand_watchers_do(tmp_path: Path) -> No
 
 
 @pytest.mark.full
-def test_a_thousand_different_listings_stay_near_their_bound(tmp_path: Path) -> None:
+def test_thousand_distinct_listings_stay_near_memory_limit(tmp_path: Path) -> None:
     def is_full() -> bool:
-        # The request may wait until the node has built the listings of the others.
+        # Use a long timeout, because the node may first build the other clients' listings.
         return Client(node.port, timeout=120).get("/v1/kv/?recurse").status == 503
 
     raise_limit()
@@ -190,7 +193,7 @@ def test_a_thousand_different_listings_stay_near_their_bound(tmp_path: Path) -> 
             request = get(f"/v1/kv/?recurse&separator={number}".encode())
             crowd.enter_context(connect(node.port, request))
         eventually(is_full, within=120)
-        # The first refusal may come before the node has accepted the last connection.
+        # Wait for the node, since the first 503 may come before it has accepted all connections.
         wait_until_idle(node)
-        # A client that was refused counts no longer, but its connection takes memory too.
+        # Allow 45 KB per connection, since rejected clients use memory that `HELD` doesn't count.
         assert peak(node) - before < blocking.HELD + 1_000 * 45_000

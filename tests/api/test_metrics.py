@@ -25,7 +25,7 @@ METRIC_SUFFIXES = ("", "_total", "_seconds", "_bytes", "_ratio")
 
 
 async def samples(client: httpx.AsyncClient) -> dict[tuple[str, str], float]:
-    """Return the metrics, by name and the value of the only label."""
+    """Fetch `/metrics`, keyed by metric name and label value ("" unless there is one label)."""
     response = await client.get("/metrics")
     assert response.status_code == 200
     assert response.headers["Content-Type"] == "text/plain; version=0.0.4; charset=utf-8"
@@ -79,7 +79,7 @@ async def test_the_metrics_count_members_keys_reasons_and_refusals(
     assert found["gossip_refused_total", "json"] == 3
 
 
-async def test_the_metrics_and_the_stats_tell_the_size_and_what_the_node_lacks(
+async def test_metrics_report_data_size_quota_completeness_and_damaged_keys(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.set_overview(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
@@ -90,7 +90,7 @@ async def test_the_metrics_and_the_stats_tell_the_size_and_what_the_node_lacks(
     assert (stats["stateBytes"], stats["maxStateBytes"]) == (700, 1_000)
 
 
-async def test_a_silent_member_with_an_open_socket_does_not_count_as_linked(
+async def test_suspected_member_with_open_socket_is_not_counted_as_connected(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("a")
@@ -99,7 +99,7 @@ async def test_a_silent_member_with_an_open_socket_does_not_count_as_linked(
     assert (await samples(client))["gossip_members_linked", "none"] == 1
 
 
-async def test_metrics_and_members_tell_what_encrypts_each_link(
+async def test_metrics_and_peer_list_report_connection_encryption(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     kinds = ["keys", "keys", "none", None]
@@ -116,7 +116,7 @@ async def test_metrics_and_members_tell_what_encrypts_each_link(
     assert [peer.get("encryption") for peer in peers[1:]] == kinds
 
 
-async def test_silent_members_with_the_same_name_give_one_metric(
+async def test_lost_members_with_same_name_share_one_time_series(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for node_id in ("a", "b"):
@@ -148,7 +148,7 @@ async def test_the_metrics_count_the_web_processes(
     assert (await samples(client))["gossip_web_processes", ""] == 3
 
 
-async def test_a_node_with_a_worker_keeps_the_deprecated_counters_of_the_layer(
+async def test_deprecated_channel_layer_counters_are_reported_as_zero(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     assert "gossip_layer_" not in (await client.get("/metrics")).text

@@ -1,4 +1,4 @@
-"""A fixture that runs each test with both clients."""
+"""Fixtures that run each test with both `Client` and `AsyncClient`, and start fake nodes."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -17,7 +17,7 @@ Connect: TypeAlias = Callable[..., Client]
 
 
 class Waited:
-    """`AsyncClient` with the interface of `Client`: it waits for each coroutine."""
+    """Wraps `AsyncClient` in the blocking interface of `Client`, so one test can use both."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         self._runner = asyncio.Runner()

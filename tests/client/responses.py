@@ -1,4 +1,4 @@
-"""HTTP answers of a node, made by tests."""
+"""Builds fake HTTP responses of a node for the client's tests."""
 
 import json
 from typing import Any
@@ -9,19 +9,22 @@ URL = "http://node.example:3001/gossip/data/k"
 
 
 def answer(status: int, body: object = None, method: str = "GET", **headers: str) -> httpx.Response:
-    """Return an answer with this body: bytes as they are, all else as JSON."""
+    """Return a response with this body. Any body other than bytes is encoded as JSON."""
     content = body if isinstance(body, bytes) else json.dumps(body).encode()
     request = httpx.Request(method, URL)
     return httpx.Response(status, content=content, headers=headers, request=request)
 
 
 def refused(status: int, message: str, method: str = "GET") -> httpx.Response:
-    """Return the answer of a node that refuses a request."""
+    """Return the JSON error response with which a node rejects a request."""
     return answer(status, {"success": False, "message": message}, method)
 
 
 def state(first: str, **values: Any) -> httpx.Response:
-    """Return a page of the state with entries of version 1; None stands for a delete."""
+    """Return a key listing with one entry of version 1 for each keyword argument.
+
+    Each key starts with the prefix `first`. A value of None produces a tombstone.
+    """
     data = {
         f"{first}{key}": {"version": 1, "timestamp": 1}
         | ({} if value is None else {"value": value})

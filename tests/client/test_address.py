@@ -1,4 +1,4 @@
-"""How a client gets the URL and the token of a node, and how it checks them."""
+"""How a client finds and validates the URL and the token of a node."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ def nothing_set(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("GOSSIP_TOKEN", raising=False)
 
 
-def test_url_and_token_come_from_the_environment_if_not_given(
+def test_url_and_token_default_to_environment_variables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     assert str(options(None, None, 1.0, None)[0]["base_url"]) == DEFAULT
@@ -29,7 +29,7 @@ def test_url_and_token_come_from_the_environment_if_not_given(
     assert given["headers"]["Authorization"] == "Bearer given"
 
 
-def test_a_client_uses_no_proxy_for_a_loopback_address(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_loopback_address_bypasses_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("http_proxy", "http://proxy.example")
     monkeypatch.setenv("no_proxy", "")
     assert options("http://127.0.0.1:3001", None, 1.0, None)[0]["proxy"] is None
@@ -37,16 +37,14 @@ def test_a_client_uses_no_proxy_for_a_loopback_address(monkeypatch: pytest.Monke
 
 
 @pytest.mark.parametrize("proxy", ["socks5://127.0.0.1:1080", "ftp://127.0.0.1", "http://[::1"])
-def test_a_proxy_that_cannot_be_used_is_a_bad_request(
-    monkeypatch: pytest.MonkeyPatch, proxy: str
-) -> None:
+def test_unusable_proxy_url_raises_bad_request(monkeypatch: pytest.MonkeyPatch, proxy: str) -> None:
     monkeypatch.setenv("ALL_PROXY", proxy)
     for client in (Client, AsyncClient):
         with pytest.raises(BadRequest, match="the proxy in the environment cannot be used"):
             client("http://node.example")
 
 
-def test_a_client_trusts_the_authorities_that_ssl_cert_file_names(
+def test_client_trusts_ca_certificates_in_ssl_cert_file(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("SSL_CERT_FILE", str(certified("node.example", tmp_path)))
@@ -64,13 +62,13 @@ def test_a_client_trusts_the_authorities_that_ssl_cert_file_names(
         pytest.param(",".join(f"http://n{number}" for number in range(65)), id="too many"),
     ],
 )
-def test_an_invalid_url_is_refused_without_repeating_its_password(url: str) -> None:
+def test_invalid_url_raises_error_that_hides_password(url: str) -> None:
     with pytest.raises(BadRequest, match="URL") as raised:
         options(url, None, 1.0, None)
     assert "secret" not in str(raised.value)
 
 
-def test_a_token_must_be_one_word_of_printable_ascii() -> None:
+def test_token_must_be_printable_ascii_without_spaces() -> None:
     for token in ("two words", "ü", "a\x00b"):
         with pytest.raises(BadRequest, match="token") as raised:
             options(None, token, 1.0, None)
@@ -85,5 +83,5 @@ def test_a_token_must_be_one_word_of_printable_ascii() -> None:
         ("http://a/x,y,http://b", ["http://a/x,y", "http://b"]),
     ],
 )
-def test_several_urls_keep_their_order(given: str | list[str], expected: list[str]) -> None:
+def test_multiple_urls_are_parsed_in_order(given: str | list[str], expected: list[str]) -> None:
     assert [str(node["base_url"]) for node in options(given, None, 1.0, None)] == expected

@@ -1,4 +1,4 @@
-"""Many keys at once, and requests that an older node lacks."""
+"""Batch writes, exports and merges, and the errors for endpoints that older nodes don't have."""
 
 import json
 
@@ -29,7 +29,7 @@ def client(connect: Connect, node: NodeProcess) -> Client:
     return connect(url(node))
 
 
-def test_a_batch_writes_all_or_none(client: Client) -> None:
+def test_batch_is_atomic(client: Client) -> None:
     null, short, nothing = client.batch(
         [Write("all/a", None), Write("all/b", 2, ttl=600), Write("all/none", delete=True)]
     )
@@ -42,7 +42,7 @@ def test_a_batch_writes_all_or_none(client: Client) -> None:
     assert client.batch([]) == []
 
 
-def test_a_prefix_is_deleted_in_several_batches(client: Client) -> None:
+def test_delete_prefix_deletes_more_keys_than_fit_in_one_batch(client: Client) -> None:
     client.set("old", "stays")
     for writes in in_batches(Write(f"old/{number}", number) for number in range(1_001)):
         client.batch(writes)
@@ -53,7 +53,7 @@ def test_a_prefix_is_deleted_in_several_batches(client: Client) -> None:
         client.delete_prefix("")
 
 
-def test_the_lines_of_an_export_can_be_merged(client: Client) -> None:
+def test_merge_accepts_exported_lines_and_stores_only_newer_versions(client: Client) -> None:
     client.set("saved/a", 1)
     _, line, last = client.export("saved/")
     assert json.loads(last) == {"entries": 1}
@@ -64,7 +64,7 @@ def test_the_lines_of_an_export_can_be_merged(client: Client) -> None:
     assert [each.version for each in client.entries("saved/")] == [newer["version"]]
 
 
-def test_a_node_takes_the_largest_batch_that_is_cut(node: NodeProcess) -> None:
+def test_node_accepts_largest_batch_from_in_batches(node: NodeProcess) -> None:
     writes = [Write(f"large/{number}", "ü" * 60_000) for number in range(9)]
     first, second = in_batches(writes)
     assert first + second == writes
@@ -75,30 +75,30 @@ def test_a_node_takes_the_largest_batch_that_is_cut(node: NodeProcess) -> None:
                 client.batch(too_many)
 
 
-def test_a_value_that_is_too_large_is_blamed_on_its_key(client: Client) -> None:
+def test_batch_error_for_oversized_value_includes_key(client: Client) -> None:
     with pytest.raises(BadRequest) as raised:
         client.batch([Write("small", 1), Write("huge", "x" * 140_000)])
     assert raised.value.key == "huge"
 
 
-def test_a_batch_is_cut_before_a_repeated_key() -> None:
+def test_in_batches_splits_at_repeated_key_and_at_1000_items() -> None:
     writes = [Write("a", 1), Write("b", 1), Write("a", 2)]
     assert list(in_batches(writes)) == [writes[:2], writes[2:]]
     assert [len(lines) for lines in in_batches([b"{}\n"] * 1_001)] == [1_000, 1]
 
 
 @pytest.mark.parametrize("write", [Write("k", object()), Write("k", 1, delete=True)])
-def test_a_write_that_cannot_be_sent_is_named(write: Write) -> None:
+def test_error_for_invalid_batch_write_includes_key(write: Write) -> None:
     with pytest.raises(BadRequest, match="'k'"):
         batches.batch([write])
 
 
-def test_an_unknown_member_cannot_be_forgotten(client: Client) -> None:
+def test_forgetting_unknown_member_raises_member_missing(client: Client) -> None:
     with pytest.raises(MemberMissing):
         client.forget("no/body")
 
 
-def test_an_older_node_is_named_as_the_cause() -> None:
+def test_error_for_unsupported_endpoint_says_node_is_too_old() -> None:
     unknown = refused(404, "Cannot POST /gossip/batch", "POST")
     batch = batches.batch([Write("a", 1)])
     for read in (
@@ -112,7 +112,7 @@ def test_an_older_node_is_named_as_the_cause() -> None:
         batch.parse_response(refused(413, "The body is too large", "POST"))
 
 
-def test_a_part_of_an_export_or_another_page_is_no_export() -> None:
+def test_truncated_or_html_export_response_raises() -> None:
     export = batches.Export("")
     export.lines(b'{"format":"gossipnode-state","release":1}\n')
     with pytest.raises(Unavailable, match="last line"):
@@ -121,13 +121,13 @@ def test_a_part_of_an_export_or_another_page_is_no_export() -> None:
         batches.Export("").lines(b"<html>\n")
 
 
-def test_a_write_without_a_value_is_refused_and_null_is_a_value() -> None:
+def test_write_requires_value_but_accepts_none() -> None:
     with pytest.raises(BadRequest, match="'k': a write needs a value"):
         Write("k", ttl=5)
     assert Write("k", None).value is Write("k", delete=True).value is None
 
 
-def test_two_conditions_that_contradict_each_other_write_nothing(
+def test_set_rejects_if_absent_combined_with_if_version(
     connect: Connect, node: NodeProcess
 ) -> None:
     client = connect(url(node))
@@ -136,7 +136,7 @@ def test_two_conditions_that_contradict_each_other_write_nothing(
     assert client.get("two/conditions") is None
 
 
-def test_the_warnings_of_a_node_are_logged(
+def test_client_logs_warnings_from_node_responses(
     connect: Connect, node: NodeProcess, caplog: pytest.LogCaptureFixture
 ) -> None:
     client = connect(url(node))
@@ -153,7 +153,9 @@ def test_the_warnings_of_a_node_are_logged(
     assert asked == sent
 
 
-def test_a_write_that_lacks_copies_has_its_warnings_too(caplog: pytest.LogCaptureFixture) -> None:
+def test_warnings_are_logged_when_write_raises_unconfirmed(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     body = {"success": False, "error": "Late", "copies": 1, "warnings": [{"message": "Rounded"}]}
     with pytest.raises(Unconfirmed):
         batches.batch([Write("k", 2**60)], 2).parse_response(answer(504, body, "POST"))

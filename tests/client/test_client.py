@@ -1,4 +1,4 @@
-"""Both clients with a real node."""
+"""Tests `Client` and `AsyncClient` against a real node."""
 
 import asyncio
 import subprocess
@@ -32,7 +32,7 @@ def client(connect: Connect, node: NodeProcess) -> Client:
 @pytest.mark.parametrize(
     "value", [None, False, 0, "", "text", 1.5, [1, [2]], {"a": {"b": None}}, "\x1b[31m ü 𝄞"]
 )
-def test_a_value_is_read_as_it_was_written(client: Client, value: object) -> None:
+def test_get_returns_value_that_was_set(client: Client, value: object) -> None:
     written = client.set("value", value)
     assert written.value == value
     assert client.get("value") == Entry("value", value, written.version)
@@ -41,20 +41,20 @@ def test_a_value_is_read_as_it_was_written(client: Client, value: object) -> Non
 @pytest.mark.parametrize(
     "key", ["a/b", "/", "a/", ".", "..", "...", "a b?c#d%2Fe+f", "ü𝄞", "\x1b[31m\n", "k" * 512]
 )
-def test_every_key_can_be_read_written_and_deleted(client: Client, key: str) -> None:
+def test_unusual_keys_can_be_read_written_and_deleted(client: Client, key: str) -> None:
     version = client.set(key, key).version
     assert client.get(key) == Entry(key, key, version)
     assert client.delete(key) > version
     assert client.get(key) is None
 
 
-def test_a_missing_key_reads_as_none_and_cannot_be_deleted(client: Client) -> None:
+def test_missing_key_returns_none_on_get_and_raises_on_delete(client: Client) -> None:
     assert client.get("missing") is None
     with pytest.raises(KeyMissing, match="Key 'missing' not found"):
         client.delete("missing")
 
 
-def test_a_conditional_write_fails_if_the_present_version_differs(client: Client) -> None:
+def test_conditional_write_fails_if_current_version_differs(client: Client) -> None:
     first = client.set("conditional", 1, if_absent=True)
     with pytest.raises(ConditionFailed):
         client.set("conditional", 2, if_absent=True)
@@ -66,7 +66,7 @@ def test_a_conditional_write_fails_if_the_present_version_differs(client: Client
     client.delete("conditional", if_version=second.version)
 
 
-def test_listed_entries_have_their_expiry(client: Client) -> None:
+def test_listed_entries_include_expiry_time(client: Client) -> None:
     written = client.set("expiring/1", 1, ttl=1_000)
     assert written.expires_at is not None
     assert list(client.entries("expiring/")) == [written]
@@ -74,7 +74,7 @@ def test_listed_entries_have_their_expiry(client: Client) -> None:
 
 
 @pytest.mark.full
-async def test_a_thousand_reads_at_once_take_turns(node: NodeProcess) -> None:
+async def test_async_client_completes_1000_concurrent_reads(node: NodeProcess) -> None:
     async with AsyncClient(url(node)) as client:
         await client.set("popular", 1)
         found = await asyncio.gather(*(client.get("popular") for _ in range(1_000)))
@@ -83,7 +83,7 @@ async def test_a_thousand_reads_at_once_take_turns(node: NodeProcess) -> None:
 
 @pytest.fixture(scope="module")
 def many(node: NodeProcess) -> list[str]:
-    """The keys of more than a page. Another one between them was deleted."""
+    """Store more keys than fit on one page, delete one in the middle, and return the others."""
     keys = [f"many/{number:04}" for number in range(PAGE + 10)]
     with Client(url(node)) as writer:
         for key in keys:
@@ -92,16 +92,14 @@ def many(node: NodeProcess) -> list[str]:
     return keys
 
 
-def test_a_list_longer_than_a_page_is_complete_and_in_order(
-    client: Client, many: list[str]
-) -> None:
+def test_entries_returns_all_pages_in_order(client: Client, many: list[str]) -> None:
     assert [(entry.key, entry.value) for entry in client.entries("many/")] == [
         (key, key) for key in many
     ]
     assert list(client.entries("many/x")) == []
 
 
-def test_a_single_node_is_isolated_and_lists_itself_as_a_member(
+def test_single_node_is_isolated_and_lists_itself_as_member(
     client: Client, node: NodeProcess
 ) -> None:
     [member] = client.members()
@@ -113,7 +111,7 @@ def test_a_single_node_is_isolated_and_lists_itself_as_a_member(
     assert (health.status, health.total, health.reasons) == ("isolated", 0, ())
 
 
-def test_an_invalid_key_value_or_ttl_is_refused_with_its_reason(client: Client) -> None:
+def test_invalid_key_value_or_ttl_raises_bad_request_with_reason(client: Client) -> None:
     for value in (float("nan"), object()):
         with pytest.raises(BadRequest, match="JSON cannot say this"):
             client.set("bad", value)
@@ -137,7 +135,7 @@ def test_an_invalid_key_value_or_ttl_is_refused_with_its_reason(client: Client) 
         client.set("bad", 1, ttl=-1)
 
 
-def test_wait_returns_a_present_value_or_times_out(client: Client) -> None:
+def test_wait_returns_existing_value_or_times_out(client: Client) -> None:
     with pytest.raises(WaitTimeout, match="'late'"):
         client.wait("late", within=0.2)
     present = client.set("present", 1)
@@ -146,13 +144,13 @@ def test_wait_returns_a_present_value_or_times_out(client: Client) -> None:
         client.wait("present", newer_than=present.version, within=0.2)
 
 
-def test_wait_ignores_a_longer_key_with_the_same_beginning(client: Client) -> None:
+def test_wait_ignores_longer_key_with_same_prefix(client: Client) -> None:
     client.set("alike/2", 1)
     with pytest.raises(WaitTimeout):
         client.wait("alike", within=0.2)
 
 
-def test_every_call_to_an_unreachable_node_raises_at_once(connect: Connect) -> None:
+def test_calls_to_closed_port_raise_unreachable(connect: Connect) -> None:
     client = connect(f"http://127.0.0.1:{CLOSED}")
     for ask in (
         client.health,
@@ -165,7 +163,7 @@ def test_every_call_to_an_unreachable_node_raises_at_once(connect: Connect) -> N
             ask()
 
 
-def test_a_url_with_a_wrong_path_raises_an_exception_that_names_it(
+def test_wrong_url_path_raises_error_that_includes_path(
     connect: Connect, node: NodeProcess
 ) -> None:
     astray = connect(f"{url(node)}/astray")
@@ -174,7 +172,7 @@ def test_a_url_with_a_wrong_path_raises_an_exception_that_names_it(
             ask()
 
 
-def test_the_client_needs_no_django(node: NodeProcess) -> None:
+def test_client_works_without_django(node: NodeProcess) -> None:
     program = (
         "import sys; sys.modules['django'] = None\n"
         "from gossipnode.client import Client\n"

@@ -18,7 +18,7 @@ from tests.support.asked_node import url
 from tests.support.certificate import certified
 
 PROMPTLY = 3.0
-"""Seconds. This is well below the timeouts that would end a stream anyway."""
+"""The seconds within which a stream must end after `close()`, well below its own timeouts."""
 
 
 @pytest.fixture(params=[Client, AsyncClient])

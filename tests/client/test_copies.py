@@ -1,4 +1,7 @@
-"""Writes that wait for copies: at real nodes, and with the answers of old nodes and proxies."""
+"""Writes with the `copies` option, which wait until several nodes have stored the write.
+
+The tests use real nodes, and fake responses from older nodes and from proxies.
+"""
 
 import json
 import pickle
@@ -47,7 +50,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def prepared(cluster: Cluster, key: str) -> str:
-    """Give the key a value that every kind of write replaces."""
+    """Store an initial value on both nodes, with a version so low that any write replaces it."""
     with Client(url(cluster.nodes[0])) as client:
         client.merge([json.dumps({"key": key, "value": "old", "version": 5}).encode()], copies=2)
     return key
@@ -58,7 +61,7 @@ def result_of(kind: str, key: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("kind", WRITES)
-def test_each_write_is_refused_without_enough_nodes_and_is_everywhere_with_all(
+def test_write_rejects_too_many_copies_and_reaches_every_node_with_all(
     cluster: Cluster, connect: Connect, kind: str, request: pytest.FixtureRequest
 ) -> None:
     key, client = prepared(cluster, request.node.name), connect(url(cluster.nodes[0]))
@@ -73,12 +76,13 @@ def test_each_write_is_refused_without_enough_nodes_and_is_everywhere_with_all(
 
 
 @pytest.mark.full
-def test_each_write_outlasts_the_wait_of_the_node_and_is_not_sent_elsewhere(
+def test_copies_timeout_raises_unconfirmed_without_failover(
     cluster: Cluster, connect: Connect, request: pytest.FixtureRequest
 ) -> None:
     first, second = cluster
     keys = [prepared(cluster, f"{request.node.name}/{kind}/") for kind in WRITES]
-    # The frozen node would lose the answer of a write that went on to it.
+    # The second URL is the frozen node. If a client retried its write there, it would raise
+    # `AnswerLost` instead of `Unconfirmed`.
     clients = [connect([url(first), url(second)], timeout=3) for _ in WRITES]
 
     def write(kind: str, client: Client, key: str) -> None:
@@ -103,17 +107,17 @@ def test_each_write_outlasts_the_wait_of_the_node_and_is_not_sent_elsewhere(
         (b"<h1>Gateway Timeout</h1>", AnswerLost),
     ],
 )
-def test_only_the_504_of_a_node_says_that_the_write_is_made(
+def test_504_raises_unconfirmed_from_node_and_answer_lost_from_proxy(
     body: object, error: type[ClientError]
 ) -> None:
-    # The default of a node may ask for copies, although the client has not.
+    # This request doesn't ask for copies, but the node may require them by default.
     with pytest.raises(error) as raised:
         endpoints.delete("k", if_version=None).parse_response(answer(504, body, "DELETE"))
     if error is Unconfirmed:
         assert pickle.loads(pickle.dumps(raised.value)).copies == 2
 
 
-def test_a_node_that_ignores_or_refuses_copies_is_noticed() -> None:
+def test_client_raises_if_older_node_ignores_or_rejects_copies() -> None:
     ignored = answer(200, {"success": True, "version": 7}, "DELETE")
     for copies in (2, "all"):
         with pytest.raises(Unconfirmed, match="is made with one copy"):
@@ -124,7 +128,7 @@ def test_a_node_that_ignores_or_refuses_copies_is_noticed() -> None:
         batches.batch([Write("k", 1)], 2).parse_response(unknown)
 
 
-def test_a_full_batch_has_room_for_its_copies() -> None:
+def test_full_batch_stays_within_size_limit_with_copies_field() -> None:
     for size in range(batches.BYTES - 50, batches.BYTES - 30):
         for lines in in_batches([b"1" * (size // 2), b"1" * (size - size // 2), *[b"1"] * 30]):
             assert len(batches.merge(lines, "all").body or b"") <= batches.BYTES

@@ -1,4 +1,8 @@
-"""Which node gets a request while nodes are in doubt, fail and come back."""
+"""Which node a client chooses while nodes become stale, fail and recover.
+
+A node is stale if it sends a `Gossip-Stale` header. In these tests, `marks` maps the index of a
+node to the value of that header.
+"""
 
 from collections.abc import Mapping
 
@@ -11,7 +15,7 @@ from tests.client.virtual import SILENT, Clock, respond
 
 
 class Caller:
-    """Makes calls as a client does."""
+    """Simulates the node selection of a client, with a virtual clock and no network."""
 
     def __init__(self, count: int = 3) -> None:
         self.clock = Clock()
@@ -21,7 +25,7 @@ class Caller:
     def call(
         self, marks: Mapping[int, str], *, is_read: bool = True, only: int | None = None
     ) -> int:
-        """Return the node whose response counts."""
+        """Simulate one call, and return the index of the node whose response the client uses."""
         attempts = Attempts(self.nodes, 0, 10.0, is_read=is_read, only=only)
         self.probed += respond(attempts.probes(), marks)
         while True:
@@ -41,13 +45,13 @@ class Caller:
 
 
 @pytest.mark.parametrize("mark", ["minority", "worker", "behind", "provisional", "unheard-of"])
-def test_a_call_leaves_a_node_in_doubt_for_a_sound_one(mark: str) -> None:
+def test_client_fails_over_from_stale_node_to_healthy_node(mark: str) -> None:
     marks, writer = {0: mark, 1: mark}, Caller()
     assert Caller().call(marks) == 2
     assert [writer.call(marks, is_read=False) for _ in range(2)] == [0, 2]
 
 
-def test_a_client_stays_if_no_node_is_sound_and_probes_seldom() -> None:
+def test_client_stays_and_limits_probes_if_no_node_is_healthy() -> None:
     caller = Caller()
     for _ in range(100):
         assert caller.call({0: "minority", 1: "minority", 2: SILENT}) == 0
@@ -55,7 +59,7 @@ def test_a_client_stays_if_no_node_is_sound_and_probes_seldom() -> None:
     assert (caller.probed.count(1), caller.probed.count(2)) == (5, 1)
 
 
-def test_many_silent_nodes_are_probed_a_few_at_a_time() -> None:
+def test_probes_of_unresponsive_nodes_are_limited_per_call() -> None:
     caller, marks = Caller(64), dict.fromkeys(range(1, 63), SILENT) | {0: "minority"}
     caller.call(marks)
     assert len(caller.probed) == PROBES
@@ -63,7 +67,7 @@ def test_many_silent_nodes_are_probed_a_few_at_a_time() -> None:
 
 
 @pytest.mark.parametrize("is_read", [True, False])
-def test_a_sound_first_node_and_a_single_url_need_no_probe(is_read: bool) -> None:
+def test_no_probes_with_healthy_first_node_or_single_url(is_read: bool) -> None:
     several, single = Caller(), Caller(1)
     for _ in range(2):
         assert several.call({}, is_read=is_read) == 0
@@ -72,21 +76,21 @@ def test_a_sound_first_node_and_a_single_url_need_no_probe(is_read: bool) -> Non
     assert several.probed == single.probed == []
 
 
-def test_a_partial_listing_is_read_elsewhere_but_moves_nothing_else() -> None:
+def test_partial_listing_is_retried_on_next_node_but_writes_stay_on_first() -> None:
     caller = Caller()
     assert caller.call({0: "partial"}) == 1
     assert caller.call({}, is_read=False) == 0
 
 
 @pytest.mark.parametrize("is_read", [True, False])
-def test_conditions_tags_and_replies_stay_at_a_node_in_doubt(is_read: bool) -> None:
+def test_call_bound_to_one_node_does_not_fail_over_when_node_is_stale(is_read: bool) -> None:
     caller = Caller()
     assert caller.call({0: "minority"}) == 1
     assert caller.call({0: "minority"}, is_read=is_read, only=0) == 0
     assert caller.call({0: "minority"}) == 1
 
 
-def test_the_read_after_a_failed_condition_gets_the_version_of_that_node() -> None:
+def test_read_after_failed_condition_goes_to_same_node_even_if_stale() -> None:
     caller = Caller()
     attempts = Attempts(caller.nodes, 0, 10.0, is_read=False, only=0)
     attempts.begin()
@@ -95,7 +99,7 @@ def test_the_read_after_a_failed_condition_gets_the_version_of_that_node() -> No
     assert [caller.call({0: "minority"}) for _ in range(2)] == [0, 1]
 
 
-def test_a_client_returns_later_after_each_relapse_and_forgets_old_ones() -> None:
+def test_failback_delay_grows_after_each_failure_and_resets_when_stable() -> None:
     caller, waits = Caller(), []
     for calm in (0, 0, 0, 0, 0, 0, 200):
         caller.clock.now += calm
@@ -104,13 +108,13 @@ def test_a_client_returns_later_after_each_relapse_and_forgets_old_ones() -> Non
     assert waits == [8, 12, 22, 42, 62, 62, 8]
 
 
-def test_a_steady_writer_returns_late_because_the_first_node_may_lack_its_last_write() -> None:
+def test_continuous_writes_postpone_failback_for_one_minute() -> None:
     caller = Caller()
     caller.call({0: "minority"})
     assert 60 < caller.seconds_to_return(is_read=False, step=0.5) < 65
 
 
-def test_a_read_goes_where_the_write_before_it_went_while_a_client_returns() -> None:
+def test_read_goes_to_node_of_previous_write_during_failback() -> None:
     caller = Caller()
     caller.call({0: "minority"})
     for _ in range(200):
@@ -136,7 +140,7 @@ def test_read_after_delete_of_missing_key_goes_to_same_node() -> None:
     assert caller.call({}) == 0
 
 
-def test_calls_at_the_same_time_share_one_probe() -> None:
+def test_concurrent_calls_share_one_probe() -> None:
     nodes = NodeSelector(2, Clock())
     nodes.note(0, "minority")
     pending = [list(Attempts(nodes, 0, 10.0, is_read=False).probes()) for _ in range(3)]

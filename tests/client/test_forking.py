@@ -51,10 +51,11 @@ os._exit(0)
 
 
 @pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
-def test_children_neither_use_nor_close_the_connections_of_their_parent(
+def test_forked_children_do_not_use_or_close_parent_connections(
     node: NodeProcess, kind: str
 ) -> None:
-    # No name: asyncio would resolve it in a thread, and Python 3.12 warns of a fork with threads.
+    # Use an IP address. asyncio would resolve a host name in a thread, and Python 3.12 warns when a
+    # process with threads forks.
     url = f"http://127.0.0.1:{node.port}"
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM, kind, url],
@@ -65,5 +66,5 @@ def test_children_neither_use_nor_close_the_connections_of_their_parent(
         text=True,
         timeout=30,
     )
-    # A watch whose connection broke would have written a warning.
+    # An empty stderr shows that the watch stayed connected, because reconnecting logs a warning.
     assert (done.stdout, done.stderr) == ("seen by both 3\n", "")

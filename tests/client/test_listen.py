@@ -1,4 +1,7 @@
-"""What a client makes of refusals and ends that a real node gives only under load or when old."""
+"""Tests message listeners and queries with fake responses.
+
+The fakes cover errors that a real node produces only under load, or if it runs an older release.
+"""
 
 import json
 
@@ -16,7 +19,7 @@ HELLO = b"event: hello\ndata: {}\n\n"
 SLOW = b'event: end\ndata: {"reason":"slow","message":"Too slow"}\n\n'
 
 
-def test_a_congested_node_is_asked_again_after_its_time_and_never_left() -> None:
+def test_congested_send_retries_same_node_after_retry_after() -> None:
     attempts = Attempts(NodeSelector(2), 2, 10.0, is_read=False)
     body = {"success": False, "message": "The queue is full: nothing was sent, try again later"}
     with pytest.raises(Congested) as refusal:
@@ -29,7 +32,7 @@ def test_a_congested_node_is_asked_again_after_its_time_and_never_left() -> None
         attempts.retry_delay(refusal.value)
 
 
-def test_an_older_node_is_not_taken_for_one_without_the_member_or_the_tag() -> None:
+def test_message_and_tag_calls_raise_unsupported_on_older_node() -> None:
     for call in (messages.send("t", 1, "id"), endpoints.untag("role"), endpoints.tags()):
         with pytest.raises(Unsupported):
             call.parse_response(refused(404, "Cannot POST /gossip/messages"))
@@ -39,7 +42,7 @@ def test_an_older_node_is_not_taken_for_one_without_the_member_or_the_tag() -> N
         )
 
 
-def test_a_slow_listener_returns_to_its_node_and_reports_a_gap() -> None:
+def test_listener_dropped_as_slow_reconnects_to_same_node_and_reports_gap() -> None:
     listening = Subscriber("", ["http://a", "http://b"], 0, 10.0)
     assert listening.begin() == 0
     gap = b'event: gap\ndata: {"from":"b"}\n\n'
@@ -51,7 +54,7 @@ def test_a_slow_listener_returns_to_its_node_and_reports_a_gap() -> None:
     assert list(listening.receive(HELLO)) == [Gap()]
 
 
-def test_a_query_that_the_node_cuts_short_is_not_sent_again() -> None:
+def test_interrupted_query_raises_answer_lost_and_is_not_resent() -> None:
     query = QueryStream("t", 1, None, 5.0, Attempts(NodeSelector(2), 2, 10.0, is_read=False))
     query.begin()
     with pytest.raises(Exception, match="Too slow") as ended:
@@ -60,7 +63,7 @@ def test_a_query_that_the_node_cuts_short_is_not_sent_again() -> None:
         query.retry_delay(ended.value)
 
 
-def test_a_listener_that_moves_to_a_lagging_node_hears_no_message_twice() -> None:
+def test_listener_drops_duplicate_messages_after_reconnecting() -> None:
     def heard(*positions: tuple[int, int, int]) -> list[object]:
         events = (
             json.dumps({"from": "a", "topic": "t", "value": list(each), "position": each})
@@ -77,12 +80,12 @@ def test_a_listener_that_moves_to_a_lagging_node_hears_no_message_twice() -> Non
 
 
 class Listener:
-    """Drives a listener of two nodes as a client does, with virtual clocks."""
+    """Drives a `Subscriber` with two URLs in the way that a client does, using virtual clocks."""
 
     def __init__(self, hello: bytes = HELLO) -> None:
         self.clock = Clock()
         self.step = 0.0
-        """Seconds by which the wall clock has been set."""
+        """How many seconds the wall clock has been moved forward (or back, if negative)."""
         urls = ["http://a", "http://b"]
         self.listening = Subscriber("", urls, 0, 10.0, clock=self.clock, wall_clock=self.wall_clock)
         self.listening.begin()
@@ -92,9 +95,10 @@ class Listener:
         return self.clock.now + self.step
 
     def receive(self, part: bytes, *, after: float = 0.0, busy: float = 0.0) -> list[object]:
-        """Return the values of the messages in a part, and all other items as they are.
+        """Pass a chunk of the stream to the listener, and return the items that it yields.
 
-        The part comes `after` so many seconds, and the caller is `busy` with each item.
+        Messages are replaced by their values. The clock advances by `after` seconds before the
+        chunk arrives, and by `busy` seconds for each item, to simulate a slow caller.
         """
         self.clock.now += after
         heard: list[object] = []
@@ -109,7 +113,7 @@ def message(value: object, **more: object) -> bytes:
     return event("message", None, **{"from": "a", "topic": "t", "value": value}, **more)
 
 
-def test_a_listener_that_moves_delivers_its_backlog_and_nothing_twice() -> None:
+def test_listener_failover_delivers_backlog_without_duplicates() -> None:
     def numbered(*numbers: int) -> bytes:
         return b"".join(message(n, position=[7, n, 0]) for n in numbers)
 
@@ -117,14 +121,15 @@ def test_a_listener_that_moves_delivers_its_backlog_and_nothing_twice() -> None:
     listener.receive(b": minority\n\n")
     assert listener.receive(numbered(1, 2), busy=1) == [1, 2]
     assert not listener.listening.should_reconnect()
-    # The caller gets this one later, so that no message is lost while it works on it.
+    # The listener holds message 3 back until it has reconnected. Otherwise, new messages would be
+    # lost while the caller processes this one.
     assert listener.receive(numbered(3), after=1) == []
     assert listener.listening.should_reconnect()
     assert (listener.listening.retry_delay(None), listener.listening.begin()) == (0, 1)
     assert listener.receive(HELLO + numbered(2, 3, 4)) == [3, Gap(), 4]
 
 
-def test_a_query_is_skipped_if_its_deadline_passes_while_the_caller_is_busy(
+def test_listener_skips_query_that_expires_while_caller_is_busy(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     listener = Listener(event("hello", now=5_000_000))
@@ -139,7 +144,7 @@ def test_a_query_is_skipped_if_its_deadline_passes_while_the_caller_is_busy(
 @pytest.mark.parametrize("pause", [0.01, 10])
 @pytest.mark.parametrize("at_node", [-3_600, -6, 0, 6, 3_600])
 @pytest.mark.parametrize("at_client", [-3_600, -6, 0, 6, 3_600])
-def test_no_live_query_is_skipped_after_a_clock_was_set(
+def test_clock_change_does_not_make_listener_skip_unexpired_queries(
     at_client: int, at_node: int, pause: float
 ) -> None:
     listener = Listener(event("hello", now=5_000_000))

@@ -1,4 +1,4 @@
-"""Tags, messages and queries of both clients, at two real nodes."""
+"""Tests tags, messages and queries with both clients, against two real nodes."""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -35,7 +35,7 @@ def heard(item: Message | Gap) -> Message:
     return item
 
 
-def test_a_tag_belongs_to_the_first_url_and_a_watch_reports_it(
+def test_tag_is_set_only_on_first_url_and_reported_by_watch_members(
     cluster: Cluster, connect: Connect
 ) -> None:
     first, second = map(url, cluster)
@@ -59,7 +59,7 @@ def test_a_tag_belongs_to_the_first_url_and_a_watch_reports_it(
     assert other.tags() == {}
 
 
-def test_a_listener_gets_what_is_sent_before_its_first_step(
+def test_listener_receives_messages_sent_before_first_iteration(
     cluster: Cluster, connect: Connect
 ) -> None:
     first, second = (node.client.node_id() for node in cluster)
@@ -75,11 +75,14 @@ def test_a_listener_gets_what_is_sent_before_its_first_step(
     assert next(messages) == Message(first, "news/c", {"for": "you"}, to=second)
 
 
-def test_a_reply_comes_from_the_member_that_was_asked(cluster: Cluster, connect: Connect) -> None:
+def test_reply_is_sent_through_node_that_delivered_query(
+    cluster: Cluster, connect: Connect
+) -> None:
     first, second = map(url, cluster)
     service = connect([second, first])
     queries = service.listen("double")
-    # As after a failure, the client would now send other requests to the next node.
+    # Simulate a failover, so that the client prefers its second URL. The reply must still go
+    # through the node that delivered the query.
     getattr(service, "_client", service)._nodes.prefer(1)
     replies = connect(first).ask("double", 21, wait=1)
     query = heard(next(queries))
@@ -88,16 +91,20 @@ def test_a_reply_comes_from_the_member_that_was_asked(cluster: Cluster, connect:
     assert [(reply.sender, reply.value) for reply in replies] == expected
 
 
-def test_open_queries_do_not_block_their_own_replies(cluster: Cluster, connect: Connect) -> None:
+def test_100_open_queries_do_not_exhaust_connection_pool(
+    cluster: Cluster, connect: Connect
+) -> None:
     client = connect(url(cluster.nodes[0]), retries=0)
     queries = client.listen("open")
-    # With the listener, one connection more than httpx allows by default.
+    # 100 queries and the listener need one connection more than httpx allows by default.
     asked = [client.ask("open", number, wait=60) for number in range(100)]
     client.reply(heard(next(queries)), "first")
     assert next(asked[0]).value == "first"
 
 
-def test_what_cannot_be_sent_is_refused_by_the_call(cluster: Cluster, connect: Connect) -> None:
+def test_invalid_message_query_or_tag_raises_immediately(
+    cluster: Cluster, connect: Connect
+) -> None:
     client = connect(url(cluster.nodes[0]))
     for call in (client.send, client.ask):
         with pytest.raises(MemberMissing):
@@ -117,7 +124,7 @@ def test_what_cannot_be_sent_is_refused_by_the_call(cluster: Cluster, connect: C
         connect(DEAD, retries=0).listen()
 
 
-def test_at_a_frozen_node_no_message_is_repeated_and_a_listener_moves_on(
+def test_frozen_node_causes_listener_failover_but_no_resend(
     cluster: Cluster, connect: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(listen, "SHORT_IDLE_TIMEOUT", 0.5)
@@ -135,7 +142,7 @@ def test_at_a_frozen_node_no_message_is_repeated_and_a_listener_moves_on(
         frozen.resume()
 
 
-def test_after_a_crash_listeners_report_a_gap_and_queries_fail(cluster: Cluster) -> None:
+def test_node_crash_makes_listeners_report_gap_and_queries_fail(cluster: Cluster) -> None:
     node = cluster.nodes[0]
     blocking, waited = Client(url(node)), Waited(url(node))
     listeners = [client.listen("crash") for client in (blocking, waited)]

@@ -62,7 +62,9 @@ def address(server):
         ("a.example, ,fd00::/8 10.0.0.0/8,", "10.0.0.5", "b.example"),
     ],
 )
-def test_no_proxy_entry_forms(monkeypatch, caplog, entry, exempt, proxied):
+def test_no_proxy_matches_hosts_ports_urls_and_ip_ranges(
+    monkeypatch, caplog, entry, exempt, proxied
+):
     monkeypatch.setenv("HTTP_PROXY", PROXY)
     monkeypatch.setenv("NO_PROXY", entry)
     assert (proxy_of(f"http://{exempt}"), proxy_of(f"http://{proxied}")) == (None, PROXY)

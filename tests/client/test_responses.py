@@ -1,4 +1,4 @@
-"""The result or exception that each HTTP answer becomes."""
+"""How the client converts each HTTP response to a result or an exception."""
 
 import httpx
 import pytest
@@ -20,7 +20,7 @@ from gossipnode.client.responses import fields, require_caught_up
 from tests.client.responses import answer, refused
 
 
-def test_a_successful_answer_returns_its_fields() -> None:
+def test_successful_response_returns_json_fields() -> None:
     assert fields(answer(201, {"success": True, "version": 5}))["version"] == 5
 
 
@@ -53,7 +53,7 @@ def test_a_successful_answer_returns_its_fields() -> None:
     ],
     ids=lambda value: value.__name__ if isinstance(value, type) else str(value.status_code),
 )
-def test_each_failed_answer_raises_its_own_exception(
+def test_error_response_raises_matching_exception(
     response: httpx.Response, error: type[ClientError]
 ) -> None:
     with pytest.raises(ClientError) as raised:
@@ -61,7 +61,7 @@ def test_each_failed_answer_raises_its_own_exception(
     assert type(raised.value) is error
 
 
-def test_the_exception_for_a_redirect_names_its_target() -> None:
+def test_redirect_error_includes_target_url() -> None:
     moved = answer(308, b"", Location="https://node.example/gossip/data/k")
     with pytest.raises(UnexpectedAnswer, match=r"leads to https://node\.example/"):
         fields(moved)
@@ -75,7 +75,7 @@ def test_the_exception_for_a_redirect_names_its_target() -> None:
         answer(503, {"reasons": ["quota: the state takes 150%", "starting: dialing"]}),
     ],
 )
-def test_a_node_that_is_ready_or_only_starting_has_caught_up(readiness: httpx.Response) -> None:
+def test_require_caught_up_accepts_ready_or_starting_node(readiness: httpx.Response) -> None:
     require_caught_up(readiness)
 
 
@@ -88,13 +88,13 @@ def test_a_node_that_is_ready_or_only_starting_has_caught_up(readiness: httpx.Re
         answer(200, b"<html>the front page of a proxy</html>"),
     ],
 )
-def test_no_other_readiness_shows_that_a_node_has_caught_up(readiness: httpx.Response) -> None:
+def test_require_caught_up_rejects_other_readiness_responses(readiness: httpx.Response) -> None:
     with pytest.raises(Unavailable, match="has not caught up"):
         require_caught_up(readiness)
 
 
 @pytest.mark.parametrize("mark", ["provisional", "behind"])
-def test_the_export_of_an_older_node_that_lacks_keys_is_refused(mark: str) -> None:
+def test_stale_export_from_older_node_raises_unless_partial_is_allowed(mark: str) -> None:
     marked = answer(200, b"", **{"Gossip-Stale": mark})
     Export("", partial=True).check(marked)
     with pytest.raises(Unavailable, match=mark):

@@ -23,7 +23,7 @@ LOST = httpx.ReadTimeout("timed out", request=REQUEST)
 
 
 @pytest.mark.parametrize("error", [NEVER_SENT, LOST, Unavailable("later")])
-def test_a_read_is_repeated_up_to_the_number_of_retries(
+def test_read_is_retried_up_to_retry_limit(
     error: httpx.HTTPError | ClientError,
 ) -> None:
     attempts = Attempts(NodeSelector(1), 2, 10.0, is_read=True)
@@ -33,7 +33,7 @@ def test_a_read_is_repeated_up_to_the_number_of_retries(
         attempts.retry_delay(error)
 
 
-def test_a_write_is_repeated_only_if_it_was_never_sent() -> None:
+def test_write_is_retried_only_if_never_sent() -> None:
     assert Attempts(NodeSelector(1), 1, 10.0, is_read=False).retry_delay(NEVER_SENT) > 0
     for error in (LOST, Unavailable("later")):
         with pytest.raises((AnswerLost, Unavailable)):
@@ -41,7 +41,7 @@ def test_a_write_is_repeated_only_if_it_was_never_sent() -> None:
 
 
 @pytest.mark.parametrize("error", [Refused(""), ConditionFailed(""), BadRequest("")])
-def test_a_request_with_a_permanent_error_is_not_repeated(error: ClientError) -> None:
+def test_permanent_error_is_not_retried(error: ClientError) -> None:
     with pytest.raises(type(error)) as raised:
         Attempts(NodeSelector(1), 5, 10.0, is_read=True).retry_delay(error)
     assert raised.value is error
@@ -56,7 +56,7 @@ def test_a_request_with_a_permanent_error_is_not_repeated(error: ClientError) ->
         (httpx.DecodingError("zip", request=REQUEST), UnexpectedAnswer, "zip"),
     ],
 )
-def test_a_transport_error_becomes_an_exception_that_says_what_happened(
+def test_httpx_error_is_converted_to_descriptive_client_error(
     error: httpx.HTTPError, meant: type[ClientError], text: str
 ) -> None:
     with pytest.raises(meant, match=text) as raised:
@@ -64,5 +64,5 @@ def test_a_transport_error_becomes_an_exception_that_says_what_happened(
     assert raised.value.__cause__ is error
 
 
-def test_the_pause_between_attempts_is_bounded() -> None:
+def test_retry_backoff_has_upper_limit() -> None:
     assert backoff(1_000_000) <= LONGEST_DELAY

@@ -1,4 +1,4 @@
-"""A watch of a node in several processes that are killed one after another."""
+"""Tests watches on a multi-process node whose processes are killed or frozen."""
 
 import time
 from pathlib import Path
@@ -20,7 +20,7 @@ ROUNDS = 10
 
 
 @pytest.mark.parametrize("connect", [Client], indirect=True)
-def test_a_watch_misses_no_write_while_processes_of_the_node_are_killed(
+def test_watch_misses_no_write_while_node_processes_are_killed(
     connect: Connect, tmp_path: Path
 ) -> None:
     settings = {"GOSSIP_API_TOKENS": TOKEN, "GOSSIP_LEASE_TERM": "1000"}
@@ -50,7 +50,7 @@ def test_a_watch_misses_no_write_while_processes_of_the_node_are_killed(
             assert next(change.value for change in changes if change.value >= number) == number
 
 
-def test_a_watch_leaves_a_web_process_whose_worker_is_frozen(tmp_path: Path) -> None:
+def test_watch_fails_over_when_worker_behind_web_process_freezes(tmp_path: Path) -> None:
     with (
         ScaledNode(tmp_path / "node", web=1, workers=1) as node,
         NodeProcess(free_port(), tmp_path / "other") as other,

@@ -1,4 +1,4 @@
-"""A service beside real nodes: under faults, after a restore, and with the last release."""
+"""Tests a long-running client against real nodes: faults, restores and an earlier release."""
 
 import asyncio
 import shutil
@@ -28,11 +28,14 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.full
 
 LAST = "s/last"
-"""The key and the topic that end a service."""
+"""A `Service` stops once it has received both a key and a message topic with this name."""
 
 
 class Service:
-    """Follows `s/` and listens to it, with one of the two clients."""
+    """An application that watches keys and listens for messages with the prefix `s/`.
+
+    It runs in background threads, and uses either `Client` or `AsyncClient`.
+    """
 
     def __init__(self, urls: list[str], *, is_async: bool) -> None:
         self.state: dict[str, object] = {}
@@ -99,7 +102,7 @@ def behind_proxies(directory: Path) -> Iterator[tuple[Cluster, Network]]:
 
 
 class Site:
-    """Three nodes, a backup of the first, and its services: one for each client."""
+    """Three nodes, a backup of the first node, and one `Service` for each client class."""
 
     def __init__(self, cluster: Cluster, network: Network, directory: Path) -> None:
         self.cluster, self.network = cluster, network
@@ -118,7 +121,7 @@ class Site:
             client.send(topic, next(self._numbers))
 
     def wait(self, node: NodeProcess, *at: NodeProcess) -> None:
-        """Wait until the services have the state of this node, and listen at one of those."""
+        """Wait until each service has the data of `node` and listens at one of the `at` nodes."""
 
         def is_served() -> bool:
             try:
@@ -148,7 +151,10 @@ class Site:
             shutil.copytree(self._backup, node.data_dir)
 
     def end(self) -> None:
-        """Check that the services end with the state of their node, and at their node."""
+        """Wait until the services are in sync with the first node and listening there.
+
+        Then stop the services, and check that they received no message twice.
+        """
         own, _, _ = self.cluster
         self.wait(own, own)
         own.client.set(LAST, 1)
@@ -164,7 +170,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
         yield Site(cluster, network, tmp_path)
 
 
-def test_a_service_outlasts_partitions_and_a_frozen_node(site: Site) -> None:
+def test_client_stays_in_sync_through_partitions_and_frozen_node(site: Site) -> None:
     own, second, third = site.cluster
     apart = site.network.split([own], [second, third])
     second.client.delete("s/deleted")
@@ -179,16 +185,16 @@ def test_a_service_outlasts_partitions_and_a_frozen_node(site: Site) -> None:
     own.resume()
     site.change_and_wait("s/thawed", own, own)
 
-    # The two others reach each other only through this node.
+    # After this partition, the second and third nodes can communicate only through the first.
     site.network.split([second], [third])
     site.change_and_wait("s/bridged", third, own)
     site.end()
 
 
 @pytest.mark.parametrize("fault", ["damaged row", "old copy", "lost disk"])
-def test_a_service_outlasts_a_fault_of_the_disk_of_its_node(site: Site, fault: str) -> None:
+def test_client_stays_in_sync_after_disk_fault_on_first_node(site: Site, fault: str) -> None:
     own, second, third = site.cluster
-    # A write at this node might be lost with its disk.
+    # Write on the second node, because a write on the first could be lost with that node's disk.
     site.change_and_wait("s/changed", second, own)
     own.stop()
     site.spoil_disk(own, fault)
@@ -198,7 +204,7 @@ def test_a_service_outlasts_a_fault_of_the_disk_of_its_node(site: Site, fault: s
     site.end()
 
 
-def test_a_service_follows_a_restore(site: Site) -> None:
+def test_watch_reverts_to_backup_data_after_cluster_restore(site: Site) -> None:
     own, second, third = site.cluster
     saved = own.client.data("s/")
     second.client.delete("s/deleted")
@@ -236,7 +242,7 @@ print(sys.modules["gossipnode"].__file__)
 
 
 @pytest.mark.parametrize("old", ["client", "node"])
-def test_the_last_release_works_with_this_one(tmp_path: Path, old: str) -> None:
+def test_client_and_node_are_compatible_with_release_0_2(tmp_path: Path, old: str) -> None:
     code = released.checkout(tmp_path / "code", released.RELEASE_0_2)
     node = NodeProcess(free_port(), tmp_path / "node")
     released.run_from(node, code if old == "node" else None)
@@ -262,7 +268,7 @@ def test_the_last_release_works_with_this_one(tmp_path: Path, old: str) -> None:
     assert Path(ended.stdout.strip()).is_relative_to(source)
 
 
-def test_a_service_returns_to_a_restarted_node_of_the_last_release(tmp_path: Path) -> None:
+def test_listener_fails_back_to_restarted_node_of_release_0_2(tmp_path: Path) -> None:
     code = released.checkout(tmp_path / "code", released.RELEASE_0_2)
     cluster = Cluster(tmp_path, 2)
     own, other = cluster
@@ -282,6 +288,7 @@ def test_a_service_returns_to_a_restarted_node_of_the_last_release(tmp_path: Pat
         eventually(partial(listens_at, own))
         sender.set(LAST, 1)
         sender.send(LAST, next(numbers))
-        # It may have heard a message twice, because that release does not send their positions.
+        # Don't check for duplicate messages. Release 0.2 doesn't send the message positions that
+        # the client needs to detect them.
         service.wait_for_end()
         assert service.state == {LAST: 1}

@@ -30,11 +30,12 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.full
-def test_a_service_reads_and_watches_while_each_node_is_frozen_or_killed(
+def test_reads_and_watches_continue_while_each_node_is_frozen_or_killed(
     cluster: Cluster,
 ) -> None:
     urls = ",".join(map(url, cluster))
-    # Only the short timeouts can end the wait for a frozen node before the test gives up.
+    # Use a very long request timeout, so that the test passes only if the short failover timeouts
+    # detect the frozen node.
     blocking, waited = Client(urls, timeout=600), Waited(urls, timeout=600)
     clients = blocking, waited
     blocking.set("service/limit", 0)
@@ -63,9 +64,7 @@ def test_a_service_reads_and_watches_while_each_node_is_frozen_or_killed(
         client.close()
 
 
-def test_only_writes_without_a_condition_turn_to_the_next_node(
-    connect: Connect, cluster: Cluster
-) -> None:
+def test_only_unconditional_writes_fail_over(connect: Connect, cluster: Cluster) -> None:
     client = connect([DEAD, url(cluster.nodes[0])], retries=0)
     version = client.set("turning", 1).version
     assert client.wait("turning", within=0).version == version
@@ -80,7 +79,7 @@ def test_only_writes_without_a_condition_turn_to_the_next_node(
     assert client.delete("turning") > version
 
 
-def test_a_write_to_a_frozen_node_is_not_repeated_and_the_next_goes_elsewhere(
+def test_write_to_frozen_node_is_not_retried_and_next_write_fails_over(
     cluster: Cluster,
 ) -> None:
     first, second, _ = cluster
@@ -95,14 +94,14 @@ def test_a_write_to_a_frozen_node_is_not_repeated_and_the_next_goes_elsewhere(
             first.resume()
 
 
-def test_the_error_names_every_node_if_none_answers(connect: Connect) -> None:
+def test_unreachable_error_lists_every_url(connect: Connect) -> None:
     client = connect(f"{DEAD}, http://localhost:{CLOSED}", retries=0)
     for ask in (client.health, lambda: client.set("a", 1), lambda: next(client.watch())):
         with pytest.raises(Unreachable, match=r"(?=.*127\.0\.0\.1)(?=.*localhost)"):
             ask()
 
 
-def test_a_watch_of_members_reports_one_that_leaves_and_returns(
+def test_watch_members_reports_member_leaving_and_rejoining(
     connect: Connect, cluster: Cluster
 ) -> None:
     cluster.wait_whole()

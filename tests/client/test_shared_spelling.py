@@ -1,4 +1,7 @@
-"""What docs/reference/python.md calls the same in `gossip.services` and in both clients."""
+"""Tests the API that `gossip.services`, `Client` and `AsyncClient` have in common.
+
+docs/reference/python.md promises that these calls are written the same way in all three.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -23,7 +26,12 @@ from tests.support.waiting import eventually
 
 @pytest.fixture(params=[None, client.Client, Waited], ids=["services", "Client", "AsyncClient"])
 def api(request: pytest.FixtureRequest, node: NodeProcess) -> Iterator[SimpleNamespace]:
-    """One interface: its functions, its classes, those of the other one, and its errors."""
+    """Provide `gossip.services` or a client, so that the same test can run against each.
+
+    `node` has the functions to call. `own` is the module with the matching classes, such as
+    `Write`, and `other` is the module of the other API. `invalid` and `failed` are the exceptions
+    for an invalid argument and for a failed condition.
+    """
     if request.param is None:
         errors = {"invalid": services.EntryFault, "failed": services.WriteRefused}
         with memory_node():
@@ -39,7 +47,7 @@ def key() -> str:
     return uuid4().hex
 
 
-def test_data_is_the_value(api: Any, key: str) -> None:
+def test_data_attribute_contains_written_value(api: Any, key: str) -> None:
     assert api.node.set(key, [1]).data == api.node.get(key).data == [1]
     assert [done.data for done in api.node.batch([api.own.Write(key, [2])])] == [[2]]
     assert [entry.data for entry in api.node.entries(prefix=key)] == [[2]]
@@ -47,7 +55,7 @@ def test_data_is_the_value(api: Any, key: str) -> None:
     assert api.node.get(key) is None
 
 
-def test_each_spelling_of_absent_is_checked(api: Any, key: str) -> None:
+def test_every_form_of_absent_condition_rejects_existing_key(api: Any, key: str) -> None:
     for absent in ({"if_absent": True}, {"if_version": 0}, {"only_if": api.own.Absent()}):
         api.node.set(key, 1, **absent)
         with pytest.raises(api.failed):
@@ -56,7 +64,9 @@ def test_each_spelling_of_absent_is_checked(api: Any, key: str) -> None:
 
 
 @pytest.mark.parametrize("option", ["if_version", "only_if"])
-def test_each_spelling_of_a_version_is_checked(api: Any, key: str, option: str) -> None:
+def test_every_form_of_version_condition_rejects_wrong_version(
+    api: Any, key: str, option: str
+) -> None:
     spelled = api.own.AtVersion if option == "only_if" else int
     for write in (
         lambda **given: api.node.set(key, 2, **given),
@@ -72,7 +82,7 @@ def test_each_spelling_of_a_version_is_checked(api: Any, key: str, option: str) 
         assert api.node.get(key) != entry
 
 
-def test_no_condition_is_ignored(api: Any, key: str) -> None:
+def test_invalid_or_conflicting_conditions_raise(api: Any, key: str) -> None:
     absent = api.own.Absent()
     wrong = [{"only_if": absent, "if_version": 0}, {"if_version": -1}, {"if_version": "1"}]
     wrong += [{"only_if": each} for each in (False, api.other.Absent(), api.own.AtVersion("1"))]
@@ -95,7 +105,7 @@ def test_no_condition_is_ignored(api: Any, key: str) -> None:
     assert api.node.get(key) is None
 
 
-def test_the_coroutines_of_the_services_check_conditions_too() -> None:
+def test_aset_and_adelete_check_conditions() -> None:
     with memory_node(), asyncio.Runner() as runner:
         version = runner.run(services.aset("k", 1, if_absent=True)).version
         for write in (
@@ -108,11 +118,11 @@ def test_the_coroutines_of_the_services_check_conditions_too() -> None:
         assert runner.run(services.adelete("k", if_version=version)).deleted
 
 
-def test_a_batch_with_only_if_goes_to_the_first_url_alone() -> None:
+def test_batch_with_only_if_is_sent_only_to_first_url() -> None:
     assert batches.batch([client.Write("k", 1, only_if=client.Absent())]).only == FIRST
 
 
-def test_members_and_health(api: Any) -> None:
+def test_members_and_health_behave_alike_in_services_and_clients(api: Any) -> None:
     assert len(api.node.members(None, tag=None)) == len(api.node.members())
     with pytest.raises(api.invalid, match="mapping"):
         api.node.members(tag={"role": "signer"})
@@ -121,7 +131,7 @@ def test_members_and_health(api: Any) -> None:
     assert (health.peers.total, health.peers.active, health.peers.suspected) == (0, 0, 0)
 
 
-def test_pairs_are_sent_to_a_member_that_was_found_by_its_tag(api: Any, key: str) -> None:
+def test_send_many_delivers_to_member_found_by_tag(api: Any, key: str) -> None:
     api.node.tag("role", key)
     [me] = eventually(lambda: api.node.members(tag=f"role={key}"))
     to = me.node_id
@@ -131,6 +141,6 @@ def test_pairs_are_sent_to_a_member_that_was_found_by_its_tag(api: Any, key: str
 
 
 @pytest.mark.parametrize("message", [services.Outgoing("t", 1, "b"), "tv", ("t", 1, "b"), (1, 1)])
-def test_the_services_refuse_an_ambiguous_message(message: Any) -> None:
+def test_services_send_many_rejects_ambiguous_message(message: Any) -> None:
     with memory_node(), pytest.raises(services.EntryFault):
         services.send_many([message], to="a")

@@ -19,13 +19,13 @@ EVENTS = [
 
 
 @pytest.mark.parametrize("size", [1, 2, 7, 1_000])
-def test_events_are_read_from_pieces_of_any_size(size: int) -> None:
+def test_events_are_parsed_from_chunks_of_any_size(size: int) -> None:
     reader = EventReader()
     pieces = (STREAM[start : start + size] for start in range(0, len(STREAM), size))
     assert [event for piece in pieces for event in reader.read(piece)] == EVENTS
 
 
 @pytest.mark.parametrize("sent", [b"data: {\n\n", b"data: \xff\n\n", b"x" * (LONGEST + 1)])
-def test_an_invalid_or_endless_event_is_an_error(sent: bytes) -> None:
+def test_invalid_or_oversized_event_raises(sent: bytes) -> None:
     with pytest.raises(UnexpectedAnswer):
         list(EventReader().read(sent))

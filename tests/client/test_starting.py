@@ -1,4 +1,4 @@
-"""Streams that begin before their node."""
+"""Tests watches, waits and listeners that are opened before their node has started."""
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -23,7 +23,7 @@ STREAMS: dict[str, Callable[[Client], object]] = {
 }
 
 
-def test_streams_wait_for_a_node_whose_port_is_not_open_yet(
+def test_streams_wait_for_node_to_open_port(
     connect: Connect, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     node = NodeProcess(free_port(), tmp_path / "node")
@@ -39,7 +39,7 @@ def test_streams_wait_for_a_node_whose_port_is_not_open_yet(
 
 
 @pytest.mark.full
-def test_a_watch_is_not_synced_by_a_node_that_has_yet_to_meet_its_cluster(
+def test_on_synced_waits_until_new_node_has_caught_up(
     connect: Connect, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     old = NodeProcess(free_port(), tmp_path / "old")
@@ -71,7 +71,7 @@ def test_a_watch_is_not_synced_by_a_node_that_has_yet_to_meet_its_cluster(
 
 @pytest.mark.parametrize("seconds", [0, 0.3])
 @pytest.mark.parametrize("name", STREAMS)
-def test_a_stream_gives_up_after_the_time_for_the_start(
+def test_stream_raises_unreachable_after_startup_timeout(
     connect: Connect, name: str, seconds: float, caplog: pytest.LogCaptureFixture
 ) -> None:
     with pytest.raises(Unreachable):

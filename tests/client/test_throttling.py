@@ -101,7 +101,7 @@ def test_wait_keeps_time_limit_while_throttled(connect, server):
         *((invalid, 1) for invalid in ("", "soon", "-5", "nan", "Sun, 99 Nov 1994 08:49:37 GMT")),
     ],
 )
-def test_retry_after_formats(header, seconds):
+def test_retry_after_is_parsed_as_seconds_or_date(header, seconds):
     assert throttled(header, Date="Sun, 06 Nov 1994 08:49:07 GMT").retry_after == seconds
 
 
@@ -126,7 +126,7 @@ def test_call_skips_node_with_longer_retry_after():
     assert raised.value.retry_after == 3
 
 
-def test_streams_wait_at_most_one_minute():
+def test_throttled_streams_wait_at_most_one_minute():
     watcher = Watcher(
         KeysTarget("", current=False, exact=False), NodeSelector(1, Clock()), retries=2
     )

@@ -1,4 +1,4 @@
-"""A node below a path of a TLS site, behind nginx as the documentation configures it."""
+"""Tests a node that nginx serves over TLS under a path prefix, configured as in the manual."""
 
 from collections.abc import Iterator
 
@@ -33,20 +33,21 @@ def proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nginx]:
 @pytest.fixture
 def client(connect: Connect, proxy: Nginx) -> Client:
     trust = proxy.trust
-    # The certificate is for a name that this machine cannot resolve.
+    # Skip the host name check. The certificate is for a name that doesn't resolve, so the client
+    # connects by IP address.
     trust.check_hostname = False
     return connect(f"https://127.0.0.1:{proxy.port}/node1", TOKEN, tls=trust)
 
 
 @pytest.mark.parametrize("key", ["a/b//c/", "../..", "a b?c#d%2Fe+f"])
-def test_every_key_can_be_used_through_a_proxy(client: Client, key: str) -> None:
+def test_keys_with_special_characters_work_through_proxy(client: Client, key: str) -> None:
     written = client.set(key, key)
     assert client.get(key) == written
     client.delete(key)
     assert client.get(key) is None
 
 
-def test_conditions_and_watches_work_through_a_proxy(client: Client) -> None:
+def test_conditional_writes_and_watches_work_through_proxy(client: Client) -> None:
     first = client.set("proxied/a", 1)
     changes = client.watch("proxied/", current=True)
     assert next(changes).version == first.version

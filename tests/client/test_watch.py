@@ -1,4 +1,4 @@
-"""A watch without a network: its requests, and the changes it reports after a lost connection."""
+"""Tests `Watcher` without a network: its requests, and what it reports after reconnecting."""
 
 import json
 import logging
@@ -41,14 +41,14 @@ def written(key: str, value: object, version: int, number: int) -> bytes:
 
 
 def connect(following: Watcher[Change], *, resumed: bool = False, number: int = 0) -> str | None:
-    """Connect, and return the id after which the node is asked to resume."""
+    """Simulate a new connection, and return the `Last-Event-ID` header that the watch sent."""
     last: str | None = following.request()["headers"].get("Last-Event-ID")
     assert list(following.receive(event("hello", number, resumed=resumed))) == []
     return last
 
 
 def read(following: Watcher[Change], *pages: httpx.Response) -> list[Change]:
-    """Answer the reads that the watch asks for with these pages; return the changes."""
+    """Respond to the watch's listing requests with these pages, and return the reported changes."""
     received: list[Change] = []
     for page in pages:
         assert following.to_read is not None
@@ -59,33 +59,35 @@ def read(following: Watcher[Change], *pages: httpx.Response) -> list[Change]:
 
 @pytest.fixture
 def following() -> Watcher[Change]:
-    """A watch that has begun and knows `p/a` and `p/b`."""
+    """A connected watch whose first listing contained the keys `p/a` and `p/b`."""
     made = follow("p/", current=False, retries=1)
     assert connect(made) is None
     assert read(made, state("p/", a=1, b=1, gone=None)) == []
     return made
 
 
-def test_a_watch_with_current_begins_with_the_present_values() -> None:
+def test_watch_with_current_reports_existing_values_first() -> None:
     following = follow("p/", current=True, retries=0)
     connect(following)
     assert read(following, state("p/", a=1, gone=None)) == [Change("p/a", 1, 1)]
 
 
-def test_a_resumed_watch_continues_after_its_last_event(following: Watcher[Change]) -> None:
+def test_watch_resumes_from_last_event_id(following: Watcher[Change]) -> None:
     assert list(following.receive(written("p/a", 2, 2, 7))) == [Change("p/a", 2, 2)]
     assert connect(following, resumed=True, number=7) == "e-7"
     assert following.to_read is None
 
 
-def test_a_watch_that_missed_events_compares_all_keys(following: Watcher[Change]) -> None:
+def test_watch_relists_keys_and_reports_differences_if_resume_fails(
+    following: Watcher[Change],
+) -> None:
     connect(following)
     changed = read(following, state("p/", a=1, b=None, c=1, gone=None))
     assert changed == [Change("p/b", version=1, deleted=True), Change("p/c", 1, 1)]
 
 
-def test_an_outdated_answer_does_not_revert_reported_changes(following: Watcher[Change]) -> None:
-    """The process that answers may be behind the one that sent the events."""
+def test_outdated_listing_does_not_revert_reported_changes(following: Watcher[Change]) -> None:
+    """The process that serves the listing may lag behind the process that sent the events."""
     for key in ("p/a", "p/c"):
         assert list(following.receive(written(key, 2, 2, 1))) == [Change(key, 2, 2)]
     connect(following)
@@ -94,7 +96,9 @@ def test_an_outdated_answer_does_not_revert_reported_changes(following: Watcher[
     assert read(following, state("p/", a=1, b=2)) == [Change("p/b", 2, 1)]
 
 
-def test_a_marked_listing_deletes_no_key(following: Watcher[Change]) -> None:
+def test_keys_missing_from_stale_listing_are_not_reported_as_deleted(
+    following: Watcher[Change],
+) -> None:
     marked = state("p/")
     marked.headers["Gossip-Stale"] = "provisional"
     for _ in range(3):
@@ -102,7 +106,7 @@ def test_a_marked_listing_deletes_no_key(following: Watcher[Change]) -> None:
         assert read(following, marked) == []
 
 
-def test_keys_on_several_pages_are_not_read_again_in_silence(following: Watcher[Change]) -> None:
+def test_heartbeat_does_not_trigger_relisting_of_multiple_pages(following: Watcher[Change]) -> None:
     connect(following)
     first, last = (KeyPage((), None), KeyPage((), None))
     assert following.to_read is not None
@@ -112,15 +116,15 @@ def test_keys_on_several_pages_are_not_read_again_in_silence(following: Watcher[
     assert following.to_read is None
 
 
-def test_an_event_is_reported_even_if_the_first_read_contained_it(
+def test_event_is_reported_once_even_if_initial_listing_contained_it(
     following: Watcher[Change],
 ) -> None:
-    """The write came after the watch began, and before the keys were read."""
+    """The write happened after the event stream opened, but before the watch listed the keys."""
     assert list(following.receive(written("p/a", 1, 1, 1))) == [Change("p/a", 1, 1)]
     assert list(following.receive(written("p/a", 1, 1, 1))) == []
 
 
-def test_an_event_is_not_reported_again_after_a_later_read_reported_it(
+def test_event_is_dropped_if_relisting_already_reported_it(
     following: Watcher[Change],
 ) -> None:
     connect(following)
@@ -128,29 +132,30 @@ def test_an_event_is_not_reported_again_after_a_later_read_reported_it(
     assert list(following.receive(written("p/a", 2, 1, 1))) == []
 
 
-def test_two_values_with_equal_versions_are_both_reported(following: Watcher[Change]) -> None:
+def test_different_values_with_same_version_are_both_reported(following: Watcher[Change]) -> None:
     assert list(following.receive(written("p/a", 3, 1, 1))) == [Change("p/a", 3, 1)]
     assert list(following.receive(written("p/a", 2, 1, 2))) == [Change("p/a", 2, 1)]
 
 
-def test_an_interrupted_read_starts_again_with_the_next_connection(
+def test_interrupted_listing_restarts_on_next_connection(
     following: Watcher[Change],
 ) -> None:
     connect(following, number=3)
     assert following.to_read is not None
     assert following.retry_delay(Unavailable("broken")) > 0
-    # Resuming from an id would skip the changes that the interrupted read has not reported.
+    # The watch must not send `Last-Event-ID`. Resuming would skip the changes that the interrupted
+    # listing didn't report.
     assert connect(following, number=4) is None
     assert read(following, state("p/", a=1, b=2)) == [Change("p/b", 2, 1)]
     assert connect(following, resumed=True) == "e-4"
 
 
-def test_a_watch_compares_all_keys_after_a_lost_worker(following: Watcher[Change]) -> None:
+def test_watch_does_not_resume_after_node_loses_worker(following: Watcher[Change]) -> None:
     assert list(following.receive(event("end", reason="lost", message=""))) == []
     assert connect(following) is None
 
 
-def test_a_watch_gives_up_before_its_first_connection_but_never_afterwards(
+def test_watch_retry_limit_applies_only_before_first_connection(
     following: Watcher[Change], caplog: pytest.LogCaptureFixture
 ) -> None:
     first = follow("", current=False, retries=1)
@@ -165,14 +170,14 @@ def test_a_watch_gives_up_before_its_first_connection_but_never_afterwards(
         following.retry_delay(Refused("no more"))
 
 
-def test_a_stream_that_ends_at_once_counts_as_a_failed_attempt() -> None:
+def test_stream_that_ends_immediately_counts_as_failed_attempt() -> None:
     following = follow("", current=False, retries=0)
     following.request()
     with pytest.raises(Unavailable, match="at once"):
         following.retry_delay(None)
 
 
-def test_a_wait_ends_soon_after_its_timeout() -> None:
+def test_wait_shortens_request_timeouts_to_meet_deadline() -> None:
     now = 0.0
     following = follow("k", current=True, exact=True, retries=0, within=60, clock=lambda: now)
     assert following.request()["timeout"].read == IDLE_TIMEOUT
@@ -189,7 +194,7 @@ def test_a_wait_ends_soon_after_its_timeout() -> None:
         following.retry_delay(None)
 
 
-def test_a_wait_with_a_timeout_of_zero_reads_once() -> None:
+def test_wait_with_zero_timeout_reads_once() -> None:
     following = follow("k", current=True, exact=True, retries=9, within=0)
     with pytest.raises(Unavailable):
         following.retry_delay(Unavailable("full"))
@@ -199,7 +204,7 @@ def test_a_wait_with_a_timeout_of_zero_reads_once() -> None:
         following.retry_delay(None)
 
 
-def test_a_pause_is_not_negative_if_the_timeout_ends_meanwhile() -> None:
+def test_retry_delay_is_not_negative_when_deadline_passes() -> None:
     times = chain((0.0, 0.0, 0.0, 0.98), repeat(1.02))
     following = follow(
         "k", current=True, exact=True, retries=9, within=1, clock=lambda: next(times)
@@ -207,7 +212,7 @@ def test_a_pause_is_not_negative_if_the_timeout_ends_meanwhile() -> None:
     assert following.retry_delay(Unavailable("full")) >= 0
 
 
-def test_an_answer_that_is_no_event_stream_raises_its_reason() -> None:
+def test_check_stream_raises_for_error_or_non_stream_response() -> None:
     check_stream(answer(200, b"", **{"Content-Type": "text/event-stream"}))
     with pytest.raises(Refused):
         check_stream(refused(401, "Reading needs a token"))
@@ -216,7 +221,7 @@ def test_an_answer_that_is_no_event_stream_raises_its_reason() -> None:
 
 
 def listing(**entries: tuple[int, object]) -> httpx.Response:
-    """Return a page with a version and a value for each key; None stands for a delete."""
+    """Return a key listing from `(version, value)` pairs. A value of None produces a tombstone."""
     data = {
         key: {"version": version} | ({} if value is None else {"value": value})
         for key, (version, value) in entries.items()
@@ -226,7 +231,10 @@ def listing(**entries: tuple[int, object]) -> httpx.Response:
 
 @pytest.fixture
 def moved() -> Watcher[Change]:
-    """A watch that knew `a`, `b` and the delete of `c` when its first node failed."""
+    """A watch that has just failed over to its second node.
+
+    On the first node, it saw the keys `a` and `b` and a tombstone for `c`, all at version 5.
+    """
     made = follow("", current=True, nodes=2, retries=0)
     connect(made)
     read(made, listing(a=(5, "new"), b=(5, "new"), c=(5, None)))
@@ -235,7 +243,9 @@ def moved() -> Watcher[Change]:
     return made
 
 
-def test_a_node_that_lags_brings_no_older_version_and_no_delete(moved: Watcher[Change]) -> None:
+def test_failover_to_lagging_node_reports_no_old_versions_or_deletes(
+    moved: Watcher[Change],
+) -> None:
     behind = listing(a=(3, "old"), c=(3, "old"))
     assert read(moved, behind) == []
     connect(moved)
@@ -250,7 +260,9 @@ def test_a_node_that_lags_brings_no_older_version_and_no_delete(moved: Watcher[C
     assert list(moved.receive(written("c", "back", 6, 5))) == [Change("c", "back", 6)]
 
 
-def test_a_silent_node_gets_one_more_connection(moved: Watcher[Change]) -> None:
+def test_watch_reconnects_once_after_read_timeout_before_failing_over(
+    moved: Watcher[Change],
+) -> None:
     read(moved, listing())
     silence = httpx.ReadTimeout("timed out", request=httpx.Request("GET", URL))
     assert (moved.retry_delay(silence), moved.node) == (0, 1)
@@ -258,13 +270,13 @@ def test_a_silent_node_gets_one_more_connection(moved: Watcher[Change]) -> None:
     assert (moved.retry_delay(silence), moved.node) == (0, 0)
 
 
-def test_frequent_heartbeats_do_not_bring_frequent_readings(moved: Watcher[Change]) -> None:
+def test_frequent_heartbeats_do_not_trigger_extra_listings(moved: Watcher[Change]) -> None:
     read(moved, listing())
     assert list(moved.receive(b":\n\n")) == []
     assert moved.to_read is None
 
 
-def test_a_delete_is_reported_even_if_the_first_read_contained_it() -> None:
+def test_delete_event_is_reported_once_even_if_initial_listing_contained_it() -> None:
     following = follow("", current=False, nodes=2, retries=0)
     connect(following)
     assert read(following, listing(a=(5, None))) == []
@@ -273,7 +285,7 @@ def test_a_delete_is_reported_even_if_the_first_read_contained_it() -> None:
 
 
 @pytest.mark.parametrize("now", [{"nodeId": "new"}, {"startedAt": "later"}])
-def test_a_replaced_or_restarted_node_that_lacks_a_key_brings_no_delete(
+def test_key_missing_on_replaced_or_restarted_node_is_not_reported_as_deleted(
     now: dict[str, str],
 ) -> None:
     following = follow("p/", current=False, nodes=2, retries=0)
@@ -285,7 +297,7 @@ def test_a_replaced_or_restarted_node_that_lacks_a_key_brings_no_delete(
 
 
 @pytest.mark.parametrize("keys", [{}, {"a": 1}])
-def test_a_watch_says_once_that_it_has_reported_the_present_values(keys: dict[str, int]) -> None:
+def test_on_synced_is_called_once_after_existing_values(keys: dict[str, int]) -> None:
     seen: list[object] = []
     following = follow("p/", current=True, retries=0, on_synced=lambda: seen.append("synced"))
     for _ in range(2):
@@ -296,7 +308,7 @@ def test_a_watch_says_once_that_it_has_reported_the_present_values(keys: dict[st
     assert seen == [*keys.values(), "synced"]
 
 
-def test_a_watch_does_not_resume_past_a_reading_that_failed() -> None:
+def test_member_watch_does_not_resume_after_failed_listing() -> None:
     watcher = Watcher(MembersTarget(current=True), NodeSelector(1), retries=0)
     watcher.request()
     list(watcher.receive(event("hello", 0, resumed=False)))
@@ -306,7 +318,7 @@ def test_a_watch_does_not_resume_past_a_reading_that_failed() -> None:
     assert "Last-Event-ID" not in watcher.request()["headers"]
 
 
-def test_on_synced_is_not_called_at_a_provisional_node() -> None:
+def test_on_synced_is_not_called_while_node_is_provisional() -> None:
     calls: list[str] = []
     watcher = follow("", current=True, retries=0, on_synced=lambda: calls.append("synced"))
     watcher.request()

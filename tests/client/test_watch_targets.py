@@ -1,4 +1,4 @@
-"""When a watch goes back to an older state, and when it moves. The clock is virtual."""
+"""When a watch reverts to older data, and when it switches nodes. The clock is virtual."""
 
 from collections.abc import Mapping
 
@@ -29,7 +29,10 @@ def values(changes: tuple[Change, ...] | list[Change]) -> dict[str, object]:
 
 
 class WatchHarness:
-    """Drives a watch as a client does, at nodes whose states and marks the test sets."""
+    """Drives a `Watcher` against fake nodes in the way that a client does.
+
+    Tests set the data of each node in `states`, and its `Gossip-Stale` header in `marks`.
+    """
 
     def __init__(self, *states: tuple[Change, ...], is_busy: bool = False) -> None:
         self.clock, self.states = Clock(), list(states)
@@ -45,7 +48,7 @@ class WatchHarness:
         self._connect()
 
     def run(self, seconds: int) -> dict[str, object]:
-        """Let time pass; return the state that the caller has then."""
+        """Advance the clock, and return the values that result from all changes reported so far."""
         for _ in range(seconds // 2):
             self.clock.now += 2
             beat = f": {self.marks.get(self.following.node, '')}\n\n".encode()
@@ -78,7 +81,7 @@ class WatchHarness:
 
 @pytest.mark.parametrize("is_busy", [False, True])
 @pytest.mark.parametrize("count", [1, 3])
-def test_a_watch_goes_back_half_a_minute_after_a_restore(count: int, is_busy: bool) -> None:
+def test_watch_reverts_to_older_data_30_seconds_after_restore(count: int, is_busy: bool) -> None:
     watcher = WatchHarness(*[NEW] * count, is_busy=is_busy)
     watcher.states = [OLD] * count
     for _ in range(count):
@@ -91,7 +94,7 @@ def test_a_watch_goes_back_half_a_minute_after_a_restore(count: int, is_busy: bo
     assert len(watcher.reported) == count
 
 
-def test_a_mark_or_a_failure_lets_the_half_minute_begin_anew() -> None:
+def test_stale_response_or_failure_restarts_revert_timer() -> None:
     watcher = WatchHarness(NEW)
     watcher.states = [OLD]
     watcher.fail()
@@ -105,7 +108,7 @@ def test_a_mark_or_a_failure_lets_the_half_minute_begin_anew() -> None:
     assert watcher.run(10) == values(OLD)
 
 
-def test_a_node_that_catches_up_in_time_causes_no_report() -> None:
+def test_watch_reports_nothing_if_lagging_node_catches_up_in_time() -> None:
     watcher = WatchHarness(NEW)
     before = list(watcher.reported)
     for _ in range(3):
@@ -117,7 +120,7 @@ def test_a_node_that_catches_up_in_time_causes_no_report() -> None:
 
 
 @pytest.mark.parametrize("marks", [{}, {1: SILENT}, {1: "minority"}])
-def test_a_node_that_never_showed_a_version_cannot_take_it_back(marks: dict[int, str]) -> None:
+def test_watch_does_not_revert_for_node_that_never_had_newer_version(marks: dict[int, str]) -> None:
     watcher = WatchHarness(OLD, NEW)
     watcher.fail()
     watcher.run(12)
@@ -127,7 +130,7 @@ def test_a_node_that_never_showed_a_version_cannot_take_it_back(marks: dict[int,
     assert (watcher.run(200), watcher.following.node) == (values(NEW), 0)
 
 
-def test_a_watch_that_has_returned_goes_back_once_the_witness_has_lost_the_version() -> None:
+def test_watch_reverts_after_failback_if_other_node_also_loses_newer_version() -> None:
     watcher = WatchHarness(OLD, NEW)
     watcher.fail()
     assert (watcher.run(12), watcher.following.node) == (values(NEW), 0)
@@ -136,7 +139,7 @@ def test_a_watch_that_has_returned_goes_back_once_the_witness_has_lost_the_versi
     assert watcher.run(50) == values(OLD)
 
 
-def test_an_older_event_that_stays_is_reported_after_half_a_minute() -> None:
+def test_watch_reports_older_version_if_node_keeps_serving_it() -> None:
     watcher = WatchHarness(NEW, is_busy=True)
     watcher.states = [(Change("changed", "older", 3),)]
     assert list(watcher.following.receive(written("changed", "older", 3, 1))) == []
@@ -144,7 +147,7 @@ def test_an_older_event_that_stays_is_reported_after_half_a_minute() -> None:
 
 
 @pytest.mark.parametrize("is_busy", [False, True])
-def test_a_watch_leaves_a_node_in_doubt_if_it_can_and_returns(is_busy: bool) -> None:
+def test_watch_fails_over_from_stale_node_and_fails_back(is_busy: bool) -> None:
     watcher = WatchHarness(NEW, NEW, NEW, is_busy=is_busy)
     before = list(watcher.reported)
     for marks, node in (({0, 1, 2}, 0), ({0, 1}, 2), (set(), 0)):
@@ -154,7 +157,7 @@ def test_a_watch_leaves_a_node_in_doubt_if_it_can_and_returns(is_busy: bool) -> 
     assert watcher.reported == before
 
 
-def test_a_marked_list_of_members_removes_nobody() -> None:
+def test_stale_member_list_does_not_report_removals() -> None:
     member, members = Member("a", "active", None, None, "", "", None), MembersTarget(current=False)
     assert list(members.take(Roster([member], stale=""))) == []
     for _ in range(3):

@@ -1,4 +1,4 @@
-"""Watches over broken connections and restarts of the node."""
+"""Tests watches on a real node, including broken connections and restarts."""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -25,7 +25,7 @@ def brief(change: Change) -> tuple[str, object]:
     return change.key, None if change.deleted else change.value
 
 
-def test_a_watch_reports_writes_deletes_and_expiries_in_order(
+def test_watch_reports_writes_deletes_and_expiries_in_order(
     connect: Connect, node: NodeProcess
 ) -> None:
     client = connect(url(node))
@@ -43,9 +43,7 @@ def test_a_watch_reports_writes_deletes_and_expiries_in_order(
     assert brief(next(changes)) == ("live/b", None)
 
 
-def test_a_watch_reports_the_writes_from_while_its_connection_was_broken(
-    connect: Connect, node: NodeProcess
-) -> None:
+def test_watch_reports_writes_made_while_disconnected(connect: Connect, node: NodeProcess) -> None:
     port = free_port()
     prefix = f"cut/{port}/"
     direct = connect(url(node))
@@ -65,9 +63,7 @@ def test_a_watch_reports_the_writes_from_while_its_connection_was_broken(
 
 
 @pytest.mark.parametrize("connect", [Waited], ids=["AsyncClient"], indirect=True)
-def test_a_watch_reports_the_writes_from_around_a_restart_of_the_node(
-    connect: Connect, own: NodeProcess
-) -> None:
+def test_watch_reports_writes_made_after_node_restart(connect: Connect, own: NodeProcess) -> None:
     """A restarted node has no earlier events, so the client reads all keys and compares them."""
     writer = Client(url(own))
     for key in ("r/same", "r/gone", "r/new"):
@@ -81,7 +77,7 @@ def test_a_watch_reports_the_writes_from_around_a_restart_of_the_node(
     found = {brief(change) for change in islice(changes, 2)}
     assert found == {("r/gone", None), ("r/new", 2)}
     writer.set("r/same", 2)
-    # Both changes may be reported twice, but no others.
+    # The two earlier changes may be reported again, but no other change may come before this one.
     assert next(change for change in map(brief, changes) if change not in found) == ("r/same", 2)
     writer.close()
 
@@ -96,7 +92,7 @@ def closed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
         yield node
 
 
-def test_a_client_sends_its_token_and_a_missing_one_is_named(
+def test_client_sends_token_and_missing_token_error_mentions_setting(
     connect: Connect, closed: NodeProcess
 ) -> None:
     client = connect(url(closed), "secret")

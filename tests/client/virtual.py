@@ -1,4 +1,4 @@
-"""A clock that tests move, and nodes that respond to probes as a test says."""
+"""A virtual clock, and fake responses to the client's health probes."""
 
 from collections.abc import Iterable, Mapping
 
@@ -11,7 +11,7 @@ SILENT = "silent"
 
 
 class Clock:
-    """Call it for the time."""
+    """A virtual clock. Calling it returns `now`, which tests advance by hand."""
 
     now = 1_000.0
 
@@ -20,7 +20,11 @@ class Clock:
 
 
 def respond(probes: Iterable[Probe], marks: Mapping[int, str]) -> list[int]:
-    """Finish the probes with these marks, or none; return the nodes that got one."""
+    """Complete each probe with a fake response, and return the indexes of the probed nodes.
+
+    `marks` maps a node to its `Gossip-Stale` header, or to `SILENT` for a timeout. All other nodes
+    respond as healthy.
+    """
     probed: list[int] = []
     for probe in probes:
         probed.append(probe.node)

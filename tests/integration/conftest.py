@@ -12,8 +12,9 @@ from tests.support.process import Launch, NodeProcess
 from tests.support.scaled import Mixed
 from tests.support.stage import Stage
 
-# Frequent rounds repair a missed push while a test waits for it. Time-outs keep their defaults:
-# a test that sees a failure within seconds sees it by broken connections.
+# Run anti-entropy often, so that a lost push is repaired while a test waits for it. Timeouts keep
+# their defaults, so a test that detects a crash within seconds shows that the nodes noticed the
+# broken connections.
 SETTINGS = {"GOSSIP_INTERVAL": "500"}
 
 
@@ -28,9 +29,9 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture
 def cluster(shared: Cluster) -> Cluster:
-    """The shared cluster; nodes that an earlier test stopped run again.
+    """Return the module's shared cluster, after restarting any node that an earlier test stopped.
 
-    The data of earlier tests stays, so each test uses keys of its own.
+    Data from earlier tests remains, so each test must use its own keys.
     """
     shared.revive()
     return shared
@@ -38,7 +39,7 @@ def cluster(shared: Cluster) -> Cluster:
 
 @pytest.fixture(scope="module")
 def shared_mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
-    # A short lease makes the tests of take-overs short.
+    # Use a short lease, so that tests don't wait long for a standby worker to take over.
     settings = SETTINGS | {"GOSSIP_LEASE_TERM": "1000", "GOSSIP_DRAIN_TIME": "1000"}
     mixed = Mixed(tmp_path_factory.mktemp("mixed"), settings)
     yield mixed
@@ -47,9 +48,10 @@ def shared_mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
 
 @pytest.fixture
 def mixed(shared_mixed: Mixed) -> Mixed:
-    """A scaled node and two embedded ones; processes that an earlier test stopped run again.
+    """Return a shared cluster of one multi-process node and two single-process nodes.
 
-    The data of earlier tests stays, so each test uses keys of its own.
+    Processes that an earlier test stopped are restarted. Data from earlier tests remains, so each
+    test must use its own keys.
     """
     shared_mixed.revive()
     return shared_mixed
@@ -65,7 +67,7 @@ def node(tmp_path: Path) -> Iterator[NodeProcess]:
 
 @pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.full)])
 def database(request):
-    """The variables for a new database of each kind."""
+    """Return the environment variables that select a new SQLite or PostgreSQL database."""
     if request.param == "sqlite":
         return {}
     server = request.getfixturevalue("postgres_server")

@@ -1,4 +1,4 @@
-"""The admin of a real node, used as with a browser."""
+"""Tests the Django admin of a real node, by requesting pages and submitting forms."""
 
 import re
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ def browser(shared: Cluster) -> Iterator[Browser]:
     browser.close()
 
 
-def test_the_admin_sets_changes_and_deletes_an_entry_on_all_nodes(
+def test_admin_add_change_and_delete_replicate_to_other_nodes(
     cluster: Cluster, browser: Browser
 ) -> None:
     other = cluster.clients[1]
@@ -43,7 +43,7 @@ def test_the_admin_sets_changes_and_deletes_an_entry_on_all_nodes(
     assert "<em>deleted</em>" in browser.get("/admin/gossip/entryrow/?q=admin/a")
 
 
-def test_the_admin_lists_members_and_forgets_a_dead_one(cluster: Cluster, browser: Browser) -> None:
+def test_admin_lists_members_and_forgets_dead_member(cluster: Cluster, browser: Browser) -> None:
     victim = cluster.nodes[-1]
     node_id = victim.client.node_id()
     page = browser.get(f"/admin/now/members/?q={node_id}")
@@ -61,7 +61,7 @@ def test_the_admin_lists_members_and_forgets_a_dead_one(cluster: Cluster, browse
     assert first.statuses()[node_id] == "active"
 
 
-def test_every_page_of_the_admin_opens(browser: Browser) -> None:
+def test_admin_pages_load(browser: Browser) -> None:
     for path in (
         "/admin/",
         "/admin/now/members/",
@@ -77,12 +77,12 @@ def test_every_page_of_the_admin_opens(browser: Browser) -> None:
 
 
 @pytest.mark.full
-def test_the_node_creates_the_user_that_its_environment_names(node: NodeProcess) -> None:
+def test_node_creates_superuser_from_environment_variables(node: NodeProcess) -> None:
     node.settings |= {"DJANGO_SUPERUSER_USERNAME": NAME, "DJANGO_SUPERUSER_PASSWORD": PASSWORD}
     node.bring_up()
     browser = Browser(node)
     assert "Log out" in browser.log_in().text
-    # An existing user keeps the password.
+    # Changing the variable must not change the password of an existing user.
     assert node.stop() == 0
     node.settings["DJANGO_SUPERUSER_PASSWORD"] = "something else"
     node.bring_up()

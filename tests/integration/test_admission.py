@@ -1,4 +1,4 @@
-"""Cluster keys admit members and keep strangers out, shown with real nodes."""
+"""Tests with real nodes that only peers with the cluster key can join."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -21,7 +21,7 @@ NOT_ADMITTED = 4401
 
 
 def give(nodes: Iterable[NodeProcess], *keys: str) -> None:
-    """Write these keys into the file of each node."""
+    """Write these cluster keys to each node's keys file, and configure the node to use the file."""
     for node in nodes:
         file = keys_file(node)
         file.write_text("\n".join(keys))
@@ -34,13 +34,13 @@ def keys_file(node: NodeProcess) -> Path:
 
 
 def suspected(nodes: Iterable[NodeProcess]) -> set[str]:
-    """The members that these nodes have ever suspected, by their logs."""
+    """Return the members that any of these nodes has ever suspected, according to their logs."""
     texts = (node.output.read_text() for node in nodes)
     return {name for text in texts for name in re.findall(r"peer_suspected subject=(\S+)", text)}
 
 
 def all_accept(nodes: Iterable[NodeProcess], *keys: str) -> bool:
-    """Whether each node knows that all of them accept exactly these keys."""
+    """Return whether every node reports that all these nodes accept exactly these cluster keys."""
     names = [key.name for text in keys if (key := read_key(text))]
     ids = {node.client.node_id() for node in nodes}
     reported = [
@@ -60,14 +60,14 @@ def lists(node: NodeProcess, others: set[str]) -> bool:
 
 @pytest.fixture(scope="module")
 def closed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Two nodes that admit only peers with their key."""
+    """Two nodes that accept only peers with their cluster key."""
     cluster = Cluster(tmp_path_factory.mktemp("closed"), 2, settings=SETTINGS)
     give(cluster, write_key(new_key()))
     with cluster:
         yield cluster
 
 
-def test_a_node_closes_the_link_of_a_stranger_and_ignores_its_messages(closed: Cluster) -> None:
+def test_peer_without_cluster_key_is_disconnected_and_ignored(closed: Cluster) -> None:
     client = closed.clients[0]
     client.set("secret", 1)
     with dialed(closed.nodes[0].port, "stranger") as peer:
@@ -80,7 +80,7 @@ def test_a_node_closes_the_link_of_a_stranger_and_ignores_its_messages(closed: C
 
 
 @pytest.mark.full
-def test_members_notice_nothing_of_100_strangers(closed: Cluster) -> None:
+def test_100_unauthenticated_connections_do_not_disturb_members(closed: Cluster) -> None:
     node, other = closed.nodes
     with ExitStack() as crowd:
         for number in range(100):
@@ -95,7 +95,7 @@ def test_members_notice_nothing_of_100_strangers(closed: Cluster) -> None:
     other.client.delete("beside")
 
 
-def test_the_keys_command_lists_which_member_accepts_which_key(closed: Cluster) -> None:
+def test_keys_command_lists_cluster_keys_of_each_member(closed: Cluster) -> None:
     node = closed.nodes[0]
     status, output, _ = gossip(node, "keys")
     assert status == 0
@@ -106,7 +106,7 @@ def test_the_keys_command_lists_which_member_accepts_which_key(closed: Cluster) 
     }
 
 
-def test_only_the_owner_writes_keys_below_its_node_id(closed: Cluster) -> None:
+def test_only_owning_node_can_write_keys_under_its_node_id(closed: Cluster) -> None:
     owner, other = closed.clients
     key = f"@{owner.node_id()}/status"
     refused = other.post(key, "made up")
@@ -135,7 +135,7 @@ def change(nodes: list[NodeProcess], old: str, new: str) -> None:
 
 
 @pytest.mark.full
-def test_a_running_cluster_adds_keys_rotates_them_and_expels_a_member(tmp_path: Path) -> None:
+def test_running_cluster_enables_and_rotates_keys_and_expels_member(tmp_path: Path) -> None:
     """Follows the steps of docs/operating/cluster-keys.md while clients write."""
     first, second, third = (write_key(new_key()) for _ in range(3))
     with Cluster(tmp_path, 5, settings=SETTINGS) as cluster:

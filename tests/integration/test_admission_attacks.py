@@ -1,4 +1,7 @@
-"""Attacks on the proof between real nodes: replayed, reflected, passed on, or of others."""
+"""Tests that real nodes reject replayed, reflected and relayed authentication handshakes.
+
+They must also reject nodes that belong to another cluster.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -28,7 +31,7 @@ SOON = SETTINGS | {"GOSSIP_FOUND_AFTER": "1000"}
 
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Callable[..., NodeProcess]]:
-    """Starts a node that requires proofs, with this key and these settings."""
+    """Return a function that starts a node that requires peers to have the given cluster key."""
     with ExitStack() as ending:
 
         def started(
@@ -40,7 +43,8 @@ def start(tmp_path: Path) -> Iterator[Callable[..., NodeProcess]]:
             give([node], key)
             ending.callback(node.kill)
             node.start()
-            # A node that its bootstrap peer refuses is never ready.
+            # A node that is rejected by its bootstrap peer never becomes ready, so also stop
+            # waiting when it reports the rejection.
             eventually(lambda: node.client.is_ready() or "refused" in readiness(node))
             return node
 
@@ -72,13 +76,13 @@ def listening(port: int, handle: Callable[[Connection], None]) -> Iterator[None]
 
 
 class Relay:
-    """A node without a key that passes all frames between its dialers and a member."""
+    """A man in the middle without the cluster key, which forwards and records all frames."""
 
     def __init__(self) -> None:
         self.target = 0
-        """The port of the member."""
+        """The port of the cluster member to which the relay forwards connections."""
         self.dialer: list[str | bytes] = []
-        """The frames of the dialers."""
+        """The frames sent by the nodes that connected to the relay."""
         self.member: list[str | bytes] = []
 
     def handle(self, dialer: Connection) -> None:
@@ -98,7 +102,7 @@ class Relay:
 
 
 def kind(frame: str | bytes) -> str:
-    """The name of an exchange, or else the type of the message."""
+    """Return "encrypted" for a binary frame, or else the message's `x` field or its type."""
     if isinstance(frame, bytes):
         return "encrypted"
     message = msgspec.json.decode(frame)
@@ -107,7 +111,7 @@ def kind(frame: str | bytes) -> str:
 
 
 def rest(connection: Connection) -> tuple[list[str], int | None]:
-    """The kinds of all frames until the other end closes, and its close code."""
+    """Read until the other end closes, and return the kind of each frame and the close code."""
     kinds = []
     try:
         while True:
@@ -117,7 +121,7 @@ def rest(connection: Connection) -> tuple[list[str], int | None]:
 
 
 @pytest.mark.parametrize("launch", mostly_full(SERVERS))
-def test_a_replayed_session_gets_nothing_but_a_challenge(
+def test_replayed_handshake_receives_only_challenge_and_is_rejected(
     start: Callable[..., NodeProcess], launch: Launch
 ) -> None:
     relay, port = Relay(), free_port()
@@ -127,7 +131,8 @@ def test_a_replayed_session_gets_nothing_but_a_challenge(
         dialer = start(GOSSIP_BOOTSTRAP_PEERS=url(port), GOSSIP_PUBLIC_URL="none")
         name = dialer.client.node_id()
         eventually(lambda: member.client.statuses() == {name: "active"})
-        # Until it knows the member too, it does not tell it that it leaves.
+        # Wait until the connecting node lists the member too. Before that, it wouldn't send the
+        # member a `leave` message when it stops.
         eventually(dialer.client.statuses)
         assert dialer.stop() == 0
     eventually(lambda: member.client.statuses() == {name: "inactive"})
@@ -141,7 +146,7 @@ def test_a_replayed_session_gets_nothing_but_a_challenge(
     assert member.client.statuses() == {name: "inactive"}
 
 
-def test_a_proof_sent_back_to_its_maker_gets_nothing(start: Callable[..., NodeProcess]) -> None:
+def test_reflected_authentication_proof_is_rejected(start: Callable[..., NodeProcess]) -> None:
     port = free_port()
     ends = []
 
@@ -168,13 +173,15 @@ def test_a_proof_sent_back_to_its_maker_gets_nothing(start: Callable[..., NodePr
         victim.kill()
 
 
-def test_a_node_at_the_address_of_another_gets_no_proof(start: Callable[..., NodeProcess]) -> None:
+def test_node_sends_no_authentication_proof_through_relay(
+    start: Callable[..., NodeProcess],
+) -> None:
     relay, port = Relay(), free_port()
     member = start()
     relay.target = member.port
     with listening(port, relay.handle):
         dialer = start(GOSSIP_BOOTSTRAP_PEERS=url(port))
-        # It learns the member's own address, and joins there.
+        # The challenge contains the member's real address, so the node connects there directly.
         eventually(lambda: member.client.statuses() == {dialer.client.node_id(): "active"})
         assert {kind(frame) for frame in relay.dialer} == {"join"}
         assert {kind(frame) for frame in relay.member} == {"challenge"}
@@ -186,7 +193,7 @@ def test_a_node_at_the_address_of_another_gets_no_proof(start: Callable[..., Nod
     [(KEY, "b", "it belongs to b"), (OTHER_KEY, "a", "it has no cluster key")],
     ids=["another name", "another key"],
 )
-def test_a_node_of_another_cluster_is_refused_and_the_log_says_why(
+def test_node_of_other_cluster_is_rejected_and_reason_is_logged(
     start: Callable[..., NodeProcess], key: str, cluster: str, why: str
 ) -> None:
     member = start(launch=Launch.DAPHNE, GOSSIP_CLUSTER="a")

@@ -1,4 +1,4 @@
-"""`manage.py gossip key` and `identity` print the lines of the files that admit nodes."""
+"""`manage.py gossip key` and `identity` print lines for the cluster keys and members files."""
 
 import subprocess
 import sys
@@ -35,11 +35,11 @@ def append(node: NodeProcess, verb: str, file: Path) -> str:
     return done.stderr
 
 
-def test_the_appended_output_of_the_key_command_is_a_valid_keys_file(
+def test_appending_key_command_output_produces_valid_keys_file(
     unborn: NodeProcess, tmp_path: Path
 ) -> None:
     file = tmp_path / "cluster.keys"
-    # The settings may name the file before it exists.
+    # The command must work even if the configured keys file doesn't exist yet.
     unborn.settings["GOSSIP_CLUSTER_KEYS_FILE"] = str(file)
     printed = [append(unborn, "key", file) for _ in range(2)]
     keys = AdmissionFiles(load(unborn.settings, tmp_path)).rules.keys
@@ -48,7 +48,7 @@ def test_the_appended_output_of_the_key_command_is_a_valid_keys_file(
     assert not unborn.data_dir.exists()
 
 
-def test_the_identity_command_creates_the_identity_before_the_first_start(
+def test_identity_command_creates_identity_before_first_start(
     unborn: NodeProcess, tmp_path: Path
 ) -> None:
     file = tmp_path / "members"
@@ -71,7 +71,7 @@ def test_the_identity_command_creates_the_identity_before_the_first_start(
         unborn.kill()
 
 
-def test_the_identity_command_refuses_an_id_that_no_members_file_can_name(
+def test_identity_command_rejects_node_id_invalid_in_members_file(
     unborn: NodeProcess,
 ) -> None:
     unborn.settings["NODE_ID"] = "#7"

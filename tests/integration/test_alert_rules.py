@@ -1,4 +1,4 @@
-"""When the alerts about the state fire, by `promtool`, which runs the rules in simulated time."""
+"""Tests the Prometheus alert rules with `promtool`, which evaluates them in simulated time."""
 
 import json
 import subprocess
@@ -37,11 +37,11 @@ CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
     "behind": ({'gossip_health_reason{kind="behind"}': 1}, 5, ["GossipTrouble"]),
     "differs": ({'gossip_health_reason{kind="differs"}': 1}, 5, ["GossipTrouble"]),
 }
-"""The metrics of a node, for how many minutes, and all alerts that fire then."""
+"""Each case has a node's metrics, how many minutes they last, and the alerts that must fire."""
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_each_state_of_a_node_fires_its_alerts_and_no_others(case: str, tmp_path: Path) -> None:
+def test_metrics_fire_only_expected_alerts(case: str, tmp_path: Path) -> None:
     program = system.program("promtool")
     metrics, minutes, alerts = CASES[case]
     test = {
@@ -60,7 +60,7 @@ def test_each_state_of_a_node_fires_its_alerts_and_no_others(case: str, tmp_path
             }
         ],
     }
-    # JSON is YAML.
+    # `promtool` expects YAML, and JSON is valid YAML.
     file = tmp_path / "test.yml"
     file.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [test]}))
     done = subprocess.run(

@@ -13,10 +13,11 @@ from tests.support.warm import run
 
 
 def gossip(node: NodeProcess, *arguments: str, given: bytes = b"") -> tuple[int, bytes, str]:
-    """Run the command in this node's environment: exit status, output and standard error.
+    """Run `manage.py gossip` for this node, and return the exit status, stdout and stderr.
 
-    Leaves out the line that names the database, which tests/integration/test_commands.py checks,
-    and the progress lines, which appear on a slow machine only.
+    Two kinds of lines are removed from stderr: the database location, which
+    tests/integration/test_commands.py checks, and progress reports, which appear only on slow
+    machines.
     """
     command = [sys.executable, "manage.py", "gossip", *arguments]
     done = run(command, cwd=ROOT, env=node.environment(), given=given)
@@ -32,7 +33,7 @@ def other(node: NodeProcess, tmp_path: Path) -> NodeProcess:
     return NodeProcess(node.port, tmp_path / "other")
 
 
-def test_export_and_import_move_a_state_to_a_new_node(
+def test_export_and_import_copy_data_to_new_node(
     node: NodeProcess, other: NodeProcess, tmp_path: Path
 ) -> None:
     node.bring_up()
@@ -51,7 +52,7 @@ def test_export_and_import_move_a_state_to_a_new_node(
     assert gossip(other, "export", "-") == (0, file.read_bytes(), "exported 2 entries\n")
 
 
-def test_import_refuses_the_database_of_a_running_node(node: NodeProcess) -> None:
+def test_import_fails_while_node_is_running(node: NodeProcess) -> None:
     node.bring_up()
     status, _, errors = gossip(node, "import", "-")
     assert status == 1
@@ -59,9 +60,7 @@ def test_import_refuses_the_database_of_a_running_node(node: NodeProcess) -> Non
     assert "Traceback" not in errors
 
 
-def test_one_line_explains_why_an_import_or_export_failed(
-    other: NodeProcess, tmp_path: Path
-) -> None:
+def test_import_and_export_errors_are_one_line(other: NodeProcess, tmp_path: Path) -> None:
     missing = tmp_path / "missing"
     for arguments, reason in (
         (("import", str(missing)), f"{missing}: No such file or directory"),
@@ -74,7 +73,7 @@ def test_one_line_explains_why_an_import_or_export_failed(
         assert errors.count("\n") == 1
 
 
-def test_an_export_replaces_neither_a_link_nor_a_pipe(tmp_path: Path) -> None:
+def test_export_writes_through_symlink_or_pipe_without_replacing_it(tmp_path: Path) -> None:
     file, link, pipe = (tmp_path / name for name in ("state", "link", "pipe"))
     file.write_bytes(b"old")
     link.symlink_to(file)
@@ -89,9 +88,7 @@ def test_an_export_replaces_neither_a_link_nor_a_pipe(tmp_path: Path) -> None:
     os.close(reader)
 
 
-def test_a_failed_export_leaves_the_existing_file_unchanged(
-    other: NodeProcess, tmp_path: Path
-) -> None:
+def test_failed_export_leaves_existing_file_unchanged(other: NodeProcess, tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     file.write_text("before")
     status, _, errors = gossip(other, "export", str(file))

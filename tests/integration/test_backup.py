@@ -1,4 +1,4 @@
-"""Backups of a running node, and a node that shows one with `--offline`."""
+"""Tests backing up a running node, and serving a backup with `rungossip --offline`."""
 
 import shutil
 import signal
@@ -19,7 +19,7 @@ from tests.support.waiting import eventually
 
 
 class Offline(NodeProcess):
-    """A node that shows the content of a data directory."""
+    """A node that serves a data directory read-only, without joining a cluster."""
 
     def command(self) -> list[str]:
         return [*super().command(), "--offline"]
@@ -38,14 +38,14 @@ def backup(cluster: Cluster, tmp_path: Path) -> Path:
     return target
 
 
-def test_only_the_owner_can_read_a_backup(backup: Path) -> None:
+def test_backup_is_readable_only_by_owner(backup: Path) -> None:
     files = [backup, *backup.iterdir()]
     assert {file.name for file in files[1:]} >= {"gossip.sqlite3", "identity.pem"}
     assert not any(stat.S_IMODE(file.stat().st_mode) & 0o077 for file in files)
 
 
 @pytest.mark.full
-def test_only_the_owner_can_read_what_a_node_stores_in_an_open_directory(
+def test_node_files_are_private_even_in_world_readable_directory(
     node: NodeProcess, tmp_path: Path
 ) -> None:
     def open_to_others() -> list[str]:
@@ -72,9 +72,7 @@ def test_only_the_owner_can_read_what_a_node_stores_in_an_open_directory(
 
 @pytest.mark.parametrize("mode", ["delete", "wal"])
 @pytest.mark.full
-def test_a_backup_opens_in_a_read_only_place_also_one_of_an_earlier_release(
-    backup: Path, mode: str
-) -> None:
+def test_read_only_backup_opens_in_either_journal_mode(backup: Path, mode: str) -> None:
     with closing(sqlite3.connect(backup / "gossip.sqlite3")) as database:
         assert database.execute("PRAGMA journal_mode").fetchone() == ("delete",)
         database.execute(f"PRAGMA journal_mode={mode}")
@@ -91,21 +89,19 @@ def test_a_backup_opens_in_a_read_only_place_also_one_of_an_earlier_release(
     backup.chmod(0o700)
 
 
-def test_an_export_from_a_backup_does_not_change_it(backup: Path) -> None:
+def test_export_does_not_modify_backup(backup: Path) -> None:
     before = {file.name: file.read_bytes() for file in backup.iterdir()}
     assert manage({"GOSSIP_DATA_DIR": str(backup)}, "gossip", "export", "-")[0] == 0
     assert {file.name: file.read_bytes() for file in backup.iterdir()} == before
 
 
-def test_a_backup_that_is_told_to_end_leaves_nothing_behind(
-    node: NodeProcess, tmp_path: Path
-) -> None:
+def test_backup_removes_partial_files_on_sigterm(node: NodeProcess, tmp_path: Path) -> None:
     node.data_dir.mkdir()
     (node.data_dir / "gossip.sqlite3").write_bytes(migrated())
     backups = tmp_path / "backups"
     command = [sys.executable, "manage.py", "gossip", "backup", f"{backups}/one"]
     with closing(sqlite3.connect(node.data_dir / "gossip.sqlite3")) as other:
-        # The backup waits for this lock.
+        # Hold a lock that blocks the backup, so that the signal arrives while it is running.
         other.executescript("PRAGMA journal_mode=DELETE; BEGIN EXCLUSIVE")
         with subprocess.Popen(command, cwd=ROOT, env=node.environment()) as process:
             try:
@@ -116,7 +112,7 @@ def test_a_backup_that_is_told_to_end_leaves_nothing_behind(
     assert (process.returncode, list(backups.iterdir())) == (128 + signal.SIGTERM, [])
 
 
-def test_an_offline_node_shows_a_backup_and_changes_neither_it_nor_the_cluster(
+def test_offline_node_serves_backup_without_changing_backup_or_cluster(
     cluster: Cluster, backup: Path
 ) -> None:
     node, other = cluster.nodes[:2]
@@ -139,7 +135,7 @@ def test_an_offline_node_shows_a_backup_and_changes_neither_it_nor_the_cluster(
     assert {file.name: file.read_bytes() for file in backup.iterdir()} == before
 
 
-def test_a_node_starts_on_a_copy_of_a_backup(backup: Path, tmp_path: Path) -> None:
+def test_node_starts_from_copy_of_backup(backup: Path, tmp_path: Path) -> None:
     data_dir = tmp_path / "restored"
     shutil.copytree(backup, data_dir)
     node = NodeProcess(free_port(), data_dir)
@@ -148,9 +144,7 @@ def test_a_node_starts_on_a_copy_of_a_backup(backup: Path, tmp_path: Path) -> No
     assert node.stop() == 0
 
 
-def test_a_backup_refuses_an_existing_target_and_an_empty_source(
-    cluster: Cluster, tmp_path: Path
-) -> None:
+def test_backup_fails_if_target_exists_or_source_is_empty(cluster: Cluster, tmp_path: Path) -> None:
     there = tmp_path / "there"
     there.mkdir()
     data_dir = str(cluster.nodes[0].data_dir)
@@ -161,7 +155,7 @@ def test_a_backup_refuses_an_existing_target_and_an_empty_source(
     assert list(there.iterdir()) == []
 
 
-def test_a_damaged_database_is_refused_in_one_line(tmp_path: Path) -> None:
+def test_corrupt_database_fails_backup_and_offline_mode_without_traceback(tmp_path: Path) -> None:
     damaged = tmp_path / "node"
     damaged.mkdir()
     (damaged / "gossip.sqlite3").write_bytes(b"not a database" * 1_000)

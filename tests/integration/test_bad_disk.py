@@ -1,4 +1,4 @@
-"""The disk of a real node flips a bit, or cannot flush."""
+"""Tests a real node whose disk corrupts a value or fails to `fsync`."""
 
 import shutil
 import sqlite3
@@ -36,7 +36,7 @@ int fdatasync(int descriptor) { return flush("fdatasync", descriptor); }
 
 @pytest.fixture
 def fault(node: NodeProcess, tmp_path: Path) -> Path:
-    """While this file exists, every flush of the node fails."""
+    """Start the node, and return a path. While a file exists there, the node's `fsync` fails."""
     compiler = system.program("cc")
     file, library = tmp_path / "fault", tmp_path / "flush.so"
     command = [compiler, "-shared", "-fPIC", f'-DFAULT="{file}"', "-xc", "-", "-o", str(library)]
@@ -48,7 +48,7 @@ def fault(node: NodeProcess, tmp_path: Path) -> Path:
 
 
 @pytest.mark.full
-def test_a_write_whose_flush_fails_is_called_unknown(node: NodeProcess, fault: Path) -> None:
+def test_failed_fsync_reports_write_outcome_as_unknown(node: NodeProcess, fault: Path) -> None:
     fault.touch()
     doubtful = node.client.post("k", "doubtful")
     assert (doubtful.status, "may still happen" in doubtful.json["message"]) == (503, True)
@@ -64,7 +64,7 @@ def test_a_write_whose_flush_fails_is_called_unknown(node: NodeProcess, fault: P
 
 
 @pytest.mark.full
-def test_a_write_whose_flush_failed_is_acknowledged_only_when_it_has_left_the_log(
+def test_write_after_failed_fsync_is_acknowledged_only_after_wal_checkpoint(
     node: NodeProcess, fault: Path, tmp_path: Path
 ) -> None:
     fault.touch()
@@ -88,7 +88,7 @@ def flip_a_bit(node: NodeProcess) -> None:
     file.write_bytes(content.replace(b"price-100", b"price-900"))
 
 
-def test_a_damaged_value_is_never_served_and_comes_back_from_a_peer(tmp_path: Path) -> None:
+def test_corrupt_value_is_not_served_and_is_repaired_from_peer(tmp_path: Path) -> None:
     with Cluster(tmp_path, 2, settings=SETTINGS) as cluster:
         sound, node = cluster.nodes
         node.client.set("k", "price-100")
@@ -102,7 +102,7 @@ def test_a_damaged_value_is_never_served_and_comes_back_from_a_peer(tmp_path: Pa
         assert [each.read("k").json["data"] for each in cluster.clients] == ["price-100"] * 2
 
 
-def test_export_and_backup_name_a_damaged_key(node: NodeProcess, tmp_path: Path) -> None:
+def test_export_and_backup_report_corrupt_key(node: NodeProcess, tmp_path: Path) -> None:
     node.bring_up()
     node.client.set("k", "price-100")
     node.client.set("sound", 1)

@@ -1,4 +1,4 @@
-"""Batches from a client process of a real node: beside a peer and watchers, and under `kill -9`."""
+"""Tests batches that another process writes to a real node: replication, watches and crashes."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -22,14 +22,15 @@ def writes(prefix, value):
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     nodes = Cluster(tmp_path_factory.mktemp("batches"), 2)
-    # If both dialed, a second link could open and close during a test.
+    # Let only one node connect to the other. Otherwise, a duplicate connection could open and close
+    # during a test that counts closed connections.
     del nodes.nodes[0].settings["GOSSIP_BOOTSTRAP_PEERS"]
     with nodes:
         yield nodes
 
 
 @pytest.mark.full
-def test_full_batches_reach_a_peer_and_its_watcher_without_a_closed_link(cluster: Cluster) -> None:
+def test_large_batches_reach_peer_and_watchers_without_disconnect(cluster: Cluster) -> None:
     here, there = cluster
     watching = """
 async def main():
@@ -61,9 +62,9 @@ asyncio.run(main())
     assert [node.client.stats()["linksClosed"] for node in cluster] == closed
 
 
-def test_a_killed_node_has_whole_batches_and_every_acknowledged_one(cluster: Cluster) -> None:
+def test_batches_are_atomic_and_durable_when_node_is_killed(cluster: Cluster) -> None:
     node, peer = cluster
-    # It could bring back what the disk has lost.
+    # Kill the peer, so that it can't restore writes that are missing from the node's own disk.
     peer.kill()
     writing = """
 for turn in itertools.count(1):

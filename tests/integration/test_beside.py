@@ -1,4 +1,4 @@
-"""Other processes on the machine use a node by its data directory, without Redis."""
+"""Other processes on the machine connect to a node through its data directory, without Redis."""
 
 import json
 import os
@@ -43,7 +43,7 @@ print(services.set("k", 1).data)
 """
 
 
-def test_a_program_uses_the_node_that_runs_on_its_data_directory(node: NodeProcess) -> None:
+def test_script_connects_to_node_through_data_directory(node: NodeProcess) -> None:
     node.bring_up()
     node.client.set("before", 1)
     assert node.run(PROGRAM) == ["True 0", "['before', 'from a program'] isolated", "b'1'"]
@@ -52,17 +52,17 @@ def test_a_program_uses_the_node_that_runs_on_its_data_directory(node: NodeProce
     assert node.run(PROGRAM) == ["no node"]
     node.bring_up()
     node.kill()
-    # A node that was killed leaves its socket behind.
+    # A killed node leaves its socket file behind, which must not be mistaken for a running node.
     assert node.run(PROGRAM) == ["no node"]
 
 
-def test_a_new_program_waits_for_a_node_that_is_slow(node: NodeProcess) -> None:
+def test_script_waits_for_briefly_paused_node(node: NodeProcess) -> None:
     node.bring_up()
     assert node.run(PAUSED.format(pid=read_holder(node.data_dir)["pid"])) == ["1"]
 
 
 @pytest.mark.full
-def test_one_of_several_server_processes_runs_the_node_for_all(tmp_path: Path) -> None:
+def test_uvicorn_processes_share_one_node_and_take_over_after_crash(tmp_path: Path) -> None:
     node = SeveralWorkers(free_port(), tmp_path / "node", settings=SETTINGS)
     node.start()
     try:
@@ -77,27 +77,28 @@ def test_one_of_several_server_processes_runs_the_node_for_all(tmp_path: Path) -
                 peer.join()
                 assert peer.receive()["type"] == "join"
             eventually(lambda: {"peer", "other"} <= node.client.statuses().keys())
-        # Another process takes over at once, and the server replaces the killed one.
+        # Kill the process that runs the engine. Another process takes over immediately, and uvicorn
+        # replaces the killed one.
         runner = int(read_holder(node.data_dir)["pid"])
         os.kill(runner, signal.SIGKILL)
         eventually(lambda: int(read_holder(node.data_dir)["pid"]) != runner, within=30)
         eventually(lambda: node.client.post("after", 1).status == 201, within=30)
-        # Some processes may not have found the new one yet.
+        # Retry, because some processes may not have connected to the new worker yet.
         wanted = {"after", *(f"k{number}" for number in range(50))}
         eventually(lambda: node.client.get("/gossip/data").json.get("data", {}).keys() == wanted)
     finally:
-        # An orderly stop also ends the server's children; a kill would leave them.
+        # Stop uvicorn gracefully, because killing it would leave its child processes running.
         node.stop(30)
 
 
 def read_holder(data_dir: Path) -> dict[str, str]:
-    """The content of the lock, which names the process that runs the node."""
+    """Return the contents of the lock file, which has the PID of the process running the engine."""
     text = (data_dir / "engine.lock").read_text()
     return json.loads(text) if text else {"pid": "0"}
 
 
 class SeveralWorkers(NodeProcess):
-    """A node behind a server of three processes."""
+    """A node that runs under uvicorn with three processes."""
 
     warm = False
 

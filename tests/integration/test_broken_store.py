@@ -1,4 +1,4 @@
-"""The store of a running node fails: writes are refused, and the node recovers by itself."""
+"""When its database fails, a node rejects writes and later recovers without a restart."""
 
 import resource
 import sqlite3
@@ -20,7 +20,7 @@ LARGE = "x" * 100_000
 
 @contextmanager
 def locked(node: NodeProcess) -> Iterator[None]:
-    """Lock the database as another process."""
+    """Hold an exclusive lock on the node's database from outside the node's process."""
     with closing(sqlite3.connect(_database(node), isolation_level=None)) as other:
         other.execute("BEGIN EXCLUSIVE")
         yield
@@ -43,7 +43,8 @@ def full(node: NodeProcess) -> Iterator[None]:
 def read_only(node: NodeProcess) -> Iterator[None]:
     """Make the data directory and its files read-only."""
     with locked(node):
-        # An open connection could still write; after a failure the node opens a new one.
+        # An open connection can still write to read-only files. Make a write fail first, so that
+        # the node has to open a new connection.
         eventually(lambda: node.client.post("probe", None).status == 503)
         _chmod(node, directory=0o500, file=0o400)
     try:
@@ -54,7 +55,7 @@ def read_only(node: NodeProcess) -> Iterator[None]:
 
 @pytest.fixture
 def pair(tmp_path: Path) -> Iterator[Cluster]:
-    """A node whose store breaks, and a peer that shows what it still sends."""
+    """Two nodes: one whose database the test breaks, and a peer to check what it replicates."""
     cluster = Cluster(tmp_path, 2, settings=SETTINGS)
     cluster.nodes[0].prefix = WITHOUT_PRIVILEGE
     with cluster:
@@ -62,7 +63,7 @@ def pair(tmp_path: Path) -> Iterator[Cluster]:
 
 
 @pytest.mark.parametrize("broken", mostly_full([full, read_only]))
-def test_a_node_with_a_broken_store_refuses_writes_and_recovers(
+def test_node_rejects_writes_while_database_fails_and_then_recovers(
     pair: Cluster, broken: Callable[[NodeProcess], AbstractContextManager[None]]
 ) -> None:
     node, other = pair.nodes
@@ -75,7 +76,8 @@ def test_a_node_with_a_broken_store_refuses_writes_and_recovers(
         return key
 
     with broken(node):
-        # A small commit may still fit on the full disk, and end the report before we have read it.
+        # Retry, because a small commit may still fit on the full disk and clear the health warning
+        # before the test reads it.
         refused = eventually(refuses_and_reports, within=30)
         assert node.client.read("before").status == 200
         other.client.set("from-peer", 2)

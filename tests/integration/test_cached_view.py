@@ -1,4 +1,8 @@
-"""The worker's view in the cache, with real processes and a real Redis."""
+"""Tests the cached view, with real processes and a real Redis.
+
+The view is a snapshot of the node's members, statistics and health. The worker stores it in Redis,
+so that web processes can serve it while the worker is down.
+"""
 
 import json
 import sys
@@ -23,7 +27,7 @@ PATHS = ("/gossip/peers", "/gossip/stats", "/gossip/health")
 
 @pytest.fixture
 def node() -> Iterator[ScaledNode]:
-    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
+    # Don't use `tmp_path`, which can exceed the 107-byte limit on the path of a Unix socket.
     with TemporaryDirectory(prefix="view-") as directory:
         settings = {"GOSSIP_INTERVAL": "500"}
         yield ScaledNode(Path(directory) / "node", web=1, workers=1, settings=settings)
@@ -49,7 +53,7 @@ def restart_web(node: ScaledNode) -> None:
     eventually(answers)
 
 
-def test_a_web_process_that_starts_without_a_worker_serves_the_view(node: ScaledNode) -> None:
+def test_web_process_started_without_worker_serves_cached_view(node: ScaledNode) -> None:
     with node:
         (client,), (worker,) = node.clients, node.workers
         own = client.node_id()
@@ -83,7 +87,7 @@ def test_a_web_process_that_starts_without_a_worker_serves_the_view(node: Scaled
 
 
 @pytest.mark.full
-def test_what_is_no_view_is_ignored_until_there_is_one(node: ScaledNode) -> None:
+def test_invalid_cached_view_is_ignored_until_replaced(node: ScaledNode) -> None:
     with node:
         (client,) = node.clients
         view = eventually(lambda: cached(node))
@@ -99,7 +103,7 @@ def test_what_is_no_view_is_ignored_until_there_is_one(node: ScaledNode) -> None
 
 @pytest.mark.parametrize("trouble", ["emptied", "full", "stopped", "paused"])
 @pytest.mark.full
-def test_trouble_with_redis_loses_no_write_and_stops_no_request(
+def test_redis_failure_loses_no_writes_and_fails_no_requests(
     node: ScaledNode, trouble: str
 ) -> None:
     (client,), (worker,), redis = node.clients, node.workers, node.redis
@@ -114,7 +118,7 @@ def test_trouble_with_redis_loses_no_write_and_stops_no_request(
         return True
 
     def request_until_logged(*events: str) -> None:
-        # Not by `eventually` alone, which would forgive a failed request.
+        # Collect failures separately, because `eventually` would retry and hide a failed request.
         failures: list[AssertionError] = []
 
         def logged() -> bool:
@@ -162,7 +166,7 @@ def test_trouble_with_redis_loses_no_write_and_stops_no_request(
 
 
 @pytest.mark.full
-def test_processes_stop_in_order_while_redis_hangs(node: ScaledNode) -> None:
+def test_processes_stop_cleanly_while_redis_hangs(node: ScaledNode) -> None:
     with node:
         eventually(lambda: cached(node))
         with node.redis.paused():
@@ -173,19 +177,20 @@ def test_processes_stop_in_order_while_redis_hangs(node: ScaledNode) -> None:
 
 
 @pytest.mark.full
-def test_the_view_follows_a_fail_over_behind_one_address(node: ScaledNode) -> None:
+def test_worker_writes_view_to_new_primary_after_redis_failover(node: ScaledNode) -> None:
     port = free_port()
     for process in (*node.web, *node.workers):
         process.settings["GOSSIP_REDIS_URL"] = f"redis://127.0.0.1:{port}"
     with Network([(port, node.redis.port)]) as network, valkey() as other, node:
         eventually(lambda: cached(node))
-        # The open connection now leads to a read-only replica.
+        # Simulate a Redis failover. New connections go to the other server, while the worker's open
+        # connection stays with the old server, which becomes a read-only replica.
         network.lead(0, other.port)
         node.redis.call("REPLICAOF", "127.0.0.1", other.port)
         eventually(lambda: other.call("EXISTS", KEY))
 
 
-def test_a_refused_password_is_not_logged(node: ScaledNode) -> None:
+def test_rejected_redis_password_is_not_logged(node: ScaledNode) -> None:
     with node:
         node.redis.call("ACL", "SETUSER", "node", "on", ">right", "+@all", "~*", "&*")
         (web,) = node.web
@@ -199,14 +204,14 @@ def test_a_refused_password_is_not_logged(node: ScaledNode) -> None:
 
 
 class SiteWorker(Worker):
-    """The worker of a site that has neither a cache `node` nor a channel layer."""
+    """The worker of a site whose settings define neither a `node` cache nor a channel layer."""
 
     def command(self) -> list[str]:
         options = ["--no-web", "--settings", "tests.cache.site.settings"]
         return [sys.executable, "-m", "django", "rungossip", *options]
 
 
-def test_a_site_needs_no_aliases_for_it(node: ScaledNode) -> None:
+def test_cached_view_works_without_cache_or_channel_layer_settings(node: ScaledNode) -> None:
     (web,), (worker,) = node.web, node.workers
     node.web = [Site(web.port, web.data_dir, settings=web.settings)]
     node.workers = [SiteWorker(web.port, worker.data_dir, settings=worker.settings)]

@@ -1,4 +1,4 @@
-"""New nodes, and nodes that stop, as their clients see them."""
+"""What clients see while a node starts, catches up with its cluster, or stops."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -23,7 +23,10 @@ Make = Callable[..., NodeProcess]
 
 @pytest.fixture
 def make(tmp_path: Path) -> Iterator[Make]:
-    """Makes nodes that have these as bootstrap peers, and kills them in the end."""
+    """Return a function that creates a node with the given bootstrap peers.
+
+    All created nodes are killed after the test.
+    """
     made: list[NodeProcess] = []
 
     def node(*peers: NodeProcess, **settings: str) -> NodeProcess:
@@ -37,7 +40,7 @@ def make(tmp_path: Path) -> Iterator[Make]:
 
 
 def first_answer(ask: Callable[[], Answer]) -> Answer:
-    """The answer to the first request that a starting node accepts."""
+    """Retry a request until the starting node accepts the connection, and return the response."""
 
     def asked() -> Answer | None:
         try:
@@ -55,7 +58,7 @@ def create(client: Client, key: str) -> Answer:
     return client.request("POST", "/gossip/data", body)
 
 
-def test_the_first_read_at_a_new_node_waits_for_a_small_state(make: Make) -> None:
+def test_first_read_on_new_node_waits_for_short_initial_sync(make: Make) -> None:
     first = make()
     first.bring_up()
     first.client.set("k", 1)
@@ -65,7 +68,7 @@ def test_the_first_read_at_a_new_node_waits_for_a_small_state(make: Make) -> Non
     assert (list(state["data"]), state["dataCount"]) == (["k"], 1)
 
 
-def test_a_node_whose_bootstrap_peer_starts_later_founds_the_cluster(make: Make) -> None:
+def test_node_bootstraps_cluster_if_bootstrap_peer_starts_late(make: Make) -> None:
     later = make()
     early = make(later, GOSSIP_FOUND_AFTER="1000")
     early.bring_up()
@@ -74,13 +77,14 @@ def test_a_node_whose_bootstrap_peer_starts_later_founds_the_cluster(make: Make)
     eventually(lambda: later.client.read("k").status == 200)
 
 
-def test_a_node_that_catches_up_says_nothing_about_keys_that_it_lacks(make: Make) -> None:
+def test_node_returns_503_for_missing_keys_while_catching_up(make: Make) -> None:
     node = make()
     node.bring_up()
     client = node.client
     client.set("held", 1)
     with connect(node.url, proxy=None) as older:
-        # A peer of an older cluster, which has entries and never sends them.
+        # Pretend to be a peer from an older cluster that announces 1,000 entries but never sends
+        # them, so that the node keeps catching up.
         frame = join("older", gossip_endpoint=None)
         frame["data"]["root"] = root(1_000)
         older.send(json.dumps(frame))
@@ -100,8 +104,9 @@ def test_a_node_that_catches_up_says_nothing_about_keys_that_it_lacks(make: Make
                 assert "catching up" in answer.json["message"]
 
 
-def test_a_node_that_stops_hands_over_what_only_it_has(make: Make) -> None:
-    # No round comes in time, and nobody forwards an entry without hops.
+def test_stopping_node_sends_unreplicated_entries_to_peer(make: Make) -> None:
+    # Ensure that only the handover at shutdown can replicate the entry. Anti-entropy runs once an
+    # hour, and the entry arrives with `hops=0`, so it isn't forwarded.
     leaving = make(GOSSIP_INTERVAL="3600000")
     staying = make(leaving, GOSSIP_INTERVAL="3600000")
     for node in leaving, staying:
@@ -116,7 +121,7 @@ def test_a_node_that_stops_hands_over_what_only_it_has(make: Make) -> None:
     assert "not_handed_over" not in leaving.output.read_text()
 
 
-def test_a_full_node_refuses_growth_and_opens_a_state_beyond_its_quota(make: Make) -> None:
+def test_node_over_quota_starts_and_rejects_only_writes_that_add_data(make: Make) -> None:
     node = make(GOSSIP_MAX_STATE_BYTES="2000000")
     fill(node, {f"k{number}": "x" * 100_000 for number in range(25)})
     node.bring_up()
@@ -130,7 +135,7 @@ def test_a_full_node_refuses_growth_and_opens_a_state_beyond_its_quota(make: Mak
     assert client.health()["reasons"] == []
 
 
-def test_a_node_with_a_wrong_key_denies_no_key_and_both_ends_say_why(make: Make) -> None:
+def test_wrong_cluster_key_makes_reads_fail_and_both_nodes_report_why(make: Make) -> None:
     old = make()
     new = make(old, GOSSIP_NODE_NAME="replacement", GOSSIP_FOUND_AFTER="1000")
     give([old], write_key(new_key()))
@@ -146,7 +151,7 @@ def test_a_node_with_a_wrong_key_denies_no_key_and_both_ends_say_why(make: Make)
     assert new.url in line
 
 
-def test_an_empty_node_that_is_up_first_replaces_no_setting(make: Make) -> None:
+def test_empty_node_started_before_its_peer_does_not_overwrite_existing_key(make: Make) -> None:
     old = make()
     old.bring_up()
     old.client.set("setting", "chosen")
@@ -163,7 +168,7 @@ def test_an_empty_node_that_is_up_first_replaces_no_setting(make: Make) -> None:
     eventually(lambda: old.client.data() == new.client.data() == {"setting": "chosen", "own": 1})
 
 
-def test_the_first_list_of_a_restarted_node_has_all_members(make: Make) -> None:
+def test_restarted_node_lists_all_members_in_first_response(make: Make) -> None:
     first = make()
     first.bring_up()
     others = [make(first), make(first)]

@@ -1,4 +1,4 @@
-"""docs/deployment/certificate.sh, judged as strictly as Python does from 3.13 on."""
+"""Tests docs/deployment/certificate.sh with the strict X.509 checks that Python 3.13 enables."""
 
 import socket
 import ssl
@@ -56,16 +56,16 @@ def handshake(files: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["node.example", LONG, "10.0.0.5", "::1"])
-def test_a_strict_client_and_a_strict_server_accept_each_other(files: Path, name: str) -> None:
+def test_certificates_pass_strict_mutual_tls_verification(files: Path, name: str) -> None:
     handshake(files, name)
 
 
-def test_the_certificate_of_a_server_is_valid_for_no_other_name(files: Path) -> None:
+def test_server_certificate_is_invalid_for_other_host_name(files: Path) -> None:
     with pytest.raises(ssl.SSLCertVerificationError, match="mismatch"):
         handshake(files, "other.example")
 
 
-def test_nginx_serves_the_certificate_and_admits_the_client(files: Path) -> None:
+def test_nginx_accepts_generated_server_and_client_certificates(files: Path) -> None:
     def with_files(text: str) -> str:
         lines = [line for line in text.splitlines() if "ssl_certificate" not in line]
         own = f"""
@@ -84,11 +84,11 @@ def test_nginx_serves_the_certificate_and_admits_the_client(files: Path) -> None
         dialing.wrap_socket(plain, server_hostname="node.example") as connection,
     ):
         connection.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
-        # Without a valid certificate it is 400.
+        # 404 shows that nginx accepted the client certificate. Otherwise, it would return 400.
         assert connection.recv(1024).startswith(b"HTTP/1.1 404")
 
 
-def test_only_the_owner_can_read_keys(files: Path) -> None:
+def test_private_keys_are_readable_only_by_owner(files: Path) -> None:
     keys = [file for file in files.iterdir() if "PRIVATE KEY" in file.read_text()]
     assert {file.name: file.stat().st_mode & 0o777 for file in keys} == dict.fromkeys(
         ("peers-ca.key", "node.example.key", "node1.pem"), 0o600
@@ -107,7 +107,7 @@ def test_only_the_owner_can_read_keys(files: Path) -> None:
         "server node1",
     ],
 )
-def test_a_wrong_command_fails_and_keeps_all_files(files: Path, line: str) -> None:
+def test_invalid_arguments_fail_without_changing_files(files: Path, line: str) -> None:
     before = {file: file.read_bytes() for file in files.iterdir() if file.suffix != ".srl"}
     assert run(files, *line.split()).returncode != 0
     assert {file: file.read_bytes() for file in files.iterdir() if file.suffix != ".srl"} == before

@@ -1,4 +1,4 @@
-"""`make cluster` shows a cluster on one machine and cleans up after itself."""
+"""`make cluster` runs a demo cluster on one machine and cleans up after itself."""
 
 import os
 import re
@@ -25,7 +25,7 @@ from tests.support.waiting import eventually
 
 
 class Demo:
-    """The program, its output so far and the processes that it started."""
+    """Runs `devtools.demo_cluster`, and tracks its output and the processes that it starts."""
 
     def __init__(self, temporary: Path, port: int) -> None:
         self._directory = temporary
@@ -50,7 +50,10 @@ class Demo:
         raise AssertionError(f"it ended:\n{self.printed}")
 
     def processes(self) -> list[int]:
-        """The running processes that it started, found by its directory in their environment."""
+        """Return the PIDs of the processes that the demo started and that are still running.
+
+        They are recognized by the temporary directory in their command line or environment.
+        """
         found = []
         for process in Path("/proc").glob("[0-9]*"):
             try:
@@ -62,7 +65,7 @@ class Demo:
         return found
 
     def leaves_nothing(self) -> bool:
-        """Assert that none of its processes runs; a failure shows their logs."""
+        """Assert that all processes of the demo have exited, and show their logs if not."""
         left = self.processes()
         logs = {log.name: log.read_text()[-600:] for log in self._directory.glob("*/*.log")}
         assert not left, logs
@@ -83,12 +86,12 @@ def demo(temporary: Path, port: int) -> Iterator[Demo]:
 
 @pytest.fixture
 def temporary() -> Iterator[Path]:
-    """A directory with a short path, because that of a socket file has a limit."""
+    """A temporary directory with a short path, because Unix socket paths have a length limit."""
     with TemporaryDirectory(prefix="demo-") as directory:
         yield Path(directory)
 
 
-def test_the_demo_runs_one_cluster_replaces_its_worker_and_cleans_up(temporary: Path) -> None:
+def test_demo_starts_cluster_survives_worker_crash_and_cleans_up(temporary: Path) -> None:
     with demo(temporary, free_row(PORTS).start) as shown:
         printed = shown.read_until("Ctrl-C")
         clients = [Client(int(port)) for port in re.findall(r"http://localhost:(\d+)/ ", printed)]
@@ -99,13 +102,15 @@ def test_the_demo_runs_one_cluster_replaces_its_worker_and_cleans_up(temporary: 
         assert len({client.node_id() for client in clients}) == 3
         [login] = re.findall(r"user (\S+) and the password (\S+)", printed)
         admins = [f"{url}admin/" for url in re.findall(r"(http://localhost:\d+/) ", printed)]
-        # One browser stays logged in at all nodes, though cookies ignore the port.
+        # One browser must stay logged in to all nodes at once, even though cookies are shared
+        # between the ports of a host.
         with httpx.Client(trust_env=False, timeout=60) as browser:
             for admin in admins[:3]:
                 log_in(browser, admin, *login)
             assert [browser.get(admin).status_code for admin in admins] == [200] * PORTS
         assert len(shown.processes()) == 7, "six and a Redis server"
-        # This worker started the Redis server, and nothing else would stop it.
+        # Kill the worker that started the Redis server. The demo must then stop Redis itself,
+        # because no other process would.
         (worker,) = re.findall(r"a worker, pid (\d+)", printed)
         os.kill(int(worker), signal.SIGKILL)
         shown.read_until("worker-1 ended (SIGKILL)")
@@ -117,16 +122,16 @@ def test_the_demo_runs_one_cluster_replaces_its_worker_and_cleans_up(temporary: 
 
 
 @pytest.mark.full
-def test_a_killed_demo_leaves_no_process_behind(temporary: Path) -> None:
+def test_killed_demo_leaves_no_processes(temporary: Path) -> None:
     with demo(temporary, free_row(PORTS).start) as shown:
         shown.read_until("starting")
-        # All processes but the standby, which starts last.
+        # Wait for every process except the standby worker, which starts last.
         eventually(lambda: len(shown.processes()) == 6, within=20)
         shown.program.kill()
         eventually(shown.leaves_nothing, within=20)
 
 
-def test_the_demo_names_a_port_that_is_in_use(temporary: Path) -> None:
+def test_demo_exits_with_error_if_port_is_in_use(temporary: Path) -> None:
     first, _, taken, _ = free_row(PORTS)
     with socket.create_server(("127.0.0.1", taken)), demo(temporary, first) as shown:
         printed = shown.read_until("gossipnode: ")
@@ -142,7 +147,7 @@ def log_in(browser: httpx.Client, admin: str, user: str, password: str) -> None:
 
 
 def curl(command: str) -> Any:
-    """Send the request of a curl command, on a machine that may lack curl."""
+    """Send the request of a curl command with httpx, because curl may not be installed."""
     parser = ArgumentParser()
     parser.add_argument("url")
     parser.add_argument("-X", default="GET")

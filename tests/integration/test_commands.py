@@ -1,4 +1,4 @@
-"""Commands of `manage.py` name the database that they open, or say why they cannot."""
+"""`manage.py` commands print which database they use, or explain why they can't open it."""
 
 import os
 import shlex
@@ -21,13 +21,13 @@ EXPORT = ("gossip", "export", "-")
 WITHOUT_PRIVILEGE = (
     ("setpriv", "--bounding-set=-dac_override,-dac_read_search") if os.geteuid() == 0 else ()
 )
-"""Root ignores file permissions unless it gives up this privilege."""
+"""A command prefix that makes file permissions apply to root, which normally ignores them."""
 
 
 def manage(
     variables: dict[str, str], *arguments: str, prefix: tuple[str, ...] = ()
 ) -> tuple[int, str, list[str]]:
-    """Run a command: exit status, output, and the lines on standard error."""
+    """Run `manage.py`, and return the exit status, stdout and the lines of stderr."""
     command = [*prefix, sys.executable, "manage.py", *arguments]
     env = clean_environment() | {"DJANGO_SUPERUSER_PASSWORD": "long-enough-1"} | variables
     if fits(command, env):
@@ -41,7 +41,7 @@ def manage(
     ("command", "made"),
     [(CREATE, False), (("changepassword", "ada"), True)],
 )
-def test_a_command_before_the_first_start_asks_to_start_the_node(
+def test_command_before_first_start_tells_user_to_start_node(
     tmp_path: Path, command: tuple[str, ...], made: bool
 ) -> None:
     data_dir = tmp_path / "node"
@@ -54,14 +54,14 @@ def test_a_command_before_the_first_start_asks_to_start_the_node(
     assert "start the node first" in line
 
 
-def test_a_command_names_its_database(tmp_path: Path) -> None:
+def test_command_prints_database_path(tmp_path: Path) -> None:
     expected = f"gossipnode: the database is {tmp_path}/gossip.sqlite3"
     for command in (("migrate", "-v", "0"), CREATE, EXPORT):
         status, _, errors = manage({"GOSSIP_DATA_DIR": str(tmp_path)}, *command)
         assert (status, errors[0]) == (0, expected)
 
 
-def test_a_command_run_by_the_wrong_user_names_the_right_one(tmp_path: Path) -> None:
+def test_permission_error_advises_running_as_node_user(tmp_path: Path) -> None:
     tmp_path.chmod(0)
     try:
         for command in (CREATE, EXPORT):
@@ -74,7 +74,7 @@ def test_a_command_run_by_the_wrong_user_names_the_right_one(tmp_path: Path) -> 
         tmp_path.chmod(0o700)
 
 
-def test_one_line_without_the_password_reports_an_unreachable_database_server(
+def test_database_connection_error_is_one_line_and_hides_password(
     tmp_path: Path,
 ) -> None:
     url = f"postgres://me:secret@127.0.0.1:{free_port()}/node?sslmode=disable"
@@ -85,13 +85,17 @@ def test_one_line_without_the_password_reports_an_unreachable_database_server(
 
 
 @pytest.mark.full
-def test_an_export_refuses_a_database_url_that_the_shell_truncated(tmp_path: Path) -> None:
-    """It once exported the SQLite state from before the move to PostgreSQL, with status 0."""
+def test_export_fails_if_shell_mangles_unquoted_database_url(tmp_path: Path) -> None:
+    """An unquoted `&` makes the shell drop `DATABASE_URL`.
+
+    The export must then fail. Otherwise, it would silently export the SQLite data from before the
+    move to PostgreSQL.
+    """
     manage({"GOSSIP_DATA_DIR": str(tmp_path)}, "migrate", "-v", "0")
     url = "postgres://me@db.example/node?sslmode=verify-full&sslrootcert=/etc/ssl/db.pem"
     settings = tmp_path / "node.env"
     for value, problem in ((url, "in single quotes"), (f"'{url}'", "cannot be used")):
-        # The quoted URL arrives whole, and no server answers there.
+        # The quoted URL reaches the command intact, and fails only because its port is closed.
         settings.write_text(f"DATABASE_URL={value}\n".replace("db.example", f"localhost:{CLOSED}"))
         export = f"{shlex.quote(sys.executable)} manage.py gossip export -"
         done = subprocess.run(
@@ -109,7 +113,7 @@ def test_an_export_refuses_a_database_url_that_the_shell_truncated(tmp_path: Pat
 
 
 @pytest.mark.full
-def test_a_node_that_moved_to_postgres_refuses_to_start_without_its_url(
+def test_node_moved_to_postgres_does_not_start_without_database_url(
     tmp_path: Path, settings: dict[str, str]
 ) -> None:
     node = NodeProcess(free_port(), tmp_path / "node", settings=settings)
@@ -127,13 +131,13 @@ def test_a_node_that_moved_to_postgres_refuses_to_start_without_its_url(
         assert '"entries"' not in output
         assert refusal in line
 
-    # The message names this file as the way back to SQLite.
+    # The error message tells the user to delete this file in order to return to SQLite.
     (node.data_dir / "database").unlink()
     assert manage({"GOSSIP_DATA_DIR": str(node.data_dir)}, "migrate")[0] == 0
 
 
 @pytest.mark.full
-def test_a_node_and_its_commands_mention_an_unused_sqlite_state(
+def test_node_on_postgres_warns_about_unused_sqlite_data(
     tmp_path: Path, settings: dict[str, str]
 ) -> None:
     node = NodeProcess(free_port(), tmp_path / "node")

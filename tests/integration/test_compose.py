@@ -20,7 +20,7 @@ SERVICES: dict[str, dict[str, Any]] = yaml.safe_load(
 )["services"]
 
 
-def test_every_service_that_others_await_has_a_health_check() -> None:
+def test_every_service_healthy_dependency_has_health_check() -> None:
     awaited = {
         other
         for each in SERVICES.values()
@@ -35,7 +35,7 @@ def test_every_service_that_others_await_has_a_health_check() -> None:
 
 
 @pytest.mark.parametrize("name", ["worker-1", "worker-2", "web-1", "web-2"])
-def test_every_process_requires_the_keys_of_a_mounted_directory(name: str) -> None:
+def test_node_services_require_cluster_keys_from_mounted_directory(name: str) -> None:
     def interpolated(text: str) -> str:
         required = re.sub(r"\$\{\w+:\?.*?\}", "a-secret-of-the-operator", text)
         return re.sub(r"\$\{\w+:-(.*?)\}", r"\1", required)
@@ -47,14 +47,16 @@ def test_every_process_requires_the_keys_of_a_mounted_directory(name: str) -> No
     assert node.cluster_keys_file is not None
     assert f"./keys:{node.cluster_keys_file.parent}:ro" in service["volumes"]
     assert "ports" not in service
-    # nginx is a proxy in another container, so `local` would refuse all its requests.
+    # `GOSSIP_HTTP_ACCESS` must not be `local`, which would reject every request from nginx, because
+    # nginx runs in another container.
     assert (node.api_tokens, node.local_http) == ({"a-secret-of-the-operator"}, False)
 
 
 @pytest.mark.full
-def test_the_health_check_of_the_database_connects_by_tcp(postgres_server: Postgres) -> None:
-    # While the image initialises the database, its server listens on a socket file only. The
-    # server of the tests has none, so a check that uses it would fail here.
+def test_postgres_health_check_connects_over_tcp(postgres_server: Postgres) -> None:
+    # While the PostgreSQL image initializes the database, its server listens only on a Unix socket,
+    # so the health check must use TCP. The test server has no Unix socket, so a check that used one
+    # would fail here.
     kind, program, *arguments = SERVICES["postgres"]["healthcheck"]["test"]
     assert (kind, program) == ("CMD", "pg_isready")
     found = system.program(program)

@@ -1,4 +1,4 @@
-"""A node starts on a copy of another's disk, or on the very database of another."""
+"""Tests nodes that start on another node's data directory or database, or are renamed."""
 
 import sys
 from pathlib import Path
@@ -19,24 +19,26 @@ def members(node: NodeProcess) -> list[str]:
 
 
 @pytest.mark.parametrize("changed", [{"GOSSIP_CLUSTER": "staging"}, {"NODE_ID": "copy"}, {}])
-def test_a_disk_under_another_name_or_id_keeps_its_keys_and_dials_no_stored_member(
+def test_changing_cluster_name_or_node_id_keeps_data_but_forgets_members(
     tmp_path: Path, changed: dict[str, str]
 ) -> None:
     with NodeProcess(free_port(), tmp_path / "first") as first:
-        # Nobody dials the moved disk, since it gets another port.
+        # The restarted node gets a new port, so the first node can't reconnect to it. Any
+        # connection must come from the restarted node's stored member list.
         joins = {"GOSSIP_BOOTSTRAP_PEERS": first.url}
         with NodeProcess(free_port(), tmp_path / "second", settings=joins) as second:
             second.client.set("k", 1)
             eventually(lambda: members(second))
             assert second.stop() == 0
         with NodeProcess(free_port(), second.data_dir, settings=changed) as copy:
-            # A node is ready only once its first dials have ended.
+            # No need to wait here, because a node becomes ready only after its first connection
+            # attempts have finished.
             assert (copy.client.data(), bool(members(copy))) == ({"k": 1}, not changed)
             assert ("members_forgotten" in copy.tail()) == bool(changed)
 
 
 @pytest.mark.full
-def test_a_store_of_0_4_keeps_its_members_on_the_way_here_and_back(tmp_path: Path) -> None:
+def test_members_survive_upgrade_from_and_downgrade_to_0_4(tmp_path: Path) -> None:
     old, named = checkout(tmp_path / "code", RELEASE_0_4), {"GOSSIP_CLUSTER": "production"}
     with NodeProcess(free_port(), tmp_path / "first", settings=named) as first:
         first.client.set("k", 1)
@@ -65,7 +67,7 @@ urlpatterns = [path("", include("gossip.urls"))]
 
 @pytest.mark.full
 @pytest.mark.parametrize("server", ["django rungossip", "uvicorn shop.asgi:application"])
-def test_a_node_that_loses_its_database_to_another_says_so_and_leaves_it_alone(
+def test_node_reports_database_taken_by_other_node_and_stops_using_it(
     tmp_path: Path, postgres_server: Postgres, server: str
 ) -> None:
     url = postgres_server.url(postgres_server.new_database())
@@ -89,7 +91,8 @@ GOSSIP = {{"GOSSIP_API_TOKENS": "a-token-of-this-test"}}
                 )
                 answer = loser.client.get(path)
                 assert (answer.status, b"a restart takes" in answer.body) == (503, True)
-            # A site's node would try again after a second.
+            # Check for three seconds that the node stays stopped. A node in a site normally tries
+            # to restart after one second, which would take the database back.
             with pytest.raises(AssertionError):
                 eventually(loser.client.is_ready, within=3)
             assert winner.client.request(*write, **headers).status == 201
@@ -106,7 +109,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
 
 @pytest.mark.parametrize("alias", ["gossip", "default"])
-def test_only_the_nodes_own_database_must_not_be_mysql(tmp_path: Path, alias: str) -> None:
+def test_mysql_is_rejected_only_for_gossip_database_alias(tmp_path: Path, alias: str) -> None:
     settings = f"DATABASES[{alias!r}] = {{'ENGINE': 'shop.other', 'NAME': BASE_DIR / 'other.db'}}"
     project = Project(tmp_path, {"settings.py": settings, "other/base.py": OTHER_KIND})
     commands = ["check", f"migrate --skip-checks --database {alias}"]
@@ -119,7 +122,7 @@ def test_only_the_nodes_own_database_must_not_be_mysql(tmp_path: Path, alias: st
 
 
 @pytest.mark.full
-def test_a_renamed_node_waits_for_a_peer_even_across_a_crash(tmp_path: Path) -> None:
+def test_node_waits_for_peer_after_cluster_rename_even_across_crash(tmp_path: Path) -> None:
     def write_to_all() -> int:
         return first.client.request("POST", "/gossip/data", body).status
 

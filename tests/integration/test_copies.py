@@ -1,4 +1,4 @@
-"""Writes that wait for copies, on real nodes."""
+"""Tests the `copies` option, which makes a write wait until several nodes have stored it."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -27,7 +27,7 @@ def batch(client: Client, **body: object) -> Answer:
     return client.request("POST", "/gossip/batch", json.dumps(body).encode())
 
 
-def test_with_all_every_node_shows_the_write_at_once(cluster: Cluster) -> None:
+def test_write_with_copies_all_is_immediately_readable_on_every_node(cluster: Cluster) -> None:
     for number in range(30):
         writer = cluster.clients[number % 3]
         assert put(writer, "all", number, "all").json["copies"] == 3
@@ -39,7 +39,7 @@ def test_with_all_every_node_shows_the_write_at_once(cluster: Cluster) -> None:
     assert [len(each.data("many/")) for each in cluster.clients] == [1_000] * 3
 
 
-def test_another_process_asks_for_copies_by_the_services_and_the_cache(cluster: Cluster) -> None:
+def test_services_and_cache_support_copies_from_other_process(cluster: Cluster) -> None:
     program = """
 cache = GossipCache("", {"OPTIONS": {"copies": "all"}})
 cache.set("beside/cache", 1)
@@ -55,7 +55,9 @@ except services.WriteRefused as refusal:
         assert set(client.data("beside/")) == {"beside/cache", "beside/set", "beside/batch"}
 
 
-def test_a_write_with_three_copies_outlives_its_node_and_a_kill_of_all(tmp_path: Path) -> None:
+def test_write_with_three_copies_survives_cluster_crash_and_loss_of_one_disk(
+    tmp_path: Path,
+) -> None:
     with Cluster(tmp_path, 3, settings={"GOSSIP_COPIES": "3"}) as cluster:
         writer, *others = cluster
         for number in range(20):
@@ -64,7 +66,7 @@ def test_a_write_with_three_copies_outlives_its_node_and_a_kill_of_all(tmp_path:
         assert batch(writer.client, entries=imported).json["copies"] == 3
         cluster.kill()
         writer.forget()
-        # One at a time, so that each shows what its own disk has.
+        # Run one node at a time, so that its data can only come from its own disk.
         for node in others:
             node.bring_up()
             assert len(node.client.data("kept/")) == 21
@@ -74,7 +76,7 @@ def test_a_write_with_three_copies_outlives_its_node_and_a_kill_of_all(tmp_path:
             node.kill()
 
 
-def test_a_stop_tells_a_waiting_writer_that_its_write_is_made(cluster: Cluster) -> None:
+def test_shutdown_returns_504_with_copy_count_to_waiting_write(cluster: Cluster) -> None:
     writer, peer, frozen = cluster
     frozen.pause()
     try:
@@ -89,7 +91,7 @@ def test_a_stop_tells_a_waiting_writer_that_its_write_is_made(cluster: Cluster) 
 
 
 @pytest.mark.full
-def test_a_web_process_passes_on_copies_and_their_time_out(mixed: Mixed) -> None:
+def test_web_process_forwards_copies_option_and_timeout_response(mixed: Mixed) -> None:
     web, frozen = mixed.scaled.clients[0], mixed.embedded[0]
     assert put(web, "web", 1, "all").json["copies"] == 3
     assert {client.read("web").json["data"] for client in mixed.clients} == {1}

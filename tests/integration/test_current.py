@@ -1,4 +1,7 @@
-"""Streams with `current=true` at real nodes, in one process and in several."""
+"""Tests event streams with `current=true`, which send the existing keys before any changes.
+
+The tests use real nodes, with one process and with several.
+"""
 
 import json
 import socket
@@ -35,7 +38,7 @@ def node(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Client]:
 
 
 def events(node: Client, path: str) -> Iterator[ServerSentEvent]:
-    """Yield the events through a small buffer, so that the node feels how slowly they are read."""
+    """Yield a stream's events, using a small receive buffer so that slow reads hold up the node."""
     connection, reader = HTTPConnection("127.0.0.1", node.port, timeout=30), EventReader()
     try:
         connection.connect()
@@ -58,7 +61,7 @@ def write(node: Client, numbers: range, value: str | None) -> None:
     post(node, "/gossip/batch", {"writes": [{"key": f"k{n:05}", **what} for n in numbers]})
 
 
-def test_a_slow_follower_under_writes_ends_with_the_state_of_its_node(node: Client) -> None:
+def test_slow_stream_reader_converges_to_node_data_during_writes(node: Client) -> None:
     for first in range(0, KEYS, 500):
         write(node, range(first, first + 500), "-")
     values: dict[str, Any] = {}
@@ -80,7 +83,7 @@ def test_a_slow_follower_under_writes_ends_with_the_state_of_its_node(node: Clie
     assert values == node.data()
 
 
-def test_the_events_have_the_types_of_the_document(node: Client) -> None:
+def test_events_match_openapi_schemas(node: Client) -> None:
     node.set("a", 1)
     changes = events(node, "/gossip/events?current=true&beats=true&heartbeat=1")
     messages = events(node, "/gossip/messages?beats=true&heartbeat=1")
@@ -98,7 +101,7 @@ def test_the_events_have_the_types_of_the_document(node: Client) -> None:
             assert data.keys() <= described["properties"].keys()
 
 
-def test_a_provisional_node_offers_no_empty_state(tmp_path: Path) -> None:
+def test_provisional_node_rejects_stream_with_current(tmp_path: Path) -> None:
     silent = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{free_port()}/ws"}
     node = NodeProcess(free_port(), tmp_path / "node", settings=silent)
     node.start()
@@ -111,7 +114,7 @@ def test_a_provisional_node_offers_no_empty_state(tmp_path: Path) -> None:
         node.kill()
 
 
-def test_a_listing_that_loses_its_worker_ends_without_synced(tmp_path: Path) -> None:
+def test_stream_ends_without_synced_event_if_worker_dies_during_listing(tmp_path: Path) -> None:
     with ScaledNode(tmp_path / "node", web=1, workers=1) as scaled:
         [node] = scaled.clients
         for first in range(0, KEYS, 500):

@@ -1,4 +1,8 @@
-"""The files of docs/deployment: nginx runs in front of a scaled node, the rest is read as text."""
+"""Tests the files in docs/deployment.
+
+The nginx configuration runs in front of a real multi-process node. Most other files are only
+checked as text.
+"""
 
 import json
 import re
@@ -30,7 +34,7 @@ OTHERS = {
     "PYTHONDONTWRITEBYTECODE",
     *("CERT_NONE", "PROTOCOL_TLS_CLIENT"),  # constants in the health check
 }
-"""Variables that a node does not read."""
+"""Uppercase names in the deployment files that aren't settings of a node."""
 
 
 @pytest.fixture(scope="module")
@@ -59,7 +63,7 @@ def client(proxy: Nginx) -> TlsClient:
 
 
 @pytest.mark.full
-def test_the_proxy_passes_on_reads_writes_and_refusals(client: TlsClient) -> None:
+def test_nginx_forwards_reads_writes_and_error_responses(client: TlsClient) -> None:
     assert client.get("/readyz").status == 200
     assert client.post("through", "the proxy").status == 201
     assert [client.read("through").json["data"] for _ in range(4)] == ["the proxy"] * 4
@@ -77,14 +81,12 @@ def test_the_proxy_passes_on_reads_writes_and_refusals(client: TlsClient) -> Non
     ],
 )
 @pytest.mark.full
-def test_the_proxy_hides_the_metrics_under_every_spelling_of_their_path(
-    client: TlsClient, path: str
-) -> None:
+def test_nginx_blocks_every_spelling_of_metrics_path(client: TlsClient, path: str) -> None:
     assert client.get(path).status == 404
 
 
 @pytest.mark.full
-def test_the_proxy_redirects_plain_http_to_https(proxy: Nginx) -> None:
+def test_nginx_redirects_http_to_https(proxy: Nginx) -> None:
     connection = HTTPConnection("127.0.0.1", proxy.plain_port, timeout=15)
     connection.request("GET", "/gossip/health", headers={"Host": NAME})
     response = connection.getresponse()
@@ -94,16 +96,18 @@ def test_the_proxy_redirects_plain_http_to_https(proxy: Nginx) -> None:
 
 
 @pytest.mark.full
-def test_a_peer_behind_the_proxy_joins_but_cannot_announce_a_loopback_address(
+def test_peer_joins_through_nginx_but_cannot_announce_loopback_address(
     proxy: Nginx, client: TlsClient
 ) -> None:
     with Trap() as trap:
         with dialed_by_tls(proxy, "/ws", "peer-by-proxy") as peer:
-            # Only a process of the same machine may announce a loopback address.
+            # The node must ignore this address, because only a peer on the same machine may
+            # announce a loopback address.
             peer.join(gossipEndpoint=f"ws://127.0.0.1:{trap.port}/ws")
             assert peer.receive()["type"] == "join"
             eventually(lambda: client.statuses().get("peer-by-proxy") == "active")
-        # A member with a valid address would be dialed as soon as its connection broke.
+        # If the node had accepted the address, it would connect to it as soon as the peer
+        # disconnected.
         eventually(lambda: client.statuses().get("peer-by-proxy") != "active")
         assert trap.requests == []
 
@@ -122,7 +126,7 @@ def test_requests_succeed_while_one_web_process_is_down(
 
 
 @pytest.mark.full
-def test_a_login_at_one_web_process_is_valid_at_the_other(node: ScaledNode) -> None:
+def test_admin_session_is_valid_on_all_web_processes(node: ScaledNode) -> None:
     one, other = (process.client for process in node.web)
     answer = log_in(one, NAME, f"https://{NAME}", below="")
     assert answer.status == 302, answer
@@ -141,15 +145,15 @@ def health_check(port: int, **variables: str) -> int:
 
 
 @pytest.mark.full
-def test_the_health_check_of_the_image_fails_without_a_node(proxy: Nginx) -> None:
+def test_docker_health_check_fails_without_node(proxy: Nginx) -> None:
     assert health_check(CLOSED) == 1
-    # It responds, but not with 200.
+    # This port responds with a redirect instead of 200, which must fail the check too.
     assert health_check(proxy.plain_port) == 1
 
 
 @pytest.mark.parametrize("tls", [False, True])
 @pytest.mark.full
-def test_the_health_check_of_the_image_asks_the_node_and_no_proxy(
+def test_docker_health_check_succeeds_and_ignores_proxy_variables(
     tmp_path: Path, tls: bool
 ) -> None:
     certificate = str(certified(NAME, tmp_path)) if tls else ""
@@ -167,7 +171,7 @@ def test_the_health_check_of_the_image_asks_the_node_and_no_proxy(
 @pytest.mark.parametrize("path", ["/gossip/events", "/gossip/messages"])
 @pytest.mark.parametrize("prefix", ["", "/node1"])
 @pytest.mark.full
-def test_without_a_node_only_an_event_source_gets_a_stream(path: str, prefix: str) -> None:
+def test_nginx_returns_502_when_node_is_down_except_to_event_source(path: str, prefix: str) -> None:
     with nginx([free_port()], below_a_path if prefix else str) as proxy:
         ask, url = TlsClient(proxy).request, prefix + path
         stream = ask("GET", url, Accept="text/event-stream", Origin="https://app.example")
@@ -183,13 +187,13 @@ def test_without_a_node_only_an_event_source_gets_a_stream(path: str, prefix: st
 
 @pytest.mark.parametrize("path", ["/gossip/events", "/gossip/messages"])
 @pytest.mark.full
-def test_the_proxy_passes_on_the_stream_of_an_event_source(client: TlsClient, path: str) -> None:
+def test_nginx_forwards_event_stream(client: TlsClient, path: str) -> None:
     with client.asked("GET", path, Accept="text/event-stream") as response:
         assert b"event: hello" in response.read1()
         assert "Access-Control-Allow-Origin" not in response.headers
 
 
-def test_the_dockerfile_copies_existing_files_that_its_ignore_file_admits() -> None:
+def test_dockerfile_copies_exactly_the_files_allowed_by_dockerignore() -> None:
     text = (FILES / "Dockerfile").read_text()
     copied = re.findall(r"^COPY (.*) \S+$", text, re.MULTILINE)
     names = [name for names in copied for name in names.split()]
@@ -199,24 +203,24 @@ def test_the_dockerfile_copies_existing_files_that_its_ignore_file_admits() -> N
 
 
 @pytest.mark.parametrize("file", sorted(path.name for path in FILES.iterdir() if path.is_file()))
-def test_the_deployment_files_name_only_existing_variables(file: str) -> None:
+def test_deployment_files_use_only_known_variables(file: str) -> None:
     named = set(
         re.findall(r"\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|\bPORT\b", (FILES / file).read_text())
     )
-    # Address families in systemd's units.
+    # Names such as `AF_INET` in the systemd units are address families, not variables.
     families = {name for name in named if name.startswith("AF_")}
     known = {variable.name for variable in VARIABLES} | OTHERS | families
     assert named - known == set()
 
 
-def test_every_systemd_unit_restarts_a_node_that_sighup_has_stopped() -> None:
+def test_systemd_units_set_restart_always() -> None:
     units = [file.read_text() for file in FILES.glob("*.service")]
     assert [re.findall(r"^Restart=(.*)", unit, re.MULTILINE) for unit in units] == [["always"]] * 3
 
 
 @pytest.mark.parametrize("file", sorted(FILES.glob("*.service")), ids=lambda path: Path(path).name)
 @pytest.mark.full
-def test_every_systemd_unit_starts_an_existing_command(file: Path) -> None:
+def test_systemd_units_run_valid_commands(file: Path) -> None:
     (command,) = re.findall(
         r"^ExecStart=/opt/gossipnode/\.venv/bin/python (.*)$", file.read_text(), re.MULTILINE
     )

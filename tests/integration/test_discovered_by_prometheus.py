@@ -1,4 +1,4 @@
-"""A real Prometheus finds the nodes from one address, as the manual configures it."""
+"""A real Prometheus, configured as in the manual, discovers all nodes from one node's address."""
 
 import re
 from pathlib import Path
@@ -20,7 +20,7 @@ def as_in_the_manual(port: int) -> str:
     return f"global: {{scrape_interval: 1s}}\n{block}"
 
 
-def test_prometheus_scrapes_all_nodes_and_keeps_a_dead_one(tmp_path: Path) -> None:
+def test_prometheus_discovers_all_nodes_and_keeps_dead_node_as_target(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, 3)
     first, below_a_path, dying = cluster.nodes
     below_a_path.settings["PUBLIC_URL"] = f"http://localhost:{below_a_path.port}/nodes/two"

@@ -1,4 +1,4 @@
-"""Real nodes encrypt their links: under each server, through a web process, after an upgrade."""
+"""Tests encrypted peer connections: on each server, through a web process, and during upgrades."""
 
 from collections.abc import Iterable
 from contextlib import ExitStack
@@ -23,13 +23,16 @@ KEY, NEW_KEY = (write_key(new_key()) for _ in range(2))
 
 
 def encryption(client: Client) -> list[str]:
-    """What encrypts the link to each other active member, sorted; empty text without a link."""
+    """Return the sorted `encryption` fields of the other active members ("" if not connected)."""
     peers = client.get("/gossip/peers").json["peers"][1:]
     return sorted(peer.get("encryption", "") for peer in peers)
 
 
 def hidden_dialer(directory: Path, url: str) -> NodeProcess:
-    """A node with the key that nobody can dial, so that its link is the one that it opens."""
+    """Create a node that has the cluster key but no public URL.
+
+    Other nodes can't connect to it, so the connection under test is the one that it opens to `url`.
+    """
     settings = SETTINGS | {"GOSSIP_BOOTSTRAP_PEERS": url, "GOSSIP_PUBLIC_URL": "none"}
     node = NodeProcess(free_port(), directory / "dialer", settings=settings)
     give([node], KEY)
@@ -47,7 +50,7 @@ def exchange_large_values(one: Client, other: Client) -> None:
 
 
 @pytest.mark.parametrize("launch", mostly_full(SERVERS))
-def test_each_server_carries_an_encrypted_link(tmp_path: Path, launch: Launch) -> None:
+def test_peer_connection_is_encrypted_on_every_server(tmp_path: Path, launch: Launch) -> None:
     member = NodeProcess(free_port(), tmp_path / "member", launch=launch, settings=SETTINGS)
     give([member], KEY)
     with member, hidden_dialer(tmp_path, member.url) as dialer:
@@ -55,7 +58,7 @@ def test_each_server_carries_an_encrypted_link(tmp_path: Path, launch: Launch) -
 
 
 @pytest.mark.full
-def test_a_web_process_forwards_an_encrypted_link(tmp_path: Path) -> None:
+def test_web_process_forwards_encrypted_peer_connection(tmp_path: Path) -> None:
     keys = tmp_path / "cluster.keys"
     keys.touch(0o600)
     keys.write_text(KEY)
@@ -71,7 +74,7 @@ def unencrypted(client: Client) -> bool:
 
 
 def change_key(cluster: Cluster, old: str, new: str) -> None:
-    """Take the steps of the manual, and wait until all links have proved the new key."""
+    """Rotate the cluster key as in the manual, and wait until all connections use the new key."""
     for keys in (old, new), (new, old), (new,):
         give(cluster, *keys)
         eventually(lambda: all_accept(cluster, *keys))  # noqa: B023
@@ -83,13 +86,14 @@ def change_key(cluster: Cluster, old: str, new: str) -> None:
 RELEASES = pytest.mark.parametrize(
     ("revision", "to_old"), [(RELEASE_0_2, "none"), (RELEASE_0_3, "keys")], ids=["0.2.0", "0.3.0"]
 )
-"""Each with the encryption of a link to it."""
+"""Runs a test with each earlier release. `to_old` is the expected encryption of its connections."""
 
 
 def begin_with(code: Path, nodes: Iterable[NodeProcess]) -> None:
-    """Let the first start of these nodes run an earlier release."""
+    """Prepare these nodes to run the earlier release in `code` when they first start."""
     for node in nodes:
-        # The checks of Django 6.1 open the database before release 0.2.0 has made it.
+        # Create the database file in advance, because the system checks of Django 6.1 open it
+        # before release 0.2.0 creates it.
         node.data_dir.mkdir(mode=0o700)
         (node.data_dir / "gossip.sqlite3").touch()
         run_from(node, code)
@@ -98,7 +102,7 @@ def begin_with(code: Path, nodes: Iterable[NodeProcess]) -> None:
 @pytest.mark.full
 @RELEASES
 @pytest.mark.parametrize("old_dials", [True, False], ids=["dials", "is dialed"])
-def test_an_earlier_release_joins_whichever_end_requires_proofs(
+def test_earlier_release_authenticates_in_every_admission_mode_and_direction(
     tmp_path: Path, revision: str, to_old: str, old_dials: bool
 ) -> None:
     cluster = Cluster(tmp_path, 4, settings=SETTINGS)
@@ -130,7 +134,7 @@ def test_an_earlier_release_joins_whichever_end_requires_proofs(
 
 
 def proven_links(client: Client, node_ids: set[str]) -> list[str]:
-    """The encryption of the links to these nodes, once no link of the node lacks a proof."""
+    """Assert that all connections are authenticated, and return the encryption for these peers."""
     assert not any(reason.startswith("admission") for reason in client.health().get("reasons", ()))
     peers = client.get("/gossip/peers").json["peers"]
     return [peer.get("encryption", "") for peer in peers if peer["nodeId"] in node_ids]
@@ -138,7 +142,7 @@ def proven_links(client: Client, node_ids: set[str]) -> list[str]:
 
 @pytest.mark.full
 @RELEASES
-def test_a_cluster_with_keys_upgrades_node_by_node_and_changes_its_key(
+def test_cluster_key_rotates_during_and_after_rolling_upgrade(
     tmp_path: Path, revision: str, to_old: str
 ) -> None:
     cluster = Cluster(tmp_path, 3, settings=SETTINGS)
@@ -159,7 +163,8 @@ def test_a_cluster_with_keys_upgrades_node_by_node_and_changes_its_key(
             assert encryption(first.client) == [to_old, to_old]
             assert not unencrypted(first.client)
             upgrade(second)
-            # Links of both kinds are asked again, whichever end dialed.
+            # Rotating the key must reauthenticate the connections to both upgraded and old nodes,
+            # regardless of which end opened them.
             change_key(cluster, KEY, NEW_KEY)
             assert encryption(first.client) == encryption(second.client) == ["keys", to_old]
             assert unencrypted(first.client) == (to_old == "none")

@@ -23,12 +23,12 @@ OPEN = """urls => {
 
 
 def with_token(text: str) -> str:
-    """Listening needs a token, which an `EventSource` cannot send."""
+    """Make nginx add the token that listening requires, because `EventSource` can't send it."""
     host = "proxy_set_header Host"
     return text.replace(host, f'proxy_set_header Authorization "Bearer {TOKEN}"; {host}')
 
 
-def test_a_page_of_another_origin_gets_both_streams_again(tmp_path: Path) -> None:
+def test_cross_origin_event_sources_reconnect_after_node_restart(tmp_path: Path) -> None:
     port = free_port()
     origin = f"http://localhost:{port}"
     settings = {"GOSSIP_CORS_ORIGINS": origin, "GOSSIP_API_TOKENS": TOKEN}

@@ -53,7 +53,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def instances(made: Path, request: pytest.FixtureRequest) -> Iterator[list[Instance]]:
-    """Two instances on one database of the project; the first is the bootstrap peer."""
+    """Two instances of the site that share its database. The first is the bootstrap peer."""
     ports = free_ports(2)
     first = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{ports[0]}/ws"}
     started = [Instance(port, made, request.param, first) for port in ports]
@@ -68,7 +68,8 @@ def instances(made: Path, request: pytest.FixtureRequest) -> Iterator[list[Insta
             each.wait_ready()
         yield started
     finally:
-        # Each gets only one signal: a second can keep Django's reloader from ending its child.
+        # Send each instance only one signal. A second signal can prevent Django's autoreloader from
+        # stopping its child process.
         for each in started:
             each.stop()
 
@@ -76,18 +77,19 @@ def instances(made: Path, request: pytest.FixtureRequest) -> Iterator[list[Insta
 @pytest.mark.parametrize(
     "instances", mostly_full(Server), indirect=True, ids=lambda server: server.name
 )
-def test_instances_of_a_site_share_flags_under_every_server(instances: list[Instance]) -> None:
+def test_site_instances_share_flags_on_every_server(instances: list[Instance]) -> None:
     eventually(lambda: all("Lamp: 4900" in page(each) for each in instances))
     eventually(lambda: reported(instances) == {1})
     browser = Browser(instances[0])
     assert "Log out" in browser.log_in().text
     eventually(lambda: browser.post("/", to="/flags/sale", on="").status_code == 200)
-    # Each instance had cached the old prices.
+    # Both instances cached the old price above, so this also checks that the caches are cleared.
     eventually(lambda: all("Lamp: 3900" in page(each) for each in instances))
     assert instances[0].client.request("POST", "/flags/sale", b"on=").status == 403
     assert "flags/sale" in browser.get("/admin/gossip/entryrow/")
     assert 'href="/cluster/gossip/data/flags%2Fsale"' in browser.get("/cluster/?prefix=flags/")
-    # A `join` that waited for a starting process looks like a slow clock, until the next round.
+    # Retry, because a `join` message that was delayed by a starting process makes the sender's
+    # clock look slow. The health warning clears in the next gossip round.
     eventually(lambda: '"status":"healthy"' in browser.get("/cluster/gossip/health"))
     browser.close()
 
@@ -96,7 +98,7 @@ def test_instances_of_a_site_share_flags_under_every_server(instances: list[Inst
     "instances", [Server.RUNSERVER, Server.UVICORN], indirect=True, ids=lambda server: server.name
 )
 @pytest.mark.full
-def test_a_flag_set_at_one_instance_changes_an_open_page_at_another(
+def test_flag_set_on_one_instance_updates_open_page_on_another(
     instances: list[Instance],
 ) -> None:
     staff = Browser(instances[0])
@@ -108,7 +110,8 @@ def test_a_flag_set_at_one_instance_changes_an_open_page_at_another(
             shown = visit.open(live=False)
         assert opened.value.url.endswith("/prices")
         shown.evaluate("window.opened = true")
-        # Twice, because the page reads everything at its first message anyway.
+        # Toggle the flag twice. The first update could arrive only because the consumer treats its
+        # first message as a gap and resends the prices.
         for _ in range(2):
             expect(shown.get_by_role("listitem")).to_have_text("Lamp: 4900 cents")
             staff.post("/", to="/flags/sale", on="")
@@ -122,7 +125,7 @@ def test_a_flag_set_at_one_instance_changes_an_open_page_at_another(
 
 
 def reported(instances: list[Instance]) -> set[int]:
-    """The values that the background jobs wrote, once there is one for each instance."""
+    """Return the values that the background jobs wrote, or an empty set until all have written."""
     found = instances[0].client.get("/cluster/gossip/data?prefix=instances/").json["data"]
     return set(found.values()) if len(found) >= len(instances) else set()
 
@@ -132,7 +135,7 @@ def page(instance: Instance) -> str:
 
 
 @pytest.mark.full
-def test_a_site_serves_while_its_node_catches_up_and_then_hears_of_the_flags(
+def test_site_serves_during_initial_sync_and_then_applies_synced_flags(
     made: Path, tmp_path: Path
 ) -> None:
     site = Instance(free_port(), made, Server.DAPHNE, {"GOSSIP_MAX_STATE_BYTES": "123456"})
@@ -140,7 +143,8 @@ def test_a_site_serves_while_its_node_catches_up_and_then_hears_of_the_flags(
         source.client.set("flags/sale", True)
         try:
             with catching_up(site, source):
-                # The site caches these prices, and only a signal clears them.
+                # This request caches the old prices. Only a change signal clears the cache, so the
+                # new price below shows that the signal was sent.
                 assert "Lamp: 4900" in page(site)
                 assert site.client.get("/cluster/readyz").status == 503
             eventually(lambda: "Lamp: 3900" in page(site), within=30)
@@ -151,7 +155,7 @@ def test_a_site_serves_while_its_node_catches_up_and_then_hears_of_the_flags(
             site.kill()
 
 
-def test_an_embedded_node_adds_no_tables_or_migrations_to_the_project(made: Path) -> None:
+def test_embedded_node_adds_no_tables_or_migrations_to_project(made: Path) -> None:
     assert "OK" in manage(made, "test")
     assert "no issues" in manage(made, "check")
     assert "No changes detected" in manage(made, "makemigrations", "--check")
@@ -160,10 +164,8 @@ def test_an_embedded_node_adds_no_tables_or_migrations_to_the_project(made: Path
     assert not {name for name in tables if name.startswith("gossip_")}
 
 
-def test_the_commands_of_a_project_need_no_directory_of_the_node(
-    made: Path, tmp_path: Path
-) -> None:
-    """They also run while an image is built, where the project may not write."""
+def test_django_commands_do_not_create_data_directory(made: Path, tmp_path: Path) -> None:
+    """These commands also run during image builds, where the project may have no write access."""
     unborn = {"GOSSIP_DATA_DIR": str(tmp_path / "node"), "PUBLIC_URL": "/static"}
     for command in ("check", "migrate", "makemigrations --check", "dumpdata", "test"):
         assert "Warning" not in manage(made, *command.split(), **unborn)
@@ -171,7 +173,7 @@ def test_the_commands_of_a_project_need_no_directory_of_the_node(
 
 
 @pytest.mark.full
-def test_the_commands_of_a_node_work_in_a_project(made: Path, tmp_path: Path) -> None:
+def test_gossip_commands_work_in_example_project(made: Path, tmp_path: Path) -> None:
     site = Instance(free_port(), made, Server.DAPHNE)
     its = {"GOSSIP_DATA_DIR": str(site.data_dir)}
     site.start()
@@ -192,7 +194,7 @@ def test_the_commands_of_a_node_work_in_a_project(made: Path, tmp_path: Path) ->
 
 
 @pytest.mark.full
-def test_a_site_without_websockets_uses_a_node_that_runs_beside_it(made: Path) -> None:
+def test_site_process_uses_separate_rungossip_node(made: Path) -> None:
     """Under WSGI, the processes of the site find the node by its data directory."""
     port = free_port()
     node = Instance(port, made, Server.RUNSERVER, {"PORT": str(port)})
@@ -209,13 +211,14 @@ def test_a_site_without_websockets_uses_a_node_that_runs_beside_it(made: Path) -
 
 
 @pytest.mark.parametrize("name", ["state.md", "signals.md", "consumers.md", "pages.md"])
-def test_the_guide_quotes_the_code_of_the_example(name: str) -> None:
+def test_guide_code_blocks_match_example_project(name: str) -> None:
     """The project contains each block of Python in the guide word for word."""
     site = ROOT / "docs" / "example"
     sources = "\n".join(path.read_text() for path in site.rglob("*.py"))
     guide = (ROOT / "docs" / "django" / name).read_text()
     blocks = re.findall(r"^```python\n(.*?)^```$", guide, re.MULTILINE | re.DOTALL)
-    # A block that names its file is for the reader's own project.
+    # Skip blocks that start with a file name. They are for the reader's own project, and aren't
+    # quoted from the example.
     shown = [block for block in blocks if not re.match(r"# \w+\.py\n", block)]
     assert shown
     for block in shown:

@@ -1,4 +1,4 @@
-"""The owner edits the checkout as any Django project, and each edit takes effect."""
+"""Tests that the standalone node's project can be customized like any Django project."""
 
 import itertools
 import re
@@ -108,7 +108,7 @@ both_servers = pytest.mark.parametrize("launch", [Launch.DAPHNE, Launch.RUNGOSSI
 
 @contextmanager
 def serving(directory, settings="", launch=Launch.RUNGOSSIP, prefix="", **variables):
-    """Run the project with the app `shop`, and yield a client that has the `node`."""
+    """Run the project with the app `shop`, and yield an HTTP client with a `node` attribute."""
     node = Checkout(directory, APP, launch=launch, **variables)
     node.add({SETTINGS: settings})
     node.settings["PUBLIC_URL"] = url = f"http://localhost:{node.port}{prefix}"
@@ -128,7 +128,7 @@ def websocket(web, path, **options):
 
 
 @everywhere
-def test_the_views_and_consumers_of_the_project_are_served(tmp_path, launch, prefix):
+def test_custom_views_and_consumers_are_served(tmp_path, launch, prefix):
     variables = with_key(tmp_path) | USER | {"GOSSIP_API_TOKENS": TOKEN}
     with serving(tmp_path, "", launch, prefix, **variables) as web:
         assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 201
@@ -144,9 +144,10 @@ def test_the_views_and_consumers_of_the_project_are_served(tmp_path, launch, pre
         assert web.get("/static/shop.css").status_code == 200
         assert web.get("/nowhere").json()["success"] is False
         assert web.get("/fault").json()["success"] is False
-        # Django's own message names a directory of the server.
+        # The response must not include Django's own message, which reveals a path on the server.
         assert web.get("/document").json()["message"] == "Bad request"
-        # More than a peer may send before it has proved that it has the cluster key.
+        # This exceeds the frame limit for unauthenticated peers, which must not apply to the
+        # project's own consumers.
         with websocket(web, "/length") as link:
             link.send("x" * 100_000)
             assert link.recv(30) == "100000"
@@ -155,7 +156,7 @@ def test_the_views_and_consumers_of_the_project_are_served(tmp_path, launch, pre
 
 
 @everywhere
-def test_every_request_passes_a_middleware(tmp_path, launch, prefix):
+def test_custom_middleware_applies_to_every_request(tmp_path, launch, prefix):
     with serving(tmp_path, GATE, launch, prefix, GOSSIP_API_TOKENS=TOKEN) as web:
         assert statuses(web, [*DATA, "/healthz", "/admin/", "/later", "/nowhere"]) == {418}
         for headers in ({}, BEARER):
@@ -172,7 +173,7 @@ def test_every_request_passes_a_middleware(tmp_path, launch, prefix):
 
 
 @both_servers
-def test_the_bounds_of_the_node_hold_behind_a_middleware(tmp_path, launch):
+def test_access_host_and_size_limits_apply_with_custom_middleware(tmp_path, launch):
     page = "https://page.example"
     variables = {"GOSSIP_HTTP_ACCESS": "local", "GOSSIP_CORS_ORIGINS": page}
     with serving(tmp_path, GATE, launch, **variables) as web:
@@ -200,7 +201,7 @@ def test_the_bounds_of_the_node_hold_behind_a_middleware(tmp_path, launch):
         assert "Access-Control-Allow-Origin" not in own.headers
 
 
-def test_stalled_uploads_of_strangers_keep_no_writer_out(tmp_path):
+def test_stalled_anonymous_uploads_do_not_block_writes_with_token(tmp_path):
     head = b"POST /gossip/batch HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n"
     body = b'{"writes":[{"key":"k","value":2}]}'.ljust(1_000_000)
     with serving(tmp_path, GATE, GOSSIP_API_TOKENS=TOKEN) as web, ExitStack() as strangers:
@@ -217,7 +218,7 @@ def test_stalled_uploads_of_strangers_keep_no_writer_out(tmp_path):
 
 @both_servers
 @pytest.mark.parametrize("limit", [1_000, 20_000_000, None])
-def test_the_bound_for_bodies_is_the_projects(tmp_path, launch, limit):
+def test_request_size_limit_follows_data_upload_max_memory_size(tmp_path, launch, limit):
     with serving(tmp_path, f"DATA_UPLOAD_MAX_MEMORY_SIZE = {limit}", launch) as web:
         size = limit or 10_000_000
         assert web.post("/size", content=b"x" * size).text == str(size)
@@ -227,7 +228,7 @@ def test_the_bound_for_bodies_is_the_projects(tmp_path, launch, limit):
 
 
 @everywhere
-def test_a_permission_class_guards_all_that_shows_data(tmp_path, launch, prefix):
+def test_drf_permission_class_protects_all_data_endpoints(tmp_path, launch, prefix):
     basic = "['rest_framework.authentication.BasicAuthentication']"
     settings = f"{CLOSED}\nREST_FRAMEWORK['DEFAULT_AUTHENTICATION_CLASSES'] = {basic}"
     with serving(tmp_path, settings, launch, prefix, **USER) as web:
@@ -241,7 +242,8 @@ def test_a_permission_class_guards_all_that_shows_data(tmp_path, launch, prefix)
         web.auth = NAME, PASSWORD
         assert web.post("/gossip/data", json=WRITE).status_code == 201
         assert statuses(web, DATA) == {200}
-        # A stream keeps no connection to the database: the watchers would use up a server's.
+        # Streams must not keep database connections open. Otherwise, many watchers would exhaust
+        # the connections of a database server.
         before = sum("sqlite3" in name for name in web.node.open_files())
         with ExitStack() as streams:
             for _ in range(8):
@@ -249,7 +251,7 @@ def test_a_permission_class_guards_all_that_shows_data(tmp_path, launch, prefix)
             assert sum("sqlite3" in name for name in web.node.open_files()) < before + 8
 
 
-def test_a_login_of_the_admin_passes_the_permission_but_is_no_token(tmp_path):
+def test_admin_session_satisfies_permission_class_but_writes_need_token(tmp_path):
     variables = USER | {"GOSSIP_API_TOKENS": TOKEN}
     with serving(tmp_path, CLOSED, **variables) as web, closing(Browser(web.node)) as browser:
         assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 403
@@ -261,7 +263,7 @@ def test_a_login_of_the_admin_passes_the_permission_but_is_no_token(tmp_path):
         assert web.post("/gossip/data", json=WRITE, headers=BEARER).status_code == 201
 
 
-def test_two_closed_nodes_share_a_key(tmp_path):
+def test_nodes_replicate_when_http_api_requires_authentication(tmp_path):
     with serving(tmp_path / "a", CLOSED, **USER) as first:
         joins = {"GOSSIP_BOOTSTRAP_PEERS": first.node.url}
         with serving(tmp_path / "b", CLOSED, Launch.DAPHNE, **USER, **joins) as second:
@@ -270,7 +272,7 @@ def test_two_closed_nodes_share_a_key(tmp_path):
             eventually(lambda: second.get("/gossip/data/colour").json().get("data") == "blue")
 
 
-def test_a_throttle_says_when_to_come_back(tmp_path):
+def test_drf_throttle_returns_429_with_retry_after(tmp_path):
     settings = """REST_FRAMEWORK = {
         "DEFAULT_THROTTLE_CLASSES": ["rest_framework.throttling.AnonRateThrottle"],
         "DEFAULT_THROTTLE_RATES": {"anon": "3/day"},
@@ -283,7 +285,7 @@ def test_a_throttle_says_when_to_come_back(tmp_path):
 
 
 @everywhere
-def test_a_redirect_to_tls_applies(tmp_path, launch, prefix):
+def test_secure_ssl_redirect_applies_to_api(tmp_path, launch, prefix):
     settings = """
 SECURE_SSL_REDIRECT, SECURE_REDIRECT_EXEMPT = True, ["readyz$"]
 SECURE_PROXY_SSL_HEADER = "HTTP_X_FORWARDED_PROTO", "https"
@@ -294,7 +296,7 @@ SECURE_PROXY_SSL_HEADER = "HTTP_X_FORWARDED_PROTO", "https"
         assert web.get("/gossip/data", headers={"X-Forwarded-Proto": "https"}).is_success
 
 
-def test_a_decorator_around_a_view_of_the_node_has_the_middleware(tmp_path):
+def test_login_required_works_on_wrapped_gossip_view(tmp_path):
     wrapped = """
 from django.contrib.auth.decorators import login_required
 from django.urls import resolve
@@ -305,7 +307,7 @@ urlpatterns.insert(0, path("metrics", login_required(resolve("/metrics", "gossip
 
 
 @both_servers
-def test_the_usual_settings_take_effect(tmp_path, launch):
+def test_standard_django_settings_take_effect(tmp_path, launch):
     settings = """
 DEBUG, ALLOWED_HOSTS, TIME_ZONE = True, ["localhost", "127.0.0.1", ".shop.example"], "Asia/Tokyo"
 SESSION_COOKIE_NAME = "mine"
@@ -328,7 +330,8 @@ LOGGING = {
         assert TOKEN not in fault
         assert PASSWORD not in fault
         assert web.get("/static/shop.css").is_success
-        # As an editor saves it. The server may still be reading the old file.
+        # Replace the file by renaming, as an editor does, because the server may still be reading
+        # the old file.
         web.node.add({"new.css": "a {} b {}"})
         (tmp_path / "new.css").rename(tmp_path / "shop/static/shop.css")
         assert "b {}" in web.get("/static/shop.css").text
@@ -365,13 +368,13 @@ LOGGING = {
         ),
     ],
 )
-def test_a_check_says_what_to_set_instead_of_a_futile_edit(tmp_path, edit, advice):
+def test_system_check_warns_about_ineffective_settings(tmp_path, edit, advice):
     output = Checkout(tmp_path, {SETTINGS: edit}).manage("check")
     assert output.count("gossip.W010") == bool(advice)
     assert (advice or "no issues") in output
 
 
-def test_a_check_names_the_views_that_the_node_hides(tmp_path):
+def test_system_check_lists_views_shadowed_by_gossip_urls(tmp_path):
     urls = """
 from shop.views import later
 mine = [path("", later), path("v1/", include([path("orders/<int:id>", later)])), path("v2", later)]
@@ -381,7 +384,7 @@ urlpatterns = [path("help", later), *urlpatterns, path("", include(mine))]
     assert sorted(re.findall(r"Your view at (\S+)", output)) == ["/", "/v1/orders/<int:id>"]
 
 
-def test_a_forwarded_host_is_checked_beside_the_host(tmp_path):
+def test_allowed_hosts_applies_to_both_host_and_x_forwarded_host(tmp_path):
     settings = "USE_X_FORWARDED_HOST, ALLOWED_HOSTS = True, ['shop.example']"
     with serving(tmp_path, settings) as web:
         for host, forwarded, status in [
@@ -401,13 +404,13 @@ def test_a_forwarded_host_is_checked_beside_the_host(tmp_path):
 
 
 @both_servers
-def test_a_server_shows_that_check_too(tmp_path, launch):
+def test_ineffective_setting_warning_is_logged_at_server_start(tmp_path, launch):
     edit = {SETTINGS: "CACHES['node'] = CACHES['default']"}
     with Checkout(tmp_path, edit, launch=launch) as node:
         assert node.output.read_text().count("Set GOSSIP_REDIS_URL") == 1
 
 
-def test_the_check_finds_a_mistake_in_the_admin_of_an_app(tmp_path):
+def test_system_check_reports_error_in_custom_model_admin(tmp_path):
     mistake = """
 from django.contrib import admin
 from django.contrib.auth.models import Group
@@ -418,7 +421,7 @@ admin.site.register(Group, list_display=["missing"])
     assert "admin.E108" in checkout.manage("check", "--tag", "admin", status=1)
 
 
-def test_the_admin_may_move_and_be_written_as_usual(tmp_path):
+def test_admin_can_be_mounted_at_custom_url(tmp_path):
     urls = 'from django.contrib import admin\nurlpatterns[1:] = [path("back/", admin.site.urls)]'
     with Checkout(tmp_path, {URLS: urls}, **USER) as node, closing(Browser(node)) as browser:
         index = browser.post("/back/login/?next=/back/", username=NAME, password=PASSWORD)
@@ -428,7 +431,7 @@ def test_the_admin_may_move_and_be_written_as_usual(tmp_path):
 
 
 @both_servers
-def test_an_unchanged_project_loads_the_admin_at_its_first_request(tmp_path, launch):
+def test_admin_is_imported_lazily_on_first_admin_request(tmp_path, launch):
     spy = """
 import sys
 sys.addaudithook(lambda event, args: event == "import" and print("loads", args[0], flush=True))
@@ -436,7 +439,7 @@ sys.addaudithook(lambda event, args: event == "import" and print("loads", args[0
     with Checkout(tmp_path, {SETTINGS: spy}, launch=launch) as node:
         node.client.set("colour", "blue")
         assert node.client.get("/nowhere").status == 404
-        # Only Django's own handler would add it.
+        # This header would appear only if the request had gone through Django's own handler.
         assert "Referrer-Policy" not in node.client.read("colour").headers
         assert "loads gossip.admin.members" not in node.output.read_text()
         moved = node.client.get("/admin")
@@ -452,7 +455,11 @@ class Runserver(Checkout):
         return [sys.executable, "manage.py", "runserver"]
 
     def edit_until(self, name, text, condition):
-        """Save a file until the reloader notices: it compares with what it saw first."""
+        """Write a file, and keep touching it until `condition` is met.
+
+        The autoreloader detects only changes made after it first sees a file, so it can miss one
+        write.
+        """
         (file := self.cwd / name).write_text(text)
 
         def noticed():
@@ -463,7 +470,7 @@ class Runserver(Checkout):
         eventually(noticed, within=90, pause=3)
 
 
-def test_runserver_reloads_in_good_order_and_waits_for_a_fault_to_be_mended(tmp_path):
+def test_runserver_reload_leaves_cluster_cleanly_and_recovers_from_import_error(tmp_path):
     with Cluster(tmp_path, 1) as peers:
         [peer] = peers
         node = Runserver(tmp_path / "project", APP, GOSSIP_BOOTSTRAP_PEERS=peer.url)
@@ -482,7 +489,7 @@ def test_runserver_reloads_in_good_order_and_waits_for_a_fault_to_be_mended(tmp_
 @pytest.mark.parametrize(
     "fault", [{"shop/models.py": "import absent"}, {SETTINGS: "INSTALLED_APPS += ['absent']"}]
 )
-def test_runserver_shows_a_fault_of_the_setup(tmp_path, fault):
+def test_runserver_prints_import_error_at_startup(tmp_path, fault):
     node = Runserver(tmp_path, APP | fault)
     last = "ModuleNotFoundError: No module named 'absent'\n"
     assert node.manage("runserver", "--noreload", status=1).endswith(last)
@@ -494,9 +501,9 @@ def test_runserver_shows_a_fault_of_the_setup(tmp_path, fault):
         node.kill()
 
 
-def test_the_page_works_as_it_is_written(tmp_path):
+def test_steps_in_extend_guide_work(tmp_path):
     node = Runserver(tmp_path)
-    # A plain installation has no pytest.
+    # Make importing pytest fail, because a reader's installation doesn't include it.
     node.add({"pytest.py": "raise ImportError"})
     (tmp_path / "gossip").symlink_to(node.settings["PYTHONPATH"] + "/gossip")
     steps = re.findall(r"^```(\w+)\n(.*?)^```$", text_of(PAGE), re.MULTILINE | re.DOTALL)
@@ -530,7 +537,7 @@ def _type(node, command, running):
 
 
 def _curl(words):
-    """Do what the page does with curl, which `make test` does not need."""
+    """Emulate a curl command from the manual with httpx, so that `make test` doesn't need curl."""
     options = {word: after for word, after in itertools.pairwise(words) if word[0] == "-"}
     [url] = [word for word in words if word.startswith("http")]
     header = options.get("-H", "Content-Type: application/x-www-form-urlencoded").split(": ")

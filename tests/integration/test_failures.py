@@ -6,13 +6,14 @@ from tests.support.nowhere import CLOSED
 from tests.support.waiting import eventually
 
 
-def test_peers_suspect_a_killed_node_when_its_connections_break_and_record_it(
+def test_peers_suspect_killed_node_quickly_and_record_it_in_history(
     cluster: Cluster,
 ) -> None:
     victim, *others = cluster.nodes
     victim_id = victim.client.node_id()
     victim.kill()
-    # Far sooner than by the suspicion time-out of 30 s, which needs no broken connection.
+    # The wait is far shorter than the 30-second suspicion timeout, so the peers must have reacted
+    # to the broken connections.
     for other in others:
         _sees(other.client, victim_id, "suspected")
         assert victim_id not in _listed(other.client)
@@ -25,30 +26,32 @@ def test_peers_suspect_a_killed_node_when_its_connections_break_and_record_it(
     eventually(lambda: _recorded(others[0].client, "peer_refuted", victim_id))
 
 
-def test_peers_suspect_a_frozen_node_although_its_connections_stay_open(cluster: Cluster) -> None:
+def test_peers_suspect_frozen_node_despite_open_connections(cluster: Cluster) -> None:
     victim, *others = cluster.nodes
     victim_id = victim.client.node_id()
     refuted = victim.client.stats()["refutations"]
     try:
         victim.pause()
-        # Far sooner than by the suspicion time-out of 30 s, and before any connection ends.
+        # The peers must notice long before the 30-second suspicion timeout, while the connections
+        # are still open.
         for other in others:
             _sees(other.client, victim_id, "suspected")
     finally:
         victim.resume()
     for other in others:
         _sees(other.client, victim_id, "active")
-    # The pause did not make it suspect others.
+    # The frozen node must not count its own pause as failed probes of its peers.
     assert victim.client.stats()["probesFailed"] == 0
     eventually(lambda: victim.client.stats()["refutations"] > refuted)
 
 
-def test_a_node_that_restarts_with_an_empty_disk_gets_the_whole_state(cluster: Cluster) -> None:
+def test_node_restarted_with_empty_disk_downloads_all_data(cluster: Cluster) -> None:
     other, *_, victim = cluster.nodes
     for number in range(100):
         victim.client.set(f"restart/{number}", number)
     before = cluster.wait_equal()
-    # The node's key is on the disk too. Without a fixed id an empty disk would mean a new id.
+    # Fix the node ID. The private key is on the disk too, so the node would otherwise restart with
+    # a new ID.
     victim.settings["NODE_ID"] = victim.client.node_id()
     victim.kill()
     victim.forget()
@@ -61,7 +64,7 @@ def test_a_node_that_restarts_with_an_empty_disk_gets_the_whole_state(cluster: C
     assert {key: after[key] for key in before} == before
 
 
-def test_a_stopping_node_announces_its_leave_and_loses_no_write(cluster: Cluster) -> None:
+def test_stopping_node_announces_leave_and_loses_no_writes(cluster: Cluster) -> None:
     leaver, *others = cluster.nodes
     leaver_id = leaver.client.node_id()
     # This write is acknowledged just before the stop, and must reach the others.
@@ -74,10 +77,11 @@ def test_a_stopping_node_announces_its_leave_and_loses_no_write(cluster: Cluster
         assert other.client.read("last-words").json["data"] == "goodbye"
 
 
-def test_a_stopping_node_closes_every_connection_in_order(cluster: Cluster) -> None:
+def test_stopping_node_closes_all_connections_with_code_1000(cluster: Cluster) -> None:
     leaver = cluster.nodes[-1]
     with dialed(leaver.port) as idle, dialed(leaver.port) as joined:
-        # With an address of its own, so that others do not list it because this node vouches.
+        # Announce an address. Other nodes would list a peer without an address based only on this
+        # node's report, even after the peer has gone.
         joined.join(gossipEndpoint=f"ws://127.0.0.1:{CLOSED}/ws")
         joined.receive()
         assert leaver.stop(within=5) == 0

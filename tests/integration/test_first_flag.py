@@ -24,11 +24,12 @@ print(doctest.DocTestRunner().run(test))
 
 
 class NewProject:
-    """A project with what the blocks of a page add to its files."""
+    """A new Django project, with the code blocks of a documentation page appended to its files."""
 
     def __init__(self, directory: Path, page: str) -> None:
         self.directory, self.port, self.text = directory, free_port(), text_of(page)
-        # `PORT` gives the shell the data directory of `runserver`, as 8000 does for the reader.
+        # The default data directory depends on the port. Set `PORT` so that the shell uses the same
+        # directory as `runserver`. Readers don't need to, because both default to 8000.
         self.variables = {"PYTHONPATH": str(ROOT), "PORT": str(self.port)}
         self.variables["DJANGO_SETTINGS_MODULE"] = "shop.settings"
         start = [sys.executable, "-m", "django", "startproject", "shop", directory]
@@ -55,12 +56,12 @@ class NewProject:
         assert "failed=0, attempted=3" in printed, printed
 
 
-def test_the_readme_writes_and_reads_a_key(tmp_path: Path) -> None:
+def test_readme_example_writes_and_reads_key(tmp_path: Path) -> None:
     NewProject(tmp_path, "README.md").type_into_the_shell()
 
 
 @pytest.mark.full
-def test_the_flag_changes_a_page_and_is_switched_in_the_admin(tmp_path: Path) -> None:
+def test_install_guide_flag_changes_page_and_can_be_edited_in_admin(tmp_path: Path) -> None:
     project = NewProject(tmp_path, GUIDE)
     project.type_into_the_shell()
     project.manage("migrate")

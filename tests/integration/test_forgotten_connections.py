@@ -1,4 +1,4 @@
-"""A firewall forgets its connections: it drops all packets of old ones and admits new ones."""
+"""Simulates a firewall that silently drops existing connections but allows new ones."""
 
 import time
 from collections.abc import Iterator
@@ -15,14 +15,15 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.full
 
 BACK = 3.0
-"""Seconds until all members are active again and have all writes."""
+"""The seconds within which all members must be active again and have all writes."""
 
 
 @pytest.fixture(params=["abc", "aB"])
 def network(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[Network, Cluster]]:
-    """Nodes behind a firewall; the first is the bootstrap peer. Ids decide who dials whom.
+    """Start nodes behind a simulated firewall. The first node is the bootstrap peer.
 
-    Nobody can dial the node with a capital letter.
+    Each letter of the parameter is a node ID, and the IDs decide which node opens each connection.
+    A node with an uppercase ID has no public URL, so other nodes can't connect to it.
     """
     ids: str = request.param
     ports, proxy_ports = free_ports(len(ids)), free_ports(len(ids))

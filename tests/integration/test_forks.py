@@ -1,4 +1,4 @@
-"""A site forks or ends while it uses the node's SQLite file."""
+"""Tests site processes that fork or exit while they are using the node's SQLite file."""
 
 import json
 import subprocess
@@ -29,7 +29,7 @@ def attempt(work=lambda: services.get_value("k")):
 
 @pytest.fixture
 def site(tmp_path):
-    """A site in development whose node has stopped, with the value `old`."""
+    """A site with `DEBUG = True` and no running node, whose database has `k` set to `old`."""
     made = Project(tmp_path, {"settings.py": "DEBUG = True"})
     assert "old" in made.python("-c", f"{PRELUDE}\nprint({WRITE.format('old')})")[1]
     yield made
@@ -67,7 +67,7 @@ print(inherited)
 """
 
 
-def test_no_connection_crosses_a_fork_while_threads_read(site):
+def test_child_inherits_no_sqlite_connection_while_threads_read(site):
     assert last_line(site, FORKS_WHILE_THREADS_READ) == "0"
 
 
@@ -92,7 +92,10 @@ queried.wait()
 
 @contextmanager
 def orphan(site, before):
-    """Fork after this code, and end the parent. Yields a function that lets the child read."""
+    """Start a process that runs the code in `before`, forks and exits, leaving its child running.
+
+    Yields a function that makes the child read the key `k`, and returns the value or the error.
+    """
     command = [sys.executable, "-c", PRELUDE + CHILD.format(before)]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen(command, env=site.environment(), **pipes) as parent:
@@ -115,9 +118,10 @@ def orphan(site, before):
         ),
     ],
 )
-def test_a_child_neither_reads_an_old_value_nor_loses_a_write_of_a_later_node(site, before, seen):
+def test_forked_child_neither_reads_stale_value_nor_destroys_later_write(site, before, seen):
     with orphan(site, before) as let_child_read:
-        # A clean stop deletes the log that the child knows, and a crash leaves a write in the next.
+        # A clean stop deletes the write-ahead log that the child may have inherited. The crash then
+        # leaves a write in a new log, which the child must not destroy.
         with site:
             site.stop()
         with site:
@@ -140,17 +144,17 @@ threading.Thread(target=lambda: (threading.main_thread().join(), print(attempt()
     mostly_full([f"attempt()\n{AT_EXIT}", AT_EXIT, IN_A_LATE_THREAD]),
     ids=["at exit", "first at exit", "in a thread"],
 )
-def test_a_read_after_the_end_of_the_main_thread_uses_the_database(site, read):
+def test_read_after_main_thread_exits_uses_database(site, read):
     assert last_line(site, read) == "old"
 
 
 @pytest.mark.full
-def test_a_read_at_exit_uses_the_database_while_redis_is_down(site):
+def test_read_at_exit_uses_database_while_redis_is_down(site):
     site.settings["GOSSIP_REDIS_URL"] = f"redis://localhost:{CLOSED}"
     assert last_line(site, AT_EXIT) == "old"
 
 
-def test_a_reader_whose_thread_has_ended_with_the_process_says_so(site):
+def test_stored_entries_read_at_exit_reports_process_is_stopping(site):
     program = """
 from gossip.rpc.database_reads import StoredEntries
 atexit.register(lambda: print(attempt(lambda: StoredEntries("gossip").get_now(["k"]))))

@@ -1,4 +1,4 @@
-"""A process under gevent reads the database of its node, and keeps its own ORM."""
+"""Under gevent, a process reads directly from the node's database without breaking Django's ORM."""
 
 from collections.abc import Iterator
 
@@ -24,7 +24,10 @@ with Client("http://127.0.0.1:{}") as client:
         client.batch([Write(f"many/{{number:04}}", number) for number in range(start, start + 300)])
 None
 """
-"""More keys than one step of a listing has, written as the error advises."""
+"""Code that writes more keys than fit in one chunk of a listing.
+
+It uses `gossipnode.client`, which is what the error message for writes under gevent recommends.
+"""
 
 
 @pytest.fixture
@@ -35,7 +38,7 @@ def reader(node: NodeProcess) -> Iterator[Shell]:
         yield made
 
 
-def test_reads_show_each_acknowledged_write_and_leave_the_orm_alone(
+def test_gevent_reads_see_acknowledged_writes_and_do_not_break_orm(
     node: NodeProcess, reader: Shell
 ) -> None:
     assert reader(BESIDE_THE_ORM) == [[1, 1, 1]]
@@ -50,12 +53,13 @@ def test_reads_show_each_acknowledged_write_and_leave_the_orm_alone(
         None,
         ["many/0001"],
     ]
-    # The node runs, and has not minded being asked whether it does.
+    # The reader checks whether the node is running. That check must not log a warning in the
+    # reader, or a failed handshake in the node.
     assert reader("logged") == []
     assert "handshake" not in node.tail()
 
 
-def test_all_else_names_gevent_and_the_client(reader: Shell) -> None:
+def test_calls_unsupported_under_gevent_raise_and_suggest_http_client(reader: Shell) -> None:
     reader("import asyncio\nfrom gossip.scaled import attached\nNone")
     for call, kind in {
         "services.set('k', 2)": "NoEngine",
@@ -69,8 +73,8 @@ def test_all_else_names_gevent_and_the_client(reader: Shell) -> None:
     assert reader(BESIDE_THE_ORM) == [[1, 1, 1]]
 
 
-def test_gevent_counts_even_if_it_leaves_the_threads_alone(node: NodeProcess) -> None:
-    """A real thread would hang in the selector that gevent has replaced."""
+def test_gevent_is_detected_even_if_threading_is_not_patched(node: NodeProcess) -> None:
+    """With `thread=False`, a real thread would still hang in the selector that gevent patches."""
     node.bring_up()
     node.client.set("k", 1)
     with shell(node, green="thread=False") as reader:

@@ -1,4 +1,4 @@
-"""Follows docs/django/serve.md on two machines, which are directories and ports here."""
+"""Follows docs/django/serve.md on two machines, each simulated by a directory and ports."""
 
 import re
 import shlex
@@ -30,7 +30,7 @@ GOSSIPNODE = shlex.join([sys.executable, "-c", "from gossipnode.cli.main import 
 
 
 class Machine:
-    """A new project of Django with the files of the page."""
+    """A simulated machine with a new Django project, set up as docs/django/serve.md describes."""
 
     node: Process
     gunicorn: Process
@@ -46,7 +46,8 @@ class Machine:
         with (shop / "settings.py").open("a") as settings:
             settings.write(*python_files("docs/django/install.md", "settings.py"))
             settings.flush()
-            # The deployment has the laptop's directory too.
+            # Write a value in development mode first, to simulate a deployment that includes the
+            # development data directory.
             assert self.run(Command(f'.venv/bin/python manage.py shell -c "{ON_THE_LAPTOP}"', ""))
             settings.write("DEBUG, ALLOWED_HOSTS = False, ['*']\n")
         (shop / "production.py").write_text(self.local(*python_files(PAGE, "production.py")))
@@ -75,7 +76,7 @@ class Machine:
         return ended.returncode == 0 and (not command.shown or command.shows(ended.stdout))
 
     def start_node(self) -> None:
-        """Do what systemd does with the unit."""
+        """Start the node as systemd would, using the unit file from the manual."""
         self.state.mkdir(int(SERVICE["StateDirectoryMode"], 8), parents=True, exist_ok=True)
         variables = self.local(ENVIRONMENT.replace("10.0.0.1", self._address))
         self.node = self._start(f"{variables} {self.local(SERVICE['ExecStart'])}")
@@ -85,7 +86,8 @@ class Machine:
         self.gunicorn = self._start(
             self.local(f"{variables} .venv/bin/python -m gunicorn -b 127.0.0.1:{port} shop.wsgi")
         )
-        # A master that is killed leaves its workers behind.
+        # Stop gunicorn gracefully, because killing its master process would leave the workers
+        # running.
         self._stack.callback(self.gunicorn.stop)
         self.gunicorn.wait_for("Booting worker")
         self._site = Client(port)
@@ -107,7 +109,9 @@ def machines(tmp_path: Path) -> Iterator[list[Machine]]:
 
 
 @pytest.mark.full
-def test_the_page_leads_to_a_flag_that_outlasts_the_nodes(machines: list[Machine]) -> None:
+def test_two_machine_guide_replicates_flag_and_serves_it_while_nodes_are_down(
+    machines: list[Machine],
+) -> None:
     first, second = machines
     make_key, copy_key, start, check, switch = commands(PAGE)
     assert first.run(Command(f"export {SETTINGS}; {make_key.text}", make_key.shown))
@@ -142,7 +146,7 @@ def test_the_page_leads_to_a_flag_that_outlasts_the_nodes(machines: list[Machine
 
 
 @pytest.mark.full
-def test_one_machine_needs_only_a_directory_and_a_worker(machines: list[Machine]) -> None:
+def test_single_machine_guide_needs_only_data_directory_and_worker(machines: list[Machine]) -> None:
     machine = machines[0]
     [(variable, worker)] = re.findall(r"^export (\S+)\n(.*) &$", text_of(PAGE), re.MULTILINE)
     machine._start(machine.local(f"{variable} .venv/bin/{worker}"))

@@ -1,4 +1,4 @@
-"""A node stops, and the disk of its only peer has room or is full."""
+"""Tests whether a stopping node notices that its only peer couldn't save its writes to disk."""
 
 import resource
 from pathlib import Path
@@ -11,15 +11,14 @@ from tests.support.waiting import eventually
 
 
 @pytest.mark.parametrize("full", [False, True], ids=["room", "full"])
-def test_a_stop_warns_unless_the_peer_has_the_writes_on_its_disk(
-    tmp_path: Path, full: bool
-) -> None:
+def test_stopping_node_warns_unless_peer_saved_writes_to_disk(tmp_path: Path, full: bool) -> None:
     written = {f"key{number}": number for number in range(20)}
     with Cluster(tmp_path, 2, settings=SETTINGS) as cluster:
         stays, leaves = cluster.nodes
         if full:
-            # A founder is ready before its disk says that it has the state. Without that mark,
-            # it would restart as a new node, and wait for its peer.
+            # Wait for pending commits before filling the disk. A node that bootstraps a cluster is
+            # ready before it has saved that its data is complete. Without that record, it would
+            # restart as a new node and wait for its peer.
             eventually(lambda: b"gossip_journal_backlog 0.0" in stays.client.get("/metrics").body)
             _, hard = resource.prlimit(stays.pid, resource.RLIMIT_FSIZE)
             resource.prlimit(stays.pid, resource.RLIMIT_FSIZE, (1, hard))

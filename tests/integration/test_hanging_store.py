@@ -1,4 +1,4 @@
-"""The store of a running node hangs: health says so, gossip goes on, the node recovers."""
+"""When its database hangs, a node reports the problem, keeps gossiping and later recovers."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -34,7 +34,7 @@ def settings(postgres_server: Postgres) -> dict[str, str]:
 def node(
     request: pytest.FixtureRequest, tmp_path: Path, settings: dict[str, str]
 ) -> Iterator[NodeProcess]:
-    """A node on that database, under `rungossip` unless the test names another launch."""
+    """A node on PostgreSQL. It runs under `rungossip`, unless the test passes another `Launch`."""
     launch = getattr(request, "param", Launch.RUNGOSSIP)
     with NodeProcess(free_port(), tmp_path / "node", launch=launch, settings=settings) as node:
         yield node
@@ -49,11 +49,11 @@ def peer(tmp_path: Path, node: NodeProcess) -> Iterator[NodeProcess]:
         yield peer
 
 
-def test_a_node_with_a_hanging_store_reports_it_and_keeps_gossiping(
+def test_node_reports_hanging_database_and_keeps_gossiping(
     node: NodeProcess, peer: NodeProcess, postgres_server: Postgres
 ) -> None:
     with hanging(postgres_server):
-        # No client writes at the node itself.
+        # Write only on the peer. The node must notice the hang without any client write of its own.
         peer.client.set("from-peer", 1)
         eventually(lambda: node.client.read("from-peer").status == 200)
         eventually(lambda: not node.client.is_ready(), within=15)
@@ -80,7 +80,7 @@ def ignoring_all(ask: Callable[[], object]) -> None:
 
 
 @pytest.mark.parametrize("node", [Launch.RUNGOSSIP, Launch.DAPHNE], indirect=True)
-def test_a_node_stops_in_time_while_its_store_hangs(
+def test_node_stops_promptly_while_database_hangs(
     node: NodeProcess, postgres_server: Postgres
 ) -> None:
     def log_in() -> None:
@@ -95,10 +95,10 @@ def test_a_node_stops_in_time_while_its_store_hangs(
         node.stop(within=6)
 
 
-def test_a_web_process_reports_a_hanging_store_and_the_worker_stops_in_time(
+def test_web_process_reports_hanging_database_and_worker_stops_promptly(
     settings: dict[str, str], postgres_server: Postgres
 ) -> None:
-    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
+    # Don't use `tmp_path`, which can exceed the 107-byte limit on the path of a Unix socket.
     with (
         TemporaryDirectory(prefix="hanging-") as directory,
         ScaledNode(Path(directory) / "node", web=1, workers=1, settings=settings) as scaled,
@@ -115,7 +115,8 @@ def test_a_web_process_reports_a_hanging_store_and_the_worker_stops_in_time(
         assert client.read("under-way").json["data"] == 1
         with hanging(postgres_server):
             worker.stop(within=6)
-            # The new worker takes over, for which it queries the database first.
+            # The restarted worker acquires the lease and then hangs on its first database query. It
+            # must still stop in time.
             worker.start()
             eventually(lambda: "event=lease_taken" in worker.tail().rpartition("event=node")[2])
             worker.stop(within=6)

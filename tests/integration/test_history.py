@@ -4,7 +4,7 @@ from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
 
-def test_the_history_survives_a_restart_and_a_crash(node: NodeProcess) -> None:
+def test_history_survives_restart_and_crash(node: NodeProcess) -> None:
     node.bring_up()
     assert node.stop() == 0
     node.bring_up()

@@ -1,4 +1,4 @@
-"""`gossip keys` names every member that a change of the cluster key would keep out."""
+"""`gossip keys` lists every member that a cluster key rotation could lock out, even absent ones."""
 
 from pathlib import Path
 
@@ -21,7 +21,7 @@ SETTINGS = {
 }
 
 
-def test_the_list_has_names_and_a_member_that_stopped_long_ago(tmp_path: Path) -> None:
+def test_keys_command_lists_member_names_and_long_absent_members(tmp_path: Path) -> None:
     key = new_key()
     cluster = Cluster(tmp_path, 2, settings=SETTINGS)
     give(cluster, write_key(key))

@@ -1,7 +1,7 @@
-"""Hostile frames, peers and clients raise counters of a real node and have no other effect.
+"""Hostile frames, peers and clients must only increase a real node's counters.
 
-After each test the node still works, its memory has grown by less than a bound, and it has no more
-descriptors than before. The tests of the core have more frames.
+After each test, the node must still work, its memory growth must be below `MEMORY`, and it must
+have no more file descriptors than before. tests/core covers more kinds of invalid frames.
 """
 
 import socket
@@ -26,12 +26,13 @@ BAD_FRAMES: dict[str, tuple[str | bytes, str]] = {
     "malformed": ("{", "json"),
     "not UTF-8": (b'{"type":"\xff"}', "json"),
     "5 MB": ("x" * 5_000_000, "size"),
-    # This kills a legacy node, and with its ttl a whole cluster of them.
+    # This frame crashes a legacy node. Its `ttl` lets it spread and crash a whole legacy cluster.
     "deep value": (
         frame("gossip", {"key": "hostile", "value": "DEEP", "version": 5}, SENDER, ttl=5).replace(
             '"DEEP"', "[" * 100_000 + "]" * 100_000
         ),
-        # Python 3.14 has the stack to read it, so another check refuses it there.
+        # Any of these reasons is accepted. Python 3.14 has enough stack to parse the value, so a
+        # different check rejects it there.
         "entry depth value-size",
     ),
 }
@@ -39,12 +40,13 @@ BAD_FRAMES: dict[str, tuple[str | bytes, str]] = {
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """A node under each server. One gets the bad input, and the other must notice nothing."""
+    """One node for each server. One receives the bad input, and the other must be unaffected."""
     cluster = Cluster(tmp_path_factory.mktemp("hostile"), len(SERVERS))
     for node, launch in zip(cluster, SERVERS, strict=True):
         node.launch = launch
     with cluster:
-        # The first write creates what stays open, such as connections to the database.
+        # Write once before measuring, because the first write opens long-lived resources such as
+        # database connections.
         for node in cluster:
             node.client.set(f"first/{node.port}", 1)
         cluster.wait_equal()
@@ -53,12 +55,13 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(params=SERVERS)
 def victim(pair: Cluster, request: pytest.FixtureRequest) -> Iterator[NodeProcess]:
-    """The node to attack. After each test it must be as before, and share writes."""
+    """Yield the node to attack, and afterwards check that it still replicates and has no leaks."""
     node, other = sorted(pair, key=lambda each: each.launch is not request.param)
     memory, descriptors = node.resident(), node.descriptors()
     yield node
     assert node.is_running
-    # Peers that joined are suspected once they are gone, and their links are closed.
+    # Wait until the node has closed the connections of the test's peers, so that only the
+    # connection to the other node remains.
     eventually(lambda: node.client.stats()["links"] == 1)
     eventually(lambda: node.descriptors() <= descriptors)
     version = node.client.set("honest", 1)
@@ -69,7 +72,7 @@ def victim(pair: Cluster, request: pytest.FixtureRequest) -> Iterator[NodeProces
 
 
 @pytest.mark.parametrize("name", BAD_FRAMES)
-def test_a_node_counts_and_drops_an_invalid_frame(victim: NodeProcess, name: str) -> None:
+def test_node_counts_and_drops_invalid_frame(victim: NodeProcess, name: str) -> None:
     message, reason = BAD_FRAMES[name]
     refused = _refused(victim, reason)
     with dialed(victim.port, SENDER) as peer:
@@ -77,10 +80,10 @@ def test_a_node_counts_and_drops_an_invalid_frame(victim: NodeProcess, name: str
         eventually(lambda: _refused(victim, reason) == refused + 1)
 
 
-# Many connections
+# Tests with many connections
 
 
-def test_a_node_serves_others_beside_500_unfinished_requests(victim: NodeProcess) -> None:
+def test_node_accepts_writes_during_500_unfinished_requests(victim: NodeProcess) -> None:
     halves = [
         b"",  # an idle connection
         b"GET /gossip/hea",
@@ -97,20 +100,23 @@ def test_a_node_serves_others_beside_500_unfinished_requests(victim: NodeProcess
 
 
 @pytest.mark.full
-def test_a_node_serves_100_peers_that_join_at_once(victim: NodeProcess) -> None:
+def test_node_accepts_writes_while_100_peers_join(victim: NodeProcess) -> None:
     with ExitStack() as held:
         for number in range(100):
-            # The node sends each peer all others: reading that would take a minute in Python.
+            # Don't read from the connections. The node sends each peer the records of all the
+            # others, and reading them would take a minute in Python.
             peer = held.enter_context(dialed(victim.port, f"crowd-{number}", reads=False))
             peer.join()
         eventually(lambda: victim.client.stats()["links"] >= 101)
         assert victim.client.set("crowded", 1) > 0
 
 
-# The last test, because the node dials some of these names for minutes, two a second
+# Keep this test last. The node keeps trying some of these addresses for minutes, two per second.
 
 
-def test_a_node_lists_none_of_10_000_claimed_peers_and_dials_few(victim: NodeProcess) -> None:
+def test_10_000_fake_peers_are_not_listed_and_connections_are_rate_limited(
+    victim: NodeProcess,
+) -> None:
     names = [
         {"id": f"ghost-{number}", "gossipEndpoint": f"ws://127.0.0.1:{CLOSED}/{number}/ws"}
         for number in range(10_000)
@@ -122,7 +128,7 @@ def test_a_node_lists_none_of_10_000_claimed_peers_and_dials_few(victim: NodePro
         after = eventually(lambda: _dialed_since(victim, before["dials"]))
     assert not any(node_id.startswith("ghost") for node_id in victim.client.statuses())
     assert after["refused"]["peer-record"] - before["refused"].get("peer-record", 0) > 0
-    # The limit on dials: a burst of 20, then two a second.
+    # Connection attempts are rate-limited to a burst of 20, and then two per second.
     assert after["dials"] - before["dials"] <= 20 + 2 * (time.monotonic() - began) + 1
 
 

@@ -1,4 +1,4 @@
-"""A node moves to another address with its id, and two nodes use the same id."""
+"""Tests a node that moves to a new address, and two nodes that use the same ID."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -30,7 +30,7 @@ def spare(tmp_path: Path) -> Iterator[NodeProcess]:
 
 
 def _listed(node: NodeProcess, node_id: str) -> list[tuple[str, int | None]]:
-    """Status and port of each member with this id on a node's list."""
+    """Return the status and port of each entry with this ID in the node's member list."""
     peers = node.client.get("/gossip/peers?status=all").json["peers"]
     found = [peer for peer in peers if peer["nodeId"] == node_id]
     return [(peer["status"], urlsplit(peer["gossipEndpoint"]).port) for peer in found]
@@ -46,9 +46,7 @@ def _says_so(node: NodeProcess) -> bool:
     return any(reason.startswith("identity") for reason in node.client.health()["reasons"])
 
 
-def test_the_others_list_a_moved_node_at_its_new_address(
-    cluster: Cluster, spare: NodeProcess
-) -> None:
+def test_peers_list_moved_node_at_new_address(cluster: Cluster, spare: NodeProcess) -> None:
     *others, mover = cluster.nodes
     node_id = mover.client.node_id()
     mover.client.set("before", 1)
@@ -66,7 +64,7 @@ def test_the_others_list_a_moved_node_at_its_new_address(
 
 @pytest.mark.parametrize("disk_copied", [True, False], ids=["copied disk", "same NODE_ID"])
 @pytest.mark.full
-def test_two_nodes_with_one_id_report_it_and_lose_no_write(
+def test_duplicate_node_id_is_reported_and_loses_no_writes(
     cluster: Cluster, spare: NodeProcess, disk_copied: bool
 ) -> None:
     *others, first = cluster.nodes

@@ -1,4 +1,4 @@
-"""The package works as users install it: from a wheel, and from the address of a repository."""
+"""Tests the package as users install it: from a wheel, and from a Git URL."""
 
 import shutil
 import subprocess
@@ -19,7 +19,8 @@ BUILT_FROM = ("gossip", "gossipnode", "pyproject.toml", "README.md", "LICENSE", 
 
 
 def run(*command: str | Path, cwd: Path) -> str:
-    # Under a hook of git, its variables would point to the checkout.
+    # Remove the `GIT_` variables. When the tests run in a Git hook, those variables would make
+    # `git` act on the real checkout.
     environment = {
         name: value
         for name, value in clean_environment().items()
@@ -33,7 +34,7 @@ def run(*command: str | Path, cwd: Path) -> str:
 
 
 class InstalledNode(NodeProcess):
-    """A node that the command of a new environment runs, away from the checkout."""
+    """A node that is installed in a new virtual environment and runs outside the checkout."""
 
     migrates = True
     warm = False
@@ -56,7 +57,10 @@ class InstalledNode(NodeProcess):
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The present source as one commit: the checkout may have changes, or no history."""
+    """Copy the current source into a new Git repository with a single commit.
+
+    The checkout itself can't be used, because it may have uncommitted changes or no Git history.
+    """
     git, copy = program("git"), tmp_path_factory.mktemp("repository")
     for path in (*(ROOT / name for name in BUILT_FROM), *ROOT.glob("requirements*.txt")):
         (shutil.copytree if path.is_dir() else shutil.copy)(path, copy / path.name)
@@ -69,7 +73,7 @@ def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def pip(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A pip for the new environments: the one of the suite may have none."""
+    """Install pip in a separate environment, because the test suite's own may not include pip."""
     home = tmp_path_factory.mktemp("pip")
     run(sys.executable, "-m", "venv", home, cwd=home)
     return home / "bin/pip"
@@ -92,7 +96,7 @@ def from_wheel(
 
 
 @pytest.mark.parametrize("source", ["from_wheel", "from_git"])
-def test_an_installed_node_has_its_version_and_its_files(
+def test_installed_node_reports_version_and_serves_pages_and_static_files(
     source: str, request: pytest.FixtureRequest
 ) -> None:
     with request.getfixturevalue(source) as node:
@@ -103,7 +107,7 @@ def test_an_installed_node_has_its_version_and_its_files(
         assert node.stop() == 0
 
 
-def test_two_installed_nodes_share_a_key(
+def test_nodes_installed_from_wheel_and_git_replicate(
     from_wheel: InstalledNode, from_git: InstalledNode
 ) -> None:
     from_git.settings["GOSSIP_BOOTSTRAP_PEERS"] = from_wheel.url

@@ -1,4 +1,4 @@
-"""Re-enacts docs/deployment/kubernetes.yaml with processes; no Kubernetes takes part."""
+"""Simulates docs/deployment/kubernetes.yaml with local processes, without a real Kubernetes."""
 
 import itertools
 import re
@@ -35,7 +35,7 @@ TOKEN = "a-token-of-the-test"
 SETTINGS = load(environment("gossip-1", {"tokens": TOKEN}), Path("/app"))
 
 
-def test_a_pod_has_settings_that_require_keys_and_warn_only_of_open_reading() -> None:
+def test_pod_settings_require_cluster_key_and_warn_only_about_open_reads() -> None:
     assert SETTINGS.admission is Admission.REQUIRE
     [warning] = SETTINGS.warnings
     assert "GOSSIP_READ_ACCESS=token" in warning
@@ -43,13 +43,13 @@ def test_a_pod_has_settings_that_require_keys_and_warn_only_of_open_reading() ->
 
 
 @pytest.mark.parametrize("name", ["gossip", "gossip-peers", "gossip-1.gossip-peers"])
-def test_a_pod_answers_to_every_name_that_leads_to_it(name: str) -> None:
+def test_pod_allows_all_its_dns_names_as_hosts(name: str) -> None:
     for domain in "", f".{NAMESPACE}", f".{NAMESPACE}.svc", f".{DOMAIN}":
         assert SETTINGS.answers_to(name + domain), name + domain
     assert not SETTINGS.answers_to(f"{name}.example")
 
 
-def test_the_services_lead_to_the_pods_and_only_that_of_peers_to_unready_ones() -> None:
+def test_services_select_pods_and_only_peer_service_includes_unready_pods() -> None:
     for name, service in SERVICES.items():
         assert service["selector"] == STATEFUL_SET["template"]["metadata"]["labels"]
         assert service["ports"][0]["port"] == PORT == SETTINGS.port
@@ -57,7 +57,7 @@ def test_the_services_lead_to_the_pods_and_only_that_of_peers_to_unready_ones() 
         assert service.get("publishNotReadyAddresses", False) == of_peers
 
 
-def test_no_pod_founds_a_cluster_before_it_has_met_all_others() -> None:
+def test_pods_list_all_replicas_as_bootstrap_peers_and_never_bootstrap_alone() -> None:
     pods = [environment(f"gossip-{n}", {"tokens": TOKEN}) for n in range(STATEFUL_SET["replicas"])]
     for pod in pods:
         assert pod["GOSSIP_FOUND_AFTER"] == "never"
@@ -66,16 +66,16 @@ def test_no_pod_founds_a_cluster_before_it_has_met_all_others() -> None:
     assert STATEFUL_SET["podManagementPolicy"] == "Parallel"
 
 
-def test_clients_in_other_pods_may_write_with_the_token() -> None:
+def test_clients_in_other_pods_can_write_with_token() -> None:
     assert (SETTINGS.api_tokens, SETTINGS.local_http) == ({TOKEN}, False)
 
 
-def test_the_image_and_the_pod_name_the_same_user_by_number() -> None:
+def test_image_and_pod_use_same_numeric_user_and_group() -> None:
     assert instruction("USER") == "{runAsUser}:{runAsGroup}".format_map(POD["securityContext"])
 
 
 class Story:
-    """The life of one cluster, and what its client was promised."""
+    """The steps in the life of a simulated cluster. `written` records every acknowledged write."""
 
     def __init__(self, directory: Path) -> None:
         self.secret = {"tokens": TOKEN, "cluster.keys": f"{write_key(new_key())}\n"}
@@ -107,7 +107,7 @@ class Story:
         return [pod.request("GET", "/gossip/peers").json["peers"][0]["nodeId"] for pod in self.pods]
 
     def delete(self, pod: Pod) -> None:
-        """Stop a pod under writes. The Service hears of it only after the signal."""
+        """Stop a pod while writing. The Service stops routing to the pod only after SIGTERM."""
         pod.terminate()
         eventually(lambda: not pod.passes("readinessProbe"))
         assert pod.passes("livenessProbe")
@@ -117,7 +117,7 @@ class Story:
         self.write()
 
     def start(self) -> None:
-        """All pods start at once, and none is ready before DNS knows them."""
+        """Start all pods together, and check that none is ready before its DNS name resolves."""
         for pod in self.pods:
             self.cluster.create(pod)
         for pod in self.pods:
@@ -130,7 +130,7 @@ class Story:
         self.wait_whole()
 
     def update(self) -> None:
-        """Each pod returns with its volume at a new address, while DNS still has the old one."""
+        """Do a rolling update. Each pod keeps its volume, but DNS still has its old IP address."""
         before = self.ids()
         for pod in reversed(self.pods):
             self.delete(pod)
@@ -138,14 +138,16 @@ class Story:
             self.cluster.wait_ready(pod)
             self.write()
             eventually(partial(self.has_everything, pod))
-            # Not `minReadySeconds`, which Parallel ignores before Kubernetes 1.34.
+            # The DNS cache expires between pods only if the readiness delay is long enough.
+            # `minReadySeconds` doesn't count, because Kubernetes before 1.34 ignores it when
+            # `podManagementPolicy` is Parallel.
             if CONTAINER["readinessProbe"].get("initialDelaySeconds", 0) >= DNS_CACHE:
                 self.cluster.expire_dns_cache()
         self.wait_whole()
         assert self.ids() == before
 
     def replace_a_volume(self) -> None:
-        """The first pod returns with an empty volume, and has the state as soon as it is ready."""
+        """Recreate the first pod with an empty volume. It must have all data once it is ready."""
         pod = self.pods[0]
         self.delete(pod)
         shutil.rmtree(pod.directory / "data")
@@ -157,7 +159,7 @@ class Story:
         self.wait_whole()
 
     def add_a_key(self) -> None:
-        """A changed Secret reaches the nodes without a restart."""
+        """Add a cluster key to the Secret, and check that the nodes load it without a restart."""
         key = new_key()
         self.secret["cluster.keys"] += f"{write_key(key)}\n"
         for pod in self.pods:
@@ -172,7 +174,7 @@ class Story:
 
 
 @pytest.mark.full
-def test_the_cluster_starts_and_is_updated_without_a_failed_or_lost_write(tmp_path: Path) -> None:
+def test_startup_and_rolling_update_fail_no_writes_and_lose_none(tmp_path: Path) -> None:
     skip_without_own_network()
     system.needs("a mount namespace", available())
     story = Story(tmp_path)

@@ -1,4 +1,8 @@
-"""Nothing turns a node's lack of a key into a fact, and no export of it replaces a file."""
+"""Tests nodes whose data may be incomplete.
+
+Such a node must not claim that a key doesn't exist just because it hasn't received the key, and its
+export must not overwrite an existing file.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -30,7 +34,11 @@ def command(node: NodeProcess, directory: Path) -> Script:
 
 
 def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) -> None:
-    """Each way to copy the node fails, keeps the old file, and saves `key` to a new one."""
+    """Check that exports and backups of the node report failure.
+
+    An export must leave an existing file unchanged, but still save the node's data, including
+    `key`, to a new file.
+    """
     script = command(node, directory)
     options, code = (("--url", url(node)), 5) if by_url else ((), 1)
     old, new = directory / "old.jsonl", directory / f"new-{code}.jsonl"
@@ -50,7 +58,10 @@ def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) 
 
 
 def check_no_absence(node: NodeProcess, directory: Path) -> None:
-    """The node serves `held` and takes writes, but only the specified reads deny a key."""
+    """Check that the node accepts writes and serves its own keys, but fails for missing keys.
+
+    The exception is the HTTP API, which returns 404 with a `Gossip-Stale` header for a missing key.
+    """
     script = command(node, directory)
     assert script("set", "held", "here").code == 0
     assert script("get", "held").output == "here\n"
@@ -92,18 +103,22 @@ def provisional(tmp_path: Path) -> Iterator[NodeProcess]:
         node.kill()
 
 
-def test_a_provisional_node_denies_no_key(provisional: NodeProcess, tmp_path: Path) -> None:
+def test_provisional_node_does_not_claim_missing_keys_are_absent(
+    provisional: NodeProcess, tmp_path: Path
+) -> None:
     check_no_absence(provisional, tmp_path)
 
 
-def test_no_copy_of_a_provisional_node_succeeds(provisional: NodeProcess, tmp_path: Path) -> None:
+def test_export_and_backup_of_provisional_node_report_failure(
+    provisional: NodeProcess, tmp_path: Path
+) -> None:
     provisional.client.set("held", 1)
     check_copies(provisional, tmp_path, "held", by_url=True)
     provisional.stop()
     check_copies(provisional, tmp_path, "held", by_url=False)
 
 
-def test_no_copy_of_a_damaged_node_succeeds(tmp_path: Path) -> None:
+def test_export_and_backup_of_damaged_node_report_failure(tmp_path: Path) -> None:
     with NodeProcess(free_port(), tmp_path / "node") as node:
         node.client.set("held", 1)
         damage(node, "broken")
@@ -111,7 +126,9 @@ def test_no_copy_of_a_damaged_node_succeeds(tmp_path: Path) -> None:
         check_copies(node, tmp_path, "held", by_url=False)
 
 
-def test_a_client_turns_to_a_node_in_the_minority(provisional: NodeProcess, tmp_path: Path) -> None:
+def test_client_fails_over_from_provisional_node_to_minority_node(
+    provisional: NodeProcess, tmp_path: Path
+) -> None:
     with NodeProcess(free_port(), tmp_path / "last") as last:
         settings = {"GOSSIP_BOOTSTRAP_PEERS": last.url}
         with NodeProcess(free_port(), tmp_path / "lost", settings=settings) as lost:
@@ -127,7 +144,7 @@ def test_a_client_turns_to_a_node_in_the_minority(provisional: NodeProcess, tmp_
         assert command(last, tmp_path)("backup", "copy").code == 0
 
 
-def test_a_node_that_its_quota_left_behind_lists_and_deletes_but_no_copy_succeeds(
+def test_node_behind_due_to_quota_lists_and_deletes_but_export_fails(
     tmp_path: Path,
 ) -> None:
     async def read_missing() -> object:
@@ -155,7 +172,7 @@ def test_a_node_that_its_quota_left_behind_lists_and_deletes_but_no_copy_succeed
 
 
 @pytest.mark.full
-def test_a_newcomer_whose_fetch_has_stalled_denies_no_key(tmp_path: Path) -> None:
+def test_new_node_with_stalled_sync_does_not_claim_missing_keys_are_absent(tmp_path: Path) -> None:
     async def read_missing() -> None:
         async with AsyncClient(url(small)) as client:
             await client.get("other")
@@ -168,7 +185,8 @@ def test_a_newcomer_whose_fetch_has_stalled_denies_no_key(tmp_path: Path) -> Non
         large.pause()
         small.start()
         try:
-            # While there is room: the check then only replaces this value.
+            # Create the key before the sync fills the quota. `check_no_absence` then only replaces
+            # the value, which needs no extra space.
             client.set("held", "here")
             large.resume()
             eventually(lambda: client.health().reasons[0].startswith("behind"), within=120)

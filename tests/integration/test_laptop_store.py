@@ -1,4 +1,7 @@
-"""A site's default data directory: which process has which, and what a deployment does with it."""
+"""Tests a site's default data directory, and what happens if development data is deployed.
+
+A directory that was created in development contains a marker file called `development`.
+"""
 
 import re
 import shutil
@@ -26,7 +29,7 @@ DAPHNE = "INSTALLED_APPS.insert(0, 'daphne')\nASGI_APPLICATION = 'shop.asgi.appl
 
 
 class Site(Project):
-    """A project that names no data directory."""
+    """A project that doesn't set `GOSSIP_DATA_DIR`, and so uses the default data directory."""
 
     def __init__(self, directory):
         super().__init__(directory, SITE | {"settings.py": "DEBUG = True"})
@@ -67,7 +70,7 @@ def site(tmp_path):
         ]
     ),
 )
-def test_a_cluster_neither_runs_nor_reads_the_store_of_a_laptop(site, variable):
+def test_production_cluster_rejects_development_data_directory(site, variable):
     site.try_a_value()
     site.deploy(**dict([variable.format(CLOSED).split("=")]))
     advice = f"{site.store} was created in development"
@@ -77,7 +80,7 @@ def test_a_cluster_neither_runs_nor_reads_the_store_of_a_laptop(site, variable):
 
 
 @pytest.mark.parametrize("kept", mostly_full(["production", "laptop"]))
-def test_either_advice_leads_to_a_working_asgi_site(site, tmp_path, kept):
+def test_site_recovers_after_deleting_development_marker_or_directory(site, tmp_path, kept):
     with NodeProcess(free_port(), tmp_path / "production") as production:
         production.client.set("k", "production")
         site.try_a_value()
@@ -94,7 +97,7 @@ def test_either_advice_leads_to_a_working_asgi_site(site, tmp_path, kept):
             eventually(lambda: site.client.data() == production.client.data() == {"k": kept})
 
 
-def test_a_lone_site_serves_the_store_with_one_warning_and_refuses_peers(site, tmp_path):
+def test_deployed_single_node_serves_development_data_but_rejects_peers(site, tmp_path):
     site.try_a_value()
     site.deploy()
     *values, logged = site.evaluate("value('k'), value('k'), logged")
@@ -126,7 +129,9 @@ def test_a_lone_site_serves_the_store_with_one_warning_and_refuses_peers(site, t
         ]
     ),
 )
-def test_a_server_of_peers_marks_a_store_of_its_own_and_names_the_other(site, tmp_path, line):
+def test_server_creates_development_directory_for_its_port_and_warns_of_others(
+    site, tmp_path, line
+):
     site.add({"settings.py": DAPHNE})
     site.evaluate(WRITE)
     site.store.rename(site.store.with_name("8000"))
@@ -143,7 +148,7 @@ def test_a_server_of_peers_marks_a_store_of_its_own_and_names_the_other(site, tm
 
 
 @pytest.mark.parametrize("line", mostly_full(["shell -c {read}", "gossip identity"]))
-def test_a_process_that_finds_its_directory_empty_names_the_other_stores(site, line):
+def test_process_with_empty_data_directory_warns_about_other_directories(site, line):
     site.evaluate(WRITE)
     shutil.copytree(site.store, site.store.with_name("3001"), ignore=lambda *_: ["node.sock"])
     site.store.rename(site.store.with_name("8000"))
@@ -152,7 +157,7 @@ def test_a_process_that_finds_its_directory_empty_names_the_other_stores(site, l
     assert re.search(f"data/{site.port}.*data/3001.*data/8000", warning)
 
 
-def test_a_process_that_starts_before_the_worker_of_its_port_has_that_node(site):
+def test_process_started_before_worker_connects_to_it_later(site):
     with site.shell() as early:
         assert early("value('k')") is None
         with site:
@@ -161,7 +166,7 @@ def test_a_process_that_starts_before_the_worker_of_its_port_has_that_node(site)
 
 
 @pytest.mark.parametrize("case", mostly_full(["plain", "an older store", "deployed"]))
-def test_djangos_runserver_on_another_port_has_the_keys_of_the_shell(site, case):
+def test_wsgi_runserver_on_other_port_reads_keys_written_in_shell(site, case):
     view = "lambda _: HttpResponse(services.get('k').data)"
     imports = "from django.http import HttpResponse\nfrom gossip import services"
     site.add({"urls.py": f"{imports}\nurlpatterns = [path('', {view})]"})
@@ -178,7 +183,7 @@ def test_djangos_runserver_on_another_port_has_the_keys_of_the_shell(site, case)
         assert bool(named) == (case == "an older store")
 
 
-def test_a_laptop_may_name_its_cluster_and_an_unmarked_store_gets_no_mark(site):
+def test_development_allows_cluster_name_and_deleted_marker_is_not_recreated(site):
     site.settings["GOSSIP_CLUSTER"] = "production"
     site.try_a_value()
     assert site.evaluate(WRITE) == "laptop"
@@ -189,14 +194,14 @@ def test_a_laptop_may_name_its_cluster_and_an_unmarked_store_gets_no_mark(site):
 
 
 @pytest.mark.full
-def test_git_takes_nothing_of_a_store(site):
+def test_git_ignores_data_directory(site):
     site.evaluate(WRITE)
     git = [program("git"), "-C", site.directory]
     subprocess.run([*git, "init", "-q"], check=True)
     assert subprocess.check_output([*git, "ls-files", "-o", "--exclude-standard", "data"]) == b""
 
 
-def test_the_errors_of_a_first_deployment_lead_to_a_working_site(site):
+def test_following_first_deployment_error_messages_leads_to_working_site(site):
     site.deploy()
     with socket.create_server(("127.0.0.1", site.port)), site.shell() as shell:
         [advice] = re.findall("`manage.py (.*?)`", shell("value('k')"))
@@ -212,7 +217,7 @@ def test_the_errors_of_a_first_deployment_lead_to_a_working_site(site):
     assert "will lose this store" not in error
 
 
-def test_a_site_that_may_found_no_cluster_is_not_in_development(site):
+def test_found_after_never_disables_development_mode(site):
     site.settings["GOSSIP_FOUND_AFTER"] = "never"
     with site.shell() as shell:
         assert [str(shell(code))[:8] for code in ("value('k')", WRITE)] == ["NoEngine"] * 2
@@ -227,7 +232,7 @@ GOSSIP = {{"NODE_ID": {node_id!r}}}
 
 
 @pytest.mark.full
-def test_the_advice_for_values_on_a_database_server_names_it(site, postgres_server):
+def test_development_data_warning_includes_postgres_database_name(site, postgres_server):
     name = postgres_server.new_database()
     site.add({"settings.py": on_server(postgres_server.url(name))})
     assert site.python("-m", "django", "migrate", "--database", "gossip")[0] == 0
@@ -239,7 +244,7 @@ def test_the_advice_for_values_on_a_database_server_names_it(site, postgres_serv
         assert re.search(f"{name}.*another database", advice)
 
 
-def test_a_site_with_debug_whose_node_has_members_says_why_a_write_starts_none(site, tmp_path):
+def test_debug_write_explains_that_stored_members_prevent_starting_node(site, tmp_path):
     joins = {"GOSSIP_BOOTSTRAP_PEERS": site.url}
     with site, NodeProcess(free_port(), tmp_path / "peer", settings=joins) as peer:
         peer.client.set("k", 1)
@@ -250,7 +255,7 @@ def test_a_site_with_debug_whose_node_has_members_says_why_a_write_starts_none(s
 
 @pytest.mark.full
 @pytest.mark.parametrize("node_id", ["", "the-same-everywhere"])
-def test_only_the_directory_that_has_used_a_database_server_starts_a_node_on_it(
+def test_development_node_does_not_start_on_database_of_other_directory(
     tmp_path, postgres_server, node_id
 ):
     name = postgres_server.new_database()
@@ -262,7 +267,8 @@ def test_only_the_directory_that_has_used_a_database_server_starts_a_node_on_it(
     for _ in range(2):
         assert first.evaluate(WRITE) == "laptop"
         assert re.match(f"NoEngine.*another data directory.*{name}", other.evaluate(WRITE))
-        # That gives the other directory a key of its own.
+        # This command creates a private key in the other directory. The second pass checks that
+        # this doesn't let the other directory use the database.
         assert other.python("-m", "django", "gossip", "identity")[0] == 0
 
 
@@ -291,12 +297,12 @@ if os.fork() == 0:
         ("services.get('k')", "written"),
     ],
 )
-def test_a_child_starts_no_node_on_a_file_that_its_parent_had_open(site, before, result):
+def test_forked_child_starts_node_only_if_parent_did_not_run_one(site, before, result):
     site.evaluate(WRITE)
     assert result in site.python("-c", FORKS.format(before))[1]
 
 
-def test_a_port_in_the_settings_names_the_directory_of_all_processes(site):
+def test_port_setting_selects_same_data_directory_for_all_processes(site):
     site.add({"settings.py": f"GOSSIP = {{'PORT': {site.port}}}"})
     site.evaluate(WRITE)
     with site:
@@ -304,7 +310,7 @@ def test_a_port_in_the_settings_names_the_directory_of_all_processes(site):
 
 
 @pytest.mark.full
-def test_the_admin_shows_the_refusal_instead_of_the_laptops_values(site):
+def test_admin_shows_error_instead_of_development_data_in_production(site):
     urls = "from django.contrib import admin\nurlpatterns = [path('', admin.site.urls)]"
     site.add({"settings.py": ADMIN, "urls.py": urls})
     site.try_a_value()
@@ -337,7 +343,7 @@ class Admin(TestCase):
 
 
 @pytest.mark.full
-def test_the_mark_does_not_fail_the_tests_of_a_sites_admin(site):
+def test_development_marker_does_not_break_site_admin_tests(site):
     urls = "from django.contrib import admin\nurlpatterns = [path('', admin.site.urls)]"
     site.add({"settings.py": ADMIN, "urls.py": urls, "tests.py": ADMIN_TEST})
     site.add({"settings.py": "SILENCED_SYSTEM_CHECKS = ['admin.E402', 'admin.E404']"})

@@ -10,12 +10,12 @@ from tests.support.marks import mostly_full
 from tests.support.process import Launch
 from tests.support.waiting import eventually
 
-# After its shutdown uvicorn ends itself by the signal that stopped it, so its parent knows why.
+# After shutting down, uvicorn raises the signal again, so its exit status shows SIGTERM.
 EXIT_CODES = {Launch.RUNGOSSIP: 0, Launch.DAPHNE: 0, Launch.UVICORN: -signal.SIGTERM}
 
 
 @pytest.mark.parametrize("launch", mostly_full(Launch, quick=2))
-def test_a_node_dials_shares_writes_leaves_in_time_and_returns_under_every_launch(
+def test_node_joins_replicates_stops_and_rejoins_with_every_launch_method(
     tmp_path: Path, launch: Launch
 ) -> None:
     cluster = Cluster(tmp_path, 2, launch=launch)
@@ -25,7 +25,8 @@ def test_a_node_dials_shares_writes_leaves_in_time_and_returns_under_every_launc
     try:
         left.start()
         left.wait_ready()
-        # Some servers start the application with the first request. This node gets none yet.
+        # Some servers start the application only on the first request. Don't send this node any
+        # request yet, to check that it connects to its peer without one.
         right.start()
         eventually(lambda: left.client.stats()["activePeers"] == 1)
         left.client.set("key", launch.value)

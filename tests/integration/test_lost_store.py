@@ -56,7 +56,8 @@ def replace_directory(data_dir):
 
 def assert_untouched(data_dir):
     if data_dir.exists():
-        # This applies whatever write-ahead log lies beside the file.
+        # Opening the database applies any write-ahead log next to it, which would reveal writes
+        # that leaked from the old database.
         with closing(sqlite3.connect(data_dir / SQLITE_FILE)) as database:
             assert database.execute("SELECT * FROM gossip_entry").fetchall() == []
         assert (data_dir / SQLITE_FILE).read_bytes() == migrated()
@@ -73,7 +74,7 @@ def assert_refuses_and_exports(client, directory):
 
 
 @pytest.mark.parametrize("lose", [shutil.rmtree, replace_file, replace_directory])
-def test_an_idle_node_notices_refuses_writes_and_exports_its_keys(tmp_path, lose):
+def test_idle_node_detects_lost_database_rejects_writes_and_allows_export(tmp_path, lose):
     with NodeProcess(free_port(), tmp_path / "node") as node:
         node.client.set("before", 1)
         lose(node.data_dir)
@@ -82,7 +83,7 @@ def test_an_idle_node_notices_refuses_writes_and_exports_its_keys(tmp_path, lose
     assert_untouched(node.data_dir)
 
 
-def test_the_writes_in_the_log_of_each_replaced_file_stay_on_the_disk(tmp_path):
+def test_writes_to_replaced_database_are_recoverable_from_lost_file(tmp_path):
     node = NodeProcess(free_port(), tmp_path / "node")
     for key in ("before", "later"):
         with node:
@@ -94,7 +95,7 @@ def test_the_writes_in_the_log_of_each_replaced_file_stay_on_the_disk(tmp_path):
         assert node.client.data() == {"before": 1}
 
 
-def test_with_redis_no_standby_takes_over_another_file(tmp_path):
+def test_standby_with_redis_exits_instead_of_using_replaced_database(tmp_path):
     with ScaledNode(tmp_path / "node", web=1, workers=2) as node:
         [client], active = node.clients, node.active
         [standby] = set(node.workers) - {active}
@@ -109,7 +110,7 @@ def test_with_redis_no_standby_takes_over_another_file(tmp_path):
 
 
 @pytest.mark.parametrize("lose", [shutil.rmtree, replace_directory])
-def test_without_redis_daphne_stays_and_exports_the_keys_of_its_worker(tmp_path, lose):
+def test_daphne_without_redis_exports_worker_data_after_directory_is_lost(tmp_path, lose):
     web = NodeProcess(free_port(), tmp_path / "node", launch=Launch.DAPHNE)
     worker = Worker(web.port, tmp_path / "worker", settings={"GOSSIP_DATA_DIR": str(web.data_dir)})
     worker.start()

@@ -1,4 +1,4 @@
-"""Generated requests with malformed headers: none gets 500, and none writes a traceback."""
+"""Generated requests with malformed headers must not cause a 500 response or a traceback."""
 
 import random
 import re
@@ -62,11 +62,12 @@ HEADERS = {
     "X-Forwarded-Prefix": ["/node"],
     "X-Forwarded-Proto": ["https"],
 }
-"""Valid values of the headers that the node, Django or a server reads."""
+"""Valid values for each header that the node, Django or the web server reads."""
 PIECES = [
     *" \t\"'\\,;=*%[]:/@-.\0\x7f\x80\x85\xb2\xff",
     *("", "%ff", "%00", "\xc3\xa9", "\xed\xa0\x80", "-1", "1e999", "9" * 30, "9" * 5_000),
-    # Python has codecs of these names, but not all are for texts.
+    # These are meant for `charset` parameters. Most are names of Python codecs, and some of those
+    # codecs can't decode text.
     *("hex", "rot13", "idna", "punycode", "undefined", "utf-16", "unicode_escape", "unknown"),
 ]
 _JSON = {"Content-Type": "application/json"}
@@ -88,7 +89,7 @@ REQUESTS: list[tuple[str, dict[str, str], str]] = [
     ("GET /ws", _WEBSOCKET, ""),
     ("OPTIONS /gossip/data", {"Origin": "https://app.example"}, ""),
     ("PUT /gossip/data/k?ttl=60", _JSON, "1"),
-    # Only a body that is not UTF-8 makes the node use the declared charset.
+    # The node uses the declared charset only if the body isn't valid UTF-8.
     ("PUT /gossip/data/k", _JSON, '"\xe9"'),
     ("PUT /v1/kv/k", {}, "1"),
     ("DELETE /gossip/data/other", {}, ""),
@@ -97,11 +98,11 @@ REQUESTS: list[tuple[str, dict[str, str], str]] = [
     ("POST /admin/login/", _CSRF | _FORM, "a=%e9"),
     ("POST /admin/login/", _CSRF | {"Content-Type": HEADERS["Content-Type"][3]}, _PARTS),
 ]
-"""The request line, the headers and the body of a request for each part of a node."""
+"""Valid requests that cover each part of the HTTP API, as (request line, headers, body)."""
 
 
 def malformed(chance: random.Random, valid: str) -> str:
-    """Return the value after a few of its words and marks were replaced, or got a neighbour."""
+    """Corrupt a valid header value by replacing or inserting up to three pieces at random."""
     parts = re.findall(r"utf-8|\w+|.", valid)
     for _ in range(chance.randrange(4)):
         at = chance.randrange(len(parts))
@@ -110,12 +111,16 @@ def malformed(chance: random.Random, valid: str) -> str:
 
 
 def generated(chance: random.Random, count: int) -> Iterator[bytes]:
-    """Yield requests with one to three malformed headers, which replace a valid one or join it."""
+    """Yield requests with one to three malformed headers.
+
+    A malformed header usually replaces the valid header of that name, and sometimes duplicates it.
+    """
     for _ in range(count):
         line, usual, body = chance.choice(REQUESTS)
         valid = {"Host": "localhost", "Authorization": f"Bearer {TOKEN}"} | usual
         headers = [*valid.items(), ("Content-Length", str(len(body)))]
-        # `Content-Type` has the most parsers, and the request's own headers are surely read.
+        # Prefer `Content-Type`, which the most code parses, and the headers that this request
+        # normally has, because the node is certain to read those.
         names = [*HEADERS, *["Content-Type", *usual] * 10]
         for name in chance.choices(names, k=chance.randint(1, 3)):
             if chance.random() < 0.8:
@@ -127,7 +132,10 @@ def generated(chance: random.Random, count: int) -> Iterator[bytes]:
 
 
 def status(port: int, request: bytes) -> bytes:
-    """Return the status of the response; none if the node closes, or waits for more of a body."""
+    """Send a raw request, and return the status code of the response.
+
+    The result is empty if the node closes the connection or is still waiting for more of the body.
+    """
     head, _, body = request.partition(b"\r\n\r\n")
     is_whole = b"Transfer-Encoding" not in head and b"Content-Length: %d\r" % len(body) in request
     with socket.create_connection(("127.0.0.1", port)) as client:
@@ -145,7 +153,7 @@ def status(port: int, request: bytes) -> bytes:
         *(pytest.param(launch, 3_000, marks=pytest.mark.full) for launch in Launch),
     ],
 )
-def test_no_header_gets_500_or_writes_a_traceback(
+def test_malformed_headers_cause_no_500_or_traceback(
     tmp_path: Path, launch: Launch, count: int
 ) -> None:
     settings = {
@@ -155,9 +163,10 @@ def test_no_header_gets_500_or_writes_a_traceback(
     }
     with NodeProcess(free_port(), tmp_path / "node", launch=launch, settings=settings) as node:
         found = {each: status(node.port, each) for each in generated(random.Random(SEED), count)}
-        # The log is whole only then.
+        # Stop the node so that its log file is complete.
         node.stop()
     assert [request for request, code in found.items() if code == b"500"] == []
     assert "Traceback" not in node.output.read_text()
-    # The requests have got past the server's parser, and past the guards.
+    # This range of status codes shows that requests got past the server's HTTP parser and the
+    # access checks, and reached the views.
     assert {b"101", b"200", b"201", b"302", b"400", b"401", b"403"} <= set(found.values())

@@ -24,7 +24,7 @@ FIRST_ID, SECOND_ID = "0xbc5f5565…", "0x0f00c39a…"
 """The IDs of the two nodes in the examples."""
 REPLY_TOPIC = r"_reply/\w+"
 VARYING_TEXT = re.compile(rf"0x[0-9a-f]+…|\d{{4}}-\d\d-\d\dT[\d:.]+Z|\b\d{{13}}\b|{REPLY_TOPIC}")
-"""Public keys, times, versions and reply topics."""
+"""Matches text that differs between runs: public keys, times, versions and reply topics."""
 VARYING_FIELDS = {
     *("software", "__meta_gossip_software", "heartbeatCount", "number", "position"),
     *("gossip", "isGossiping", "stats"),

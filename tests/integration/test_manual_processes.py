@@ -15,7 +15,7 @@ from tests.support.system import program
 pytestmark = pytest.mark.full
 
 
-def test_daphne_serves_a_worker_and_the_first_user_opens_the_admin(stage: Stage) -> None:
+def test_documented_daphne_and_worker_setup_serves_writes_and_admin(stage: Stage) -> None:
     program("curl")
     stage.perform(Command("make run", ""))
     stage.perform_pages("docs/operating/processes.md", "docs/operating/admin.md")

@@ -14,16 +14,16 @@ OF_THE_COMMAND = {
     *("GOSSIP_WATCH_COUNT", "GOSSIP_WATCH_MEMBER"),
     *("GOSSIP_MESSAGE_TOPIC", "GOSSIP_MESSAGE_FROM", "GOSSIP_MESSAGE_QUERY"),
 }
-"""Variables of the command `gossipnode`, which a node does not read."""
+"""Environment variables that belong to the `gossipnode` command and that a node doesn't read."""
 
 
 @pytest.mark.parametrize("page", PAGES, ids=name_of)
-def test_the_manuals_name_only_existing_variables(page: Path) -> None:
+def test_manual_mentions_only_existing_environment_variables(page: Path) -> None:
     named = set(re.findall(r"\b(?:GOSSIP|P2P|NODE)_[A-Z0-9_]+\b", page.read_text()))
     assert named - {variable.name for variable in VARIABLES} - OF_THE_COMMAND == set()
 
 
-def test_the_manuals_name_only_existing_make_targets() -> None:
+def test_manual_mentions_only_existing_make_targets() -> None:
     targets = re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE)
     text = "".join(page.read_text() for page in PAGES if page.name != "CHANGELOG.md")
     assert set(re.findall(r"(?:`|\$ )make ([a-z-]*[a-z])[` \n]", text)) - set(targets) == set()

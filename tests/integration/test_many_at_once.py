@@ -1,4 +1,4 @@
-"""The largest batch and the most watchers, under each server and through a web process."""
+"""Tests the limits on batch size and on watchers, under each server and with a separate worker."""
 
 import json
 from collections.abc import Iterator
@@ -51,17 +51,17 @@ def takes_a_mebibyte_only_as_a_batch(client: Client, root: str) -> None:
     assert str(MAX_BATCH) in answers[1].json["message"]
 
 
-def test_only_a_batch_may_have_a_mebibyte(node: NodeProcess) -> None:
+def test_only_batch_endpoint_accepts_one_mebibyte_body(node: NodeProcess) -> None:
     takes_a_mebibyte_only_as_a_batch(node.client, "")
 
 
 @pytest.mark.full
-def test_the_shipped_proxy_passes_the_largest_batch_on(node: NodeProcess) -> None:
+def test_shipped_nginx_config_accepts_largest_batch(node: NodeProcess) -> None:
     with nginx([node.port], below_a_path) as proxy:
         takes_a_mebibyte_only_as_a_batch(TlsClient(proxy), "/node1")
 
 
-def test_all_watchers_hear_of_a_write_and_one_more_is_refused(node: NodeProcess) -> None:
+def test_watchers_up_to_limit_receive_write_and_extra_watcher_gets_503(node: NodeProcess) -> None:
     with watchers(node.port, ["key=config"] * WATCHERS) as streams:
         refused = node.client.get("/gossip/events")
         assert refused.status == 503

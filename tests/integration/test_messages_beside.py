@@ -1,4 +1,4 @@
-"""Programs beside two nodes, one with Redis and one without, send each other messages."""
+"""Python programs exchange messages through two nodes, one with Redis and one without."""
 
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -36,7 +36,9 @@ asyncio.run(main())
 """
 
 
-def test_a_burst_and_a_query_cross_four_processes_in_both_directions(tmp_path: Path) -> None:
+def test_message_burst_and_query_reach_program_on_other_node_in_both_directions(
+    tmp_path: Path,
+) -> None:
     with ScaledNode(tmp_path / "scaled", web=1, workers=1) as scaled, ThreadPoolExecutor() as pool:
         [web] = scaled.web
         settings = {"GOSSIP_BOOTSTRAP_PEERS": scaled.url}

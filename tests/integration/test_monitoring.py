@@ -1,4 +1,4 @@
-"""The alert rules and the dashboard of docs/monitoring, with Prometheus and real nodes."""
+"""Tests the alert rules and the dashboard in docs/monitoring with Prometheus and real nodes."""
 
 import json
 from pathlib import Path
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.full
 
 
 def fires(server: Prometheus, alert: str, expected: str = "") -> None:
-    """Wait until this alert fires with this text."""
+    """Wait until `alert` fires with a summary that contains `expected`."""
     eventually(lambda: alert in (firing := server.firing()) and expected in firing[alert])
 
 
@@ -29,7 +29,7 @@ def quiet(server: Prometheus) -> None:
     eventually(lambda: server.firing() == {}, within=30)
 
 
-def test_an_alert_names_a_silent_member_until_it_returns(tmp_path: Path) -> None:
+def test_member_silent_alert_includes_member_name_and_clears_after_restart(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, 3)
     cluster.nodes[2].settings["GOSSIP_NODE_NAME"] = "node3"
     with cluster, prometheus([node.port for node in cluster.nodes[:2]]) as server:
@@ -41,7 +41,7 @@ def test_an_alert_names_a_silent_member_until_it_returns(tmp_path: Path) -> None
         quiet(server)
 
 
-def test_alerts_fire_for_a_failing_store_and_for_a_dead_node(tmp_path: Path) -> None:
+def test_alerts_fire_for_locked_database_and_for_killed_node(tmp_path: Path) -> None:
     with NodeProcess(free_port(), tmp_path / "node") as node, prometheus([node.port]) as server:
         quiet(server)
         with locked(node):
@@ -55,7 +55,7 @@ def test_alerts_fire_for_a_failing_store_and_for_a_dead_node(tmp_path: Path) -> 
 
 
 @pytest.mark.skipif(LIBRARY is None, reason="needs the Debian package libfaketime")
-def test_an_alert_fires_for_a_wrong_clock(tmp_path: Path) -> None:
+def test_clock_alert_fires_when_clock_is_one_hour_off(tmp_path: Path) -> None:
     clock, cluster = Clock(tmp_path / "clock"), Cluster(tmp_path, 2)
     clock.set("1h")
     cluster.nodes[1].settings |= clock.settings
@@ -63,7 +63,7 @@ def test_an_alert_fires_for_a_wrong_clock(tmp_path: Path) -> None:
         fires(server, "GossipClockOff")
 
 
-def test_an_alert_fires_when_the_standby_worker_dies(tmp_path: Path) -> None:
+def test_standby_lost_alert_fires_when_standby_worker_is_killed(tmp_path: Path) -> None:
     with (
         ScaledNode(tmp_path / "scaled", web=1, workers=2) as scaled,
         prometheus([scaled.web[0].port]) as server,
@@ -74,7 +74,9 @@ def test_an_alert_fires_when_the_standby_worker_dies(tmp_path: Path) -> None:
         fires(server, "GossipStandbyLost")
 
 
-def test_alerts_fire_for_an_open_node_and_for_an_unreachable_bootstrap_peer(tmp_path: Path) -> None:
+def test_alerts_fire_for_unprotected_node_and_for_unreachable_bootstrap_peer(
+    tmp_path: Path,
+) -> None:
     settings = {
         "GOSSIP_PUBLIC_URL": "ws://node.example:3001/ws",
         "GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{free_port()}/ws",

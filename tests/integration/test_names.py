@@ -1,4 +1,4 @@
-"""Nodes find each other by DNS names; each test decides what the names resolve to."""
+"""Tests that nodes find each other through DNS. Each test controls how the names resolve."""
 
 import json
 import os
@@ -22,7 +22,10 @@ Start = Callable[..., NodeProcess]
 
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Start]:
-    """A function that starts a node with these bootstrap peers and its own files in `/etc`."""
+    """Provide a function that starts a node with the given bootstrap peers.
+
+    Extra keyword arguments, such as `hosts`, replace files in `/etc` for that node only.
+    """
     system.needs("root and unshare", available())
     nodes: list[NodeProcess] = []
 
@@ -43,7 +46,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
 
 
 def active(node: NodeProcess) -> int:
-    """The number of other members that this node lists as active; -1 if it does not answer."""
+    """Return the node's number of active peers, or -1 if the request fails."""
     host = node.settings.get("HOST", "127.0.0.1")
     asked = Request(f"http://{host}:{node.port}/gossip/stats", headers={"Host": "localhost"})
     try:
@@ -53,8 +56,11 @@ def active(node: NodeProcess) -> int:
         return -1
 
 
-def test_nodes_find_each_other_by_one_name_that_stands_for_all(start: Start) -> None:
-    """Like a headless service in Kubernetes. Each node gets its own address first."""
+def test_nodes_join_through_one_dns_name_with_several_addresses(start: Start) -> None:
+    """This imitates a headless Kubernetes service.
+
+    On each node, the name resolves to the node's own address first.
+    """
     port = free_port()
     addresses = ["127.0.10.2", "127.0.10.3"]
 
@@ -62,7 +68,7 @@ def test_nodes_find_each_other_by_one_name_that_stands_for_all(start: Start) -> 
         here = {"HOST": address, "GOSSIP_PUBLIC_URL": f"ws://{address}:{port}/ws"}
         first = [address, *(other for other in addresses if other != address)]
         hosts = "".join(f"{each} all.example\n" for each in first)
-        # Nobody answers at this name server, so that only the file counts.
+        # No name server runs at this address, so only the hosts file can resolve the name.
         files = {"hosts": hosts, "resolv_conf": "nameserver 127.0.0.1\n"}
         return start(f"ws://all.example:{port}/ws", port=port, settings=here, **files)
 
@@ -71,10 +77,11 @@ def test_nodes_find_each_other_by_one_name_that_stands_for_all(start: Start) -> 
         eventually(lambda node=node: active(node) == len(nodes) - 1, within=45)
 
 
-def test_silent_name_servers_slow_down_neither_pages_nor_other_peers(start: Start) -> None:
+def test_unresponsive_dns_server_does_not_delay_pages_peers_or_shutdown(start: Start) -> None:
     known = start()
     known.wait_ready()
-    # More names than a thread pool has threads.
+    # Use more names than a default thread pool has threads, so that hanging DNS lookups would fill
+    # such a pool.
     names = [f"ws://node-{number}.example:3001/ws" for number in range((os.cpu_count() or 1) + 8)]
     with silent_server("127.0.11.1"):
         node = start(
@@ -87,7 +94,7 @@ def test_silent_name_servers_slow_down_neither_pages_nor_other_peers(start: Star
         assert node.stop(within=5) == 0
 
 
-def test_a_node_joins_although_the_first_name_server_is_silent(start: Start) -> None:
+def test_node_joins_when_first_dns_server_is_unresponsive(start: Start) -> None:
     seed = start()
     with silent_server("127.0.12.1"), name_server("127.0.12.2", {"seed.example": "127.0.0.1"}):
         node = start(

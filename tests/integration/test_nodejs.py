@@ -1,4 +1,4 @@
-"""The code of `docs/clients/nodejs.md`, with the packages that it names and real nodes."""
+"""Runs the examples in `docs/clients/nodejs.md` with real npm packages and real nodes."""
 
 import os
 import re
@@ -29,7 +29,10 @@ export const left = (hello: Heard["hello"], query: Heard["message"]): number =>
   (query.deadline ?? Infinity) - hello.now;
 export const reasons: string[] | undefined = send.data?.warnings?.map((each) => each.reason);
 """
-"""These would pass unnoticed if the types were `any`."""
+"""TypeScript that checks the generated types.
+
+If the types were `any`, the expected errors wouldn't occur, and compilation would fail.
+"""
 
 
 def code(language: str, url: str = "http://localhost:3001") -> str:
@@ -52,7 +55,7 @@ def run(directory: Path, name: str, *arguments: str) -> str:
 
 
 def install(directory: Path, first: str) -> None:
-    """Run the `npm install` of the page that begins with this package."""
+    """Run the page's `npm install` command whose first package is `first`."""
     [packages] = re.findall(rf"^npm install ({first}.*)$", PAGE, re.MULTILINE)
     (directory / "package.json").write_text('{"type": "module"}')
     run(directory, "npm", "install", "--no-audit", "--ignore-scripts", *packages.split())
@@ -65,7 +68,9 @@ def test_fetch_example_prints_documented_output(tmp_path: Path) -> None:
         assert example.endswith("// " + run(tmp_path, "node", "keys.mjs"))
 
 
-def test_the_service_follows_and_replies_across_a_restart_of_its_node(tmp_path: Path) -> None:
+def test_example_service_tracks_prices_and_answers_queries_after_node_restart(
+    tmp_path: Path,
+) -> None:
     install(tmp_path, "eventsource")
     (tmp_path / "service.mjs").write_text(code("js"))
     settings = {"GOSSIP_API_TOKENS": TOKEN}
@@ -99,7 +104,7 @@ def test_the_service_follows_and_replies_across_a_restart_of_its_node(tmp_path: 
                 service.wait()
 
 
-def test_a_generated_client_compiles_without_casts_and_runs(tmp_path: Path) -> None:
+def test_generated_typescript_client_compiles_without_casts_and_runs(tmp_path: Path) -> None:
     install(tmp_path, "openapi-fetch")
     with NodeProcess(
         free_port(), tmp_path / "node", settings={"GOSSIP_TAGS": "role=pricing"}

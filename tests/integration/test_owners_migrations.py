@@ -1,4 +1,7 @@
-"""The node migrates its own apps alone, also in a database that it shares with their owner."""
+"""A node applies only gossipnode's migrations, even in a database shared with the project's apps.
+
+"Project" migrations and tables are those of the apps that the user added, here `shop`.
+"""
 
 import signal
 
@@ -28,7 +31,7 @@ post_migrate.connect(lambda **_: Order.objects.count(), weak=False)
 
 
 @pytest.mark.parametrize("settings", ["", SEPARATE], ids=["shared", "separate"])
-def test_a_start_names_a_draft_and_leaves_it(tmp_path, database, settings):
+def test_startup_logs_pending_project_migration_without_applying_it(tmp_path, database, settings):
     shop = Shop(tmp_path, settings, **database)
     shop.manage("migrate")
     shop.shell("Order.objects.create(item='tea')")
@@ -38,10 +41,10 @@ def test_a_start_names_a_draft_and_leaves_it(tmp_path, database, settings):
         assert "migrate` applies shop.0002_step" in shop.log()
 
 
-def test_an_upgrade_applies_our_migrations_beside_a_draft(tmp_path):
+def test_startup_applies_gossip_migrations_but_not_pending_project_migration(tmp_path):
     shop = Shop(tmp_path)
     shop.add({"shop/models.py": NEEDS_ITS_TABLE})
-    # A new database gets all tables.
+    # On a new database, the node applies all migrations, including the project's.
     with shop:
         assert shop.order() == 200
     shop.manage("migrate", "gossip", "0007")
@@ -51,7 +54,7 @@ def test_an_upgrade_applies_our_migrations_beside_a_draft(tmp_path):
         assert shop.orders() == ["tea"]
 
 
-def test_a_database_with_tables_but_no_migrations_is_in_use(tmp_path):
+def test_startup_skips_project_migrations_if_database_has_any_table(tmp_path):
     shop = Shop(tmp_path)
     shop.data_dir.mkdir()
     shop.shell("from django.db import connection as c; c.cursor().execute('CREATE TABLE t (a)')")
@@ -59,7 +62,7 @@ def test_a_database_with_tables_but_no_migrations_is_in_use(tmp_path):
         assert shop.order() == 500
 
 
-def test_a_start_runs_while_the_owners_users_have_no_table(tmp_path):
+def test_node_starts_without_custom_user_table_and_creates_admin_after_migrate(tmp_path):
     shop = Shop(tmp_path, **USER)
     users = "from django.contrib.auth.models import AbstractUser\nclass User(AbstractUser): pass"
     settings = "INSTALLED_APPS += ['people']\nAUTH_USER_MODEL = 'people.User'"
@@ -74,14 +77,14 @@ def test_a_start_runs_while_the_owners_users_have_no_table(tmp_path):
         assert "administrator_made" in shop.log()
 
 
-def test_a_failed_migration_of_the_owner_keeps_the_earlier_ones(tmp_path, database):
+def test_failed_project_migration_does_not_roll_back_earlier_migrations(tmp_path, database):
     shop = Shop(tmp_path, **database)
     shop.add_migration("RunSQL('nonsense')")
     shop.manage("migrate", status=1)
     assert "[X] 0001_step\n [ ] 0002_step" in shop.manage("showmigrations", "shop")
 
 
-def test_a_table_of_the_owner_is_faked_only_on_request(tmp_path, database):
+def test_migrate_fakes_existing_project_table_only_with_fake_initial(tmp_path, database):
     shop = Shop(tmp_path, **database)
     shop.manage("migrate")
     shop.manage("migrate", "shop", "zero", "--fake")
@@ -90,14 +93,16 @@ def test_a_table_of_the_owner_is_faked_only_on_request(tmp_path, database):
 
 
 @pytest.mark.parametrize("words", [["shop"], ["gossip", "0001"], ["--fake"], ["gossip", "--prune"]])
-def test_migrate_applies_no_more_than_it_is_told(tmp_path, words):
+def test_migrate_with_target_or_fake_does_not_create_other_gossip_tables(tmp_path, words):
     shop = Shop(tmp_path)
     shop.manage("migrate", *words)
     assert "no such table" in shop.shell("HistoryRow.objects.count()", status=1)
 
 
 @pytest.mark.parametrize("words", [[], ["auth", "0001"]], ids=["our way", "Django's way"])
-def test_our_migrations_recover_while_the_owners_are_pending(tmp_path, database, words):
+def test_killed_migrate_can_be_rerun_while_project_migrations_are_pending(
+    tmp_path, database, words
+):
     shop = Shop(tmp_path, KILLS, KILL_AT="auth", **database)
     shop.add({"shop/models.py": NEEDS_ITS_TABLE})
     shop.manage("migrate", *words, status=-signal.SIGKILL)
@@ -110,7 +115,7 @@ def test_our_migrations_recover_while_the_owners_are_pending(tmp_path, database,
 
 @pytest.mark.full
 @pytest.mark.parametrize("database", ["postgres"], indirect=True)
-def test_migrate_does_on_postgres_what_django_does(tmp_path, database):
+def test_migrate_on_postgres_supports_data_non_atomic_and_slow_migrations(tmp_path, database):
     shop = Shop(tmp_path, **database)
     shop.add_migration(
         "AddField('Order', 'after', models.ForeignKey('shop.Order', models.CASCADE, null=True))"
@@ -122,7 +127,7 @@ def test_migrate_does_on_postgres_what_django_does(tmp_path, database):
         head="from django.contrib.postgres.operations import AddIndexConcurrently",
         atomic=False,
     )
-    # Longer than the node's own transactions may idle.
+    # This migration leaves its transaction idle for longer than the node's own transactions may be.
     shop.add_migration(
         "RunSQL('SELECT 1'), RunPython(lambda *_: time.sleep(4))", head="import time"
     )

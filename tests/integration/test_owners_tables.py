@@ -1,4 +1,7 @@
-"""The owner's tables and the node's are apart after one line, and a check warns without it."""
+"""Tests `separate()`, which puts the project's tables and the node's in different databases.
+
+Without that call, a system check warns about the shared database.
+"""
 
 import re
 import shutil
@@ -39,7 +42,7 @@ on_postgres = pytest.mark.parametrize(
 
 
 def filled(shop):
-    """Give the shop an order, a key and a user."""
+    """Run the shop once to create an order, a key and an admin user, and return the shop."""
     shop.manage("migrate")
     shop.settings |= USER
     with shop:
@@ -53,7 +56,7 @@ def filled(shop):
 
 
 def assert_whole(shop):
-    """Start the shop, and return its warnings."""
+    """Assert that the shop still has its order, key, node ID and admin user. Return its log."""
     shop.output.unlink()
     with shop, closing(Browser(shop)) as browser:
         assert (shop.orders(), shop.client.data()) == (["tea"], {"flag": 1})
@@ -72,7 +75,10 @@ def type_in(shop, command):
 
 
 def of_0_7(directory, settings="", **variables):
-    """Return a shop that 0.7.0 has filled, with today's code and the owner's files of then."""
+    """Return a shop whose data was created by release 0.7.0, and which now runs the current code.
+
+    The shop keeps its settings, URLs and ASGI module from 0.7.0, as a user's project would.
+    """
     old = checkout(directory / "old", RELEASE_0_7)
     shop = Shop(directory / "shop", settings, source=old, **variables)
     shop.warm = False
@@ -94,13 +100,13 @@ def of_0_7(directory, settings="", **variables):
         (Shop, f"{SEPARATE}\nDATABASES['gossip'] = DATABASES['default']", True),
     ],
 )
-def test_a_check_warns_of_one_database(tmp_path, kind, settings, warns):
+def test_check_w011_warns_when_project_and_node_share_database(tmp_path, kind, settings, warns):
     (project := kind(tmp_path)).add({SETTINGS: settings})
     output = project.manage("check")
     assert ("gossip.W011" in output) == (SEPARATE.splitlines()[-1] in output) == warns
 
 
-def test_an_empty_directory_loses_no_order_and_no_user(tmp_path, database):
+def test_deleting_data_directory_keeps_project_rows_and_users_when_separated(tmp_path, database):
     shop = filled(Shop(tmp_path, SEPARATE, **database))
     assert "in these databases: default" in type_in(shop, BACK_UP)
     shutil.rmtree(shop.data_dir)
@@ -123,7 +129,8 @@ def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path
         ).is_success
         shop.add({SETTINGS: SEPARATE, "drop.py": DROP})
         shutil.copy(shop.cwd / "backups/monday/gossip.sqlite3", shop.cwd / "db.sqlite3")
-        # The node still has its data directory, so this could be an unfinished move.
+        # `drop.py` refuses to run. The node still has its data directory, so the user could be in
+        # the middle of moving the keys to the new database.
         assert "still uses" in shop.shell(DROP, status=1)
 
         shutil.rmtree(shop.data_dir)
@@ -148,7 +155,7 @@ def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path
             assert "left_behind" not in shop.log()
 
 
-def test_dumps_and_flush_leave_the_node_alone(tmp_path, database):
+def test_dumpdata_loaddata_and_flush_do_not_touch_separate_node_database(tmp_path, database):
     laptop = filled(Shop(tmp_path / "laptop"))
     dump = str(tmp_path / "dump.json")
     laptop.manage("dumpdata", "shop", "gossip", "-o", dump)
@@ -167,7 +174,7 @@ def test_dumps_and_flush_leave_the_node_alone(tmp_path, database):
         assert (shop.orders(), shop.client.data()) == (["tea"], {"flag": "real", "later": 1})
 
 
-def test_a_receiver_writes_a_key_within_the_admins_transaction(tmp_path, database):
+def test_post_save_receiver_can_write_key_inside_admin_transaction(tmp_path, database):
     admin = """
 from django.contrib import admin
 from django.db.models.signals import post_save
@@ -185,7 +192,7 @@ post_save.connect(lambda instance, **_: services.set("last", instance.item), Ord
 
 
 @on_postgres
-def test_the_owners_queries_have_djangos_options(tmp_path, database):
+def test_project_database_allows_idle_transactions_and_many_query_parameters(tmp_path, database):
     shop = Shop(tmp_path, SEPARATE, **database)
     shop.manage("migrate")
     code = """
@@ -200,9 +207,12 @@ print("found", Order.objects.filter(pk__in=range(70_000)).count())
 
 
 @pytest.mark.parametrize(("settings", "status"), [("", 500), (SEPARATE, 200)], ids=["one", "two"])
-def test_offline_acknowledges_only_rows_that_stay(tmp_path, settings, status):
+def test_offline_node_accepts_project_writes_only_with_separate_database(
+    tmp_path, settings, status
+):
     shop = filled(Shop(tmp_path, settings))
-    # A login then stores its password anew.
+    # With a new preferred hasher, Django saves the password again at login, so logging in writes to
+    # the database.
     shop.add(
         {SETTINGS: "PASSWORD_HASHERS[:0] = ['django.contrib.auth.hashers.ScryptPasswordHasher']"}
     )
@@ -220,7 +230,9 @@ def test_offline_acknowledges_only_rows_that_stay(tmp_path, settings, status):
 
 @pytest.mark.full
 @pytest.mark.parametrize("layout", ["daphne", "worker", "redis"])
-def test_three_servers_share_one_postgres(tmp_path, layout, server):
+def test_three_nodes_sharing_project_postgres_replicate_during_database_outage(
+    tmp_path, layout, server
+):
     with postgres() as ours, ExitStack() as running:
         shared = USER | {"DATABASE_URL": ours.url("postgres"), "DJANGO_SECRET_KEY": "k" * 64}
         settings = f"{SEPARATE}\n{SAME_COOKIES}"
@@ -284,7 +296,7 @@ def test_three_servers_share_one_postgres(tmp_path, layout, server):
 
 
 @pytest.mark.full
-def test_a_checkout_of_0_7_moves_its_rows_out_of_sqlite(tmp_path):
+def test_upgrade_from_0_7_moves_project_rows_out_of_node_sqlite_file(tmp_path):
     shop = of_0_7(tmp_path)
     assert "gossip.W011" in assert_whole(shop)
     assert "still uses" in shop.shell(DROP, status=1)
@@ -304,7 +316,7 @@ def test_a_checkout_of_0_7_moves_its_rows_out_of_sqlite(tmp_path):
 
 
 @pytest.mark.full
-def test_a_checkout_of_0_7_moves_its_keys_out_of_its_database(tmp_path, database):
+def test_upgrade_from_0_7_moves_keys_out_of_project_database(tmp_path, database):
     shop = of_0_7(tmp_path, "" if database else OWN_FILE, **database)
     assert "gossip.W011" in assert_whole(shop)
     type_in(shop, EXPORT)
@@ -319,7 +331,7 @@ def test_a_checkout_of_0_7_moves_its_keys_out_of_its_database(tmp_path, database
     type_in(shop, IMPORT)
     assert "gossip_entry" in assert_whole(shop)
     shop.shell(DROP)
-    # A start without the line must not spoil the next one.
+    # Starting once without the `separate()` call fails, and must not break the next start.
     settings = (file := shop.cwd / SETTINGS).read_text()
     file.write_text(settings.replace(SEPARATE, ""))
     assert "lost `separate`" in shop.manage("rungossip", status=1)
@@ -331,14 +343,14 @@ def test_a_checkout_of_0_7_moves_its_keys_out_of_its_database(tmp_path, database
 
 
 @pytest.mark.full
-def test_an_alias_gossip_is_the_nodes_only_after_the_line(tmp_path):
+def test_existing_gossip_database_alias_is_ignored_until_separate_is_called(tmp_path):
     shop = of_0_7(tmp_path, IGNORED_ALIAS)
     assert_whole(shop)
     shop.add({SETTINGS: SEPARATE})
     assert "gossip.sqlite3 holds a state that is not used" in shop.manage("rungossip", status=1)
 
 
-def test_nobody_is_told_to_drop_the_tables_that_the_node_uses(tmp_path):
+def test_no_advice_to_drop_node_tables_when_both_aliases_use_same_database(tmp_path):
     shop = filled(Shop(tmp_path))
     shop.add({SETTINGS: f"{SEPARATE}\nDATABASES['default'] = DATABASES['gossip']"})
     assert "left_behind" not in assert_whole(shop)
@@ -346,7 +358,9 @@ def test_nobody_is_told_to_drop_the_tables_that_the_node_uses(tmp_path):
 
 
 @pytest.mark.full
-def test_a_node_on_several_machines_fails_over_after_the_move(tmp_path, postgres_server, server):
+def test_multi_machine_node_fails_over_after_moving_to_separate_postgres(
+    tmp_path, postgres_server, server
+):
     name = postgres_server.new_database()
     web = of_0_7(tmp_path, DATABASE_URL=postgres_server.url(name))
     copy = postgres_server.url(postgres_server.new_database(f"TEMPLATE {name}"))

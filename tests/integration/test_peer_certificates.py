@@ -1,4 +1,4 @@
-"""The recipe of docs/operating/tls.md by which nginx admits only peers with a certificate."""
+"""Tests the nginx setup in docs/operating/tls.md that requires client certificates from peers."""
 
 import re
 import shlex
@@ -30,14 +30,14 @@ def blocks(language: str) -> list[str]:
 
 
 class Site(NamedTuple):
-    """A node behind nginx, and the files that the recipe creates."""
+    """A node behind nginx, and the directory with the certificates that the manual creates."""
 
     proxy: Nginx
     node: NodeProcess
     files: Path
 
     def peer(self, name: str, **settings: str) -> NodeProcess:
-        """A node that nobody can dial and that joins through nginx."""
+        """Return a node that joins through nginx and doesn't accept peer connections itself."""
         own = {
             "GOSSIP_PUBLIC_URL": "none",
             "GOSSIP_BOOTSTRAP_PEERS": f"wss://localhost:{self.proxy.port}/ws",
@@ -73,7 +73,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         yield Site(proxy, node, files)
 
 
-def test_a_peer_with_a_certificate_joins_through_nginx(site: Site) -> None:
+def test_peer_with_client_certificate_joins_through_nginx(site: Site) -> None:
     with site.peer("member", GOSSIP_CLIENT_CERT_FILE=str(site.files / "node1.pem")) as peer:
         eventually(lambda: site.node.client.statuses().get(peer.client.node_id()) == "active")
         site.node.client.set("written", "behind nginx")
@@ -93,7 +93,7 @@ def test_nginx_refuses_a_peer_without_a_valid_certificate(
 
 
 def answered(site: Site, path: str, certificate: str | None = None) -> int:
-    """The HTTP status that answers a WebSocket handshake."""
+    """Send a WebSocket handshake to nginx, and return the HTTP status of the response."""
     tls = ssl.create_default_context(cafile=site.files / "certificate.pem")
     if certificate:
         tls.load_cert_chain(site.files / certificate)
@@ -109,12 +109,14 @@ def answered(site: Site, path: str, certificate: str | None = None) -> int:
 @pytest.mark.parametrize(
     "path", ["/ws", "/ws?a", "//ws", "/%77s", "/./ws", "/gossip/../ws", "/ws/", "/ws%2F", "/WS"]
 )
-def test_no_spelling_of_the_path_avoids_the_certificate_check(site: Site, path: str) -> None:
+def test_alternative_spellings_of_ws_path_do_not_bypass_certificate_check(
+    site: Site, path: str
+) -> None:
     assert answered(site, "/ws", "node1.pem") == 101
     assert answered(site, path) == 403
 
 
-def test_other_requests_need_no_certificate(site: Site) -> None:
+def test_http_api_requires_no_client_certificate(site: Site) -> None:
     tls = ssl.create_default_context(cafile=site.files / "certificate.pem")
     url = f"https://localhost:{site.proxy.port}/gossip/health"
     assert httpx.get(url, verify=tls, trust_env=False).status_code == 200

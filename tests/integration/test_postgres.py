@@ -18,14 +18,14 @@ pytestmark = pytest.mark.full
 
 
 def migrate(url: str) -> None:
-    """Create the tables as an operator does."""
+    """Create the tables by running `manage.py migrate`."""
     command = [sys.executable, "manage.py", "migrate", "-v", "0"]
     run(command, cwd=ROOT, env=clean_environment() | {"DATABASE_URL": url}).check_returncode()
 
 
 @pytest.fixture(scope="module")
 def database(postgres_server: Postgres) -> str:
-    """The name of a database that has its tables."""
+    """Create and migrate a database, and return its name."""
     name = postgres_server.new_database()
     migrate(postgres_server.url(name))
     return name
@@ -53,7 +53,7 @@ def other(tmp_path: Path, settings: dict[str, str]) -> Iterator[NodeProcess]:
     other.kill()
 
 
-def test_a_killed_node_keeps_its_state_and_id_in_postgres(node: NodeProcess) -> None:
+def test_node_keeps_data_and_id_in_postgres_after_being_killed(node: NodeProcess) -> None:
     node.bring_up()
     acknowledged = {"a": 1, "key with a \x00": [None, "\x00"], "gone": None}
     for key, value in acknowledged.items():
@@ -86,10 +86,11 @@ def test_a_node_refuses_writes_while_its_database_server_is_down(
     assert node.client.data().keys() == {"before", "after"}
 
 
-def test_a_second_process_on_the_same_database_takes_the_node_over(
+def test_second_process_on_same_database_takes_over_and_first_exits(
     node: NodeProcess, other: NodeProcess
 ) -> None:
-    # With another id it would be another node: see test_copied_nodes.py.
+    # Both processes need the same node ID to count as the same node. test_copied_nodes.py covers
+    # different IDs.
     node.settings["NODE_ID"] = other.settings["NODE_ID"] = "the-same"
     node.bring_up()
     node.client.set("before", 1)
@@ -101,7 +102,7 @@ def test_a_second_process_on_the_same_database_takes_the_node_over(
     other.client.set("after", 3)
 
 
-def test_an_import_from_another_directory_stops_the_running_node(
+def test_import_into_same_database_from_other_data_directory_stops_running_node(
     node: NodeProcess, other: NodeProcess
 ) -> None:
     node.bring_up()

@@ -1,4 +1,4 @@
-"""The processes of a node notice other settings and other stores, and are quiet otherwise."""
+"""A node's processes warn if their settings or databases differ, and only then."""
 
 import shutil
 import socket
@@ -16,7 +16,7 @@ from tests.support.waiting import eventually
 
 @pytest.fixture
 def start(tmp_path):
-    """Start a process. Without other settings, all are one node."""
+    """Provide a function that starts a process. By default, all processes belong to one node."""
     first_port = free_port()
 
     def started(name, port=first_port, **settings):
@@ -48,7 +48,9 @@ def disagreement(process):
 
 
 @pytest.mark.parametrize("with_redis", [False, True])
-def test_other_settings_are_named_until_the_rolling_change_ends(start, request, with_redis):
+def test_differing_settings_are_reported_until_rolling_restart_completes(
+    start, request, with_redis
+):
     old = {"GOSSIP_REDIS_URL": request.getfixturevalue("server").url} if with_redis else {}
     new = old | {"GOSSIP_REGION": "atlantis"}
     first, web = start("worker1", **old), start("web", **new)
@@ -64,7 +66,8 @@ def test_other_settings_are_named_until_the_rolling_change_ends(start, request, 
     start("peer", free_port(), GOSSIP_DATA_DIR=f"{web.data_dir}2", GOSSIP_BOOTSTRAP_PEERS=web.url)
     eventually(lambda: health(web)["status"] == "healthy", within=20)
 
-    # Whichever of the two takes over, they disagree.
+    # Either `second` or the web process may take over from `first`. In both cases, those two
+    # processes then disagree about GOSSIP_FANOUT.
     second = start("worker2", **new, GOSSIP_FANOUT="5")
     first.stop()
     eventually(lambda: "FANOUT" in (it := disagreement(web)) and "REGION" not in it, within=20)
@@ -73,7 +76,7 @@ def test_other_settings_are_named_until_the_rolling_change_ends(start, request, 
     eventually(lambda: web.client.is_ready() and not disagreement(web), within=20)
 
 
-def test_only_a_worker_that_does_not_stop_gracefully_is_failing(start):
+def test_worker_failing_is_logged_after_kill_but_not_after_graceful_stop(start):
     first, second = start("worker1"), start("worker2")
     logged(second, "carrying_tags")
     first.stop()
@@ -84,7 +87,7 @@ def test_only_a_worker_that_does_not_stop_gracefully_is_failing(start):
     logged(third, "worker_failing")
 
 
-def test_with_redis_a_process_with_another_store_is_refused(start, server, tmp_path):
+def test_process_with_same_redis_prefix_but_different_database_is_rejected(start, server, tmp_path):
     redis = {"GOSSIP_REDIS_URL": server.url}
     start("worker", **redis)
     start("web", **redis).wait_ready()
@@ -102,7 +105,7 @@ def test_with_redis_a_process_with_another_store_is_refused(start, server, tmp_p
 
 
 @pytest.mark.full
-def test_a_web_process_may_have_another_directory_and_name_for_postgres(
+def test_web_process_may_use_different_data_directory_and_postgres_hostname(
     start, server, postgres_server, tmp_path
 ):
     url = postgres_server.url(postgres_server.new_database())
@@ -118,7 +121,7 @@ def test_a_web_process_may_have_another_directory_and_name_for_postgres(
     assert "_differ" not in web.output.read_text()
 
 
-def test_daphnes_on_the_socket_of_a_supervisor_are_one_node(tmp_path):
+def test_daphne_processes_sharing_inherited_socket_form_one_node(tmp_path):
     command = [sys.executable, "-m", "daphne", "--fd", "0", "gossipnode.asgi:application"]
     node, daphnes = NodeProcess(free_port(), tmp_path / "data"), []
     with ExitStack() as held:

@@ -1,4 +1,7 @@
-"""The owner's jobs, logs, static files and admin behave as in any Django project."""
+"""Code that a user adds to the standalone project behaves as in any Django project.
+
+This covers background jobs, logging, static files and the admin.
+"""
 
 import re
 from contextlib import contextmanager
@@ -87,7 +90,7 @@ def logged_in(node):
 
 
 @pytest.mark.parametrize("launch", [Launch.RUNGOSSIP, Launch.DAPHNE])
-def test_receivers_wait_for_no_consumer_and_a_stop_for_no_receiver(tmp_path, launch):
+def test_slow_consumer_does_not_block_receivers_nor_slow_receiver_shutdown(tmp_path, launch):
     with Checkout(tmp_path, {ROUTING: RECEIVERS}, launch=launch) as node:
         wait_logged(node, "the job runs")
         with connect(f"ws://127.0.0.1:{node.port}/sleeps", proxy=None) as link:
@@ -98,7 +101,7 @@ def test_receivers_wait_for_no_consumer_and_a_stop_for_no_receiver(tmp_path, lau
             assert node.stop() == 0
 
 
-def test_admins_get_mail_for_the_owners_5xx_but_not_for_the_nodes(tmp_path):
+def test_admins_are_emailed_about_5xx_from_project_views_but_not_node_views(tmp_path):
     settings = """
 import django
 ADMINS = ["a@example.org" if django.VERSION >= (6,) else ("A", "a@example.org")]
@@ -129,7 +132,7 @@ def developed(tmp_path_factory):
         yield node
 
 
-def test_runserver_logs_each_request_and_each_error_once_without_the_query(developed):
+def test_runserver_logs_requests_and_errors_once_without_query_string(developed):
     for path in ("/raises?token=secret", "/returns?token=secret", "/a%1B%0Ab?token=secret"):
         developed.client.get(path)
     log = wait_logged(developed, r"event=request method=GET path=/a\u001b\nb status=404")
@@ -138,26 +141,27 @@ def test_runserver_logs_each_request_and_each_error_once_without_the_query(devel
     assert "token=secret" not in log
 
 
-def test_an_own_static_page_may_run_scripts_and_is_not_cached_under_debug(developed):
+def test_project_static_file_has_no_csp_and_is_not_cached_in_debug(developed):
     headers = developed.client.get("/static/viewer.html").headers
     assert "Content-Security-Policy" not in headers
     assert "max-age=0" in headers["Cache-Control"]
     assert "Content-Security-Policy" in developed.client.get("/static/gossip/icon.svg").headers
 
 
-def test_a_refused_form_gets_the_owners_page(developed):
+def test_csrf_failure_renders_project_template(developed):
     answer = developed.client.request("POST", "/returns")
     assert (answer.status, answer.body.strip()) == (403, b"Reload /returns")
 
 
-def test_runserver_comes_back_once_a_wrong_import_is_mended(tmp_path):
+def test_runserver_reloads_after_import_error_is_fixed(tmp_path):
     node = Runserver(tmp_path, {ROUTING: "import consumers", "consumers.py": "import mistyped"})
     node.start()
     try:
         wait_logged(node, "mistyped")
 
         def mended():
-            # The reloader misses an edit that comes before its first look.
+            # Write the file on every attempt, because the autoreloader misses changes made before
+            # its first scan.
             (tmp_path / "consumers.py").write_text("\n")
             return "event=listening" in node.output.read_text()
 
@@ -166,7 +170,7 @@ def test_runserver_comes_back_once_a_wrong_import_is_mended(tmp_path):
         node.kill()
 
 
-def test_a_first_user_without_a_username_logs_in_where_all_views_need_a_login(tmp_path):
+def test_initial_superuser_logs_in_with_email_user_model_and_login_middleware(tmp_path):
     settings = """
 INSTALLED_APPS += ["shop"]
 AUTH_USER_MODEL = "shop.User"
@@ -186,7 +190,7 @@ MIDDLEWARE += ["django.contrib.auth.middleware.LoginRequiredMiddleware"]
 
 
 @pytest.mark.parametrize("app", ["django.contrib.admin", "own.Config"])
-def test_another_admin_site_has_the_nodes_pages(tmp_path, app):
+def test_custom_admin_site_includes_node_pages(tmp_path, app):
     files = {SETTINGS: f"INSTALLED_APPS[0] = {app!r}", "own.py": OWN_SITE}
     with Checkout(tmp_path, files, **USER) as node, logged_in(node) as web:
         assert web.get("/admin/gossip/entryrow/").is_success

@@ -1,4 +1,7 @@
-"""The owner's middleware and policies in front of the node's views: tokens, caches and bounds."""
+"""Tests the node's views behind a project's own middleware and REST framework policies.
+
+This covers API tokens, caching and resource use.
+"""
 
 import hashlib
 import socket
@@ -43,7 +46,7 @@ def threads(node):
     return len(list(Path(f"/proc/{node.pid}/task").iterdir()))
 
 
-def test_a_token_passes_classes_that_take_it_for_theirs_but_no_other_refusal(tmp_path):
+def test_api_token_passes_jwt_and_basic_auth_but_not_other_checks_or_throttle(tmp_path):
     settings = """
 class Gate:
     def authenticate(self, request):
@@ -63,7 +66,7 @@ REST_FRAMEWORK["DEFAULT_THROTTLE_RATES"] = {"anon": "2/day"}
 
 
 @pytest.mark.parametrize("reads", ["open", "token"])
-def test_a_token_is_a_user_within_its_scope(tmp_path, reads):
+def test_node_token_authenticates_as_user_only_within_token_scope(tmp_path, reads):
     digest = hashlib.sha256(b"scoped").hexdigest()
     (file := tmp_path / "tokens.toml").touch(0o600)
     file.write_text(f'[shop]\nsha256 = "{digest}"\nread = ["shop"]\nwrite = ["shop"]')
@@ -80,7 +83,7 @@ def test_a_token_is_a_user_within_its_scope(tmp_path, reads):
         assert seen == ([200, 403] if reads == "token" else [401, 401])
 
 
-def test_the_page_cache_keeps_no_guarded_answer(tmp_path):
+def test_cache_middleware_does_not_store_token_protected_responses(tmp_path):
     settings = """
 MIDDLEWARE.insert(0, "django.middleware.cache.UpdateCacheMiddleware")
 MIDDLEWARE.append("django.middleware.cache.FetchFromCacheMiddleware")
@@ -93,7 +96,7 @@ MIDDLEWARE.append("django.middleware.cache.FetchFromCacheMiddleware")
             assert all("private" in each.headers["Cache-Control"] for each in answers)
 
 
-def test_settings_of_headers_need_no_thread(tmp_path):
+def test_security_header_settings_apply_without_thread_per_stream(tmp_path):
     settings = """
 SECURE_PROXY_SSL_HEADER, SECURE_HSTS_SECONDS = ("HTTP_X_FORWARDED_PROTO", "https"), 60
 X_FRAME_OPTIONS = "SAMEORIGIN"
@@ -107,7 +110,7 @@ X_FRAME_OPTIONS = "SAMEORIGIN"
         assert threads(web.node) < 30
 
 
-def test_clients_that_wait_hold_neither_a_turn_nor_a_connection(tmp_path):
+def test_long_polls_and_streams_hold_no_request_slot_or_database_connection(tmp_path):
     settings = """
 USED = []
 def looks_up(inner):
@@ -136,7 +139,7 @@ MIDDLEWARE += ["gossipnode.settings.looks_up"]
         assert {link.recv(12) for link in waiting} == {b"HTTP/1.1 200"}
 
 
-def test_an_upload_goes_to_the_disk(tmp_path):
+def test_large_request_body_is_not_held_in_memory(tmp_path):
     def peak():
         status = Path(f"/proc/{web.node.pid}/status").read_text()
         return int(status.partition("VmHWM:")[2].split()[0]) * 1_024
@@ -158,7 +161,8 @@ REST_FRAMEWORK["DEFAULT_PERMISSION_CLASSES"] = ["rest_framework.permissions.IsAd
         other_page = {"Origin": "https://other.example", "Sec-Fetch-Site": "cross-site"}
         assert web.put(KEY, json=1, headers=own_page | BEARER).status_code == 201
         assert web.put(KEY, json=2, headers=other_page | BEARER).status_code == 403
-        # Browsers add cookies and passwords by themselves, so neither is enough to write.
+        # Browsers send cookies and Basic credentials automatically, so neither may be enough to
+        # authorize a write.
         assert web.put(KEY, json=3, headers=own_page).status_code == 401
         assert web.put(KEY, json=4, headers=own_page, auth=("", TOKEN)).status_code == 401
         assert web.get(KEY).json()["data"] == 1
@@ -169,7 +173,8 @@ def test_session_write_to_node_without_tokens_requires_csrf_token(tmp_path):
         log_in(web)
         assert "CSRF" in web.put(KEY, json=1, headers=BEARER).json()["message"]
         csrf = {"X-CSRFToken": web.cookies[f"gossip_csrf_{web.node.port}"]}
-        # The CSRF check looks for its token in a form, and must leave the body for the view.
+        # The CSRF check parses a form body to look for its token. The view must still be able to
+        # read that body afterwards.
         form = csrf | {"Content-Type": "application/x-www-form-urlencoded"}
         assert web.put("/v1/kv/k", content=b"a=b", headers=form).is_success
         assert web.get("/v1/kv/k?raw").text == "a=b"

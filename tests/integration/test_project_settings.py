@@ -1,4 +1,7 @@
-"""What the owner sets in the checkout takes effect or is named, and the usual tools work there."""
+"""A user's settings in the standalone project either take effect or cause a warning.
+
+Common tools, such as pytest, git and ruff, also work with apps added to that project.
+"""
 
 import re
 import shutil
@@ -39,18 +42,19 @@ def run_in(checkout, *words):
     )
 
 
-def test_an_app_brings_two_warnings_whose_hints_end_them(tmp_path):
+def test_added_app_triggers_w012_and_w013_and_following_hints_clears_both(tmp_path):
     checkout = Checkout(tmp_path)
     assert "no issues" in checkout.manage("check")
     checkout.add(APP)
     output = checkout.manage("check")
     assert ids(output) == ["W012", "W013"]
     checkout.add({SETTINGS: "\n".join(re.findall(r"`([A-Z_]+ \+?= .*?)`", output))})
-    # The table of sessions is the first one that this owner adds.
+    # Following the hints adds the sessions table. That is the project's first table of its own, so
+    # W011 now warns that the project shares the node's database.
     assert ids(checkout.manage("check")) == ["W011"]
 
 
-def test_a_consumer_with_an_origin_validator_brings_the_warning_of_hosts(tmp_path):
+def test_consumer_with_origin_validator_triggers_allowed_hosts_warning(tmp_path):
     route = "from django.urls import path\nwebsocket_urlpatterns += [path('door', print)]"
     checkout = Checkout(tmp_path, {"gossipnode/routing.py": route})
     assert ids(checkout.manage("check")) == []
@@ -63,7 +67,7 @@ websocket_urlpatterns += [path("guarded", AllowedHostsOriginValidator(print))]
 
 
 @pytest.mark.parametrize("launch", Launch)
-def test_each_server_warns_and_shows_no_value(tmp_path, launch):
+def test_every_server_logs_settings_warnings_without_revealing_tokens(tmp_path, launch):
     checkout = Checkout(tmp_path, APP, launch=launch)
     checkout.add({SETTINGS: f"GOSSIP_API_TOKENS = os.environ['GOSSIP_READ_TOKENS'] = {TOKEN!r}"})
     with checkout:
@@ -73,7 +77,7 @@ def test_each_server_warns_and_shows_no_value(tmp_path, launch):
     assert TOKEN not in output
 
 
-def test_what_the_owner_passes_to_the_node_gets_no_warning(tmp_path):
+def test_no_warning_for_settings_explicitly_passed_to_node(tmp_path):
     edit = """
 from dataclasses import replace
 from gossip.conf import load_given
@@ -86,7 +90,7 @@ GOSSIP = replace(GOSSIP, fanout=5, region="north")
     assert "no issues" in Checkout(tmp_path, {SETTINGS: edit}, GOSSIP_FANOUT="4").manage("check")
 
 
-def test_the_dict_of_a_site_is_named_and_never_drops_permissions(tmp_path):
+def test_gossip_dict_in_standalone_project_warns_or_fails_if_permissions_are_set(tmp_path):
     checkout = Checkout(tmp_path, {SETTINGS: "GOSSIP = {'GOSSIP_FANOUT': 4}"})
     assert f"GOSSIP_DATA_DIR={checkout.data_dir}" in checkout.manage("check")
     closed = {"DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticated"]}
@@ -94,14 +98,14 @@ def test_the_dict_of_a_site_is_named_and_never_drops_permissions(tmp_path):
     assert "the GOSSIP dictionary" in checkout.manage("check", status=1)
 
 
-def test_daphne_refuses_another_address_that_the_settings_load(tmp_path):
+def test_daphne_fails_to_start_when_settings_file_sets_different_host(tmp_path):
     checkout = Checkout(tmp_path, launch=Launch.DAPHNE)
     file = tmp_path / SETTINGS
     file.write_text(f"import os; os.environ['HOST'] = '127.0.0.2'\n{file.read_text()}")
     assert "HOST=127.0.0.2 differs" in checkout.fail_to_start(within=20)[1]
 
 
-def test_the_owners_code_is_silent_and_has_tracebacks(tmp_path):
+def test_project_commands_print_no_extra_output_and_keep_tracebacks(tmp_path):
     checkout = Checkout(tmp_path, APP)
     checkout.add(
         {
@@ -123,14 +127,14 @@ def test_migrate_lists_nothing_at_verbosity_0(tmp_path):
     assert "Applied" not in Shop(tmp_path).manage("migrate", "-v0")
 
 
-def test_migrate_fakes_no_table_in_the_owners_separate_database(tmp_path):
+def test_migrate_does_not_fake_existing_table_in_separate_project_database(tmp_path):
     shop = Shop(tmp_path, SEPARATE)
     shop.manage("migrate", "shop")
     shop.manage("migrate", "shop", "zero", "--fake")
     assert "already exists" in shop.manage("migrate", "shop", status=1)
 
 
-def test_only_an_open_cursor_keeps_a_forked_process_from_the_database(tmp_path):
+def test_fork_inherits_sqlite_connection_only_while_cursor_is_open(tmp_path):
     program = """
 import os
 from django.db import connection
@@ -148,7 +152,7 @@ for _ in range(2):
     assert "True\nFalse\n" in checkout.manage("shell", "-c", program)
 
 
-def test_pytest_has_the_fixture_for_the_owners_app(tmp_path):
+def test_gossip_pytest_fixture_is_available_in_project_app(tmp_path):
     checkout = Checkout(tmp_path, APP | {"shop/test_it.py": "def test_it(gossip): pass"})
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
     ended = run_in(checkout, sys.executable, "-m", "pytest", "-p", "no:schemathesis", "shop")
@@ -156,7 +160,7 @@ def test_pytest_has_the_fixture_for_the_owners_app(tmp_path):
 
 
 @pytest.mark.full
-def test_git_ignores_only_the_data_of_nodes(tmp_path):
+def test_gitignore_covers_node_data_but_not_app_directories(tmp_path):
     checkout = Checkout(tmp_path)
     shutil.copy(ROOT / ".gitignore", tmp_path)
     run_in(checkout, "git", "init")
@@ -164,7 +168,7 @@ def test_git_ignores_only_the_data_of_nodes(tmp_path):
     assert ended.stdout == "data/a\n"
 
 
-def test_the_lint_of_make_check_admits_an_app_as_django_writes_it(tmp_path):
+def test_make_check_lint_accepts_app_generated_by_startapp(tmp_path):
     checkout = Checkout(tmp_path, {"gossipnode/urls.py": "import shop\n\nurlpatterns += shop.urls"})
     checkout.manage("startapp", "shop")
     shutil.copy(ROOT / "pyproject.toml", tmp_path)

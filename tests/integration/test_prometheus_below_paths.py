@@ -1,4 +1,4 @@
-"""A real Prometheus tells apart the nodes below paths of one host."""
+"""Prometheus distinguishes nodes that are served under different path prefixes of one host."""
 
 from pathlib import Path
 
@@ -23,7 +23,7 @@ scrape_configs:
 """
 
 
-def test_each_node_has_its_own_series_and_a_dead_one_fires_an_alert(tmp_path: Path) -> None:
+def test_nodes_under_path_prefixes_have_separate_series_and_down_alerts(tmp_path: Path) -> None:
     cluster, port = Cluster(tmp_path, 2), free_port()
     locations = ""
     for number, node in enumerate(cluster):

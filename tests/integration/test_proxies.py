@@ -1,4 +1,4 @@
-"""A node works behind proxies that add a path, compress, cache, log in or retry."""
+"""A node works behind proxies that add a path prefix, compress, cache, authenticate or retry."""
 
 import gzip
 import re
@@ -28,12 +28,12 @@ COMPRESSES = "gzip on; gzip_types *; gzip_proxied any; gzip_min_length 0;\n"
 
 
 def passed_on(text: str) -> str:
-    """Serve the node below a path, as docs/reference/servers.md says, and compress all answers."""
+    """Make nginx forward the path prefix, as in docs/reference/servers.md, and gzip responses."""
     return COMPRESSES + below_a_path(text)
 
 
 def taken_away(text: str) -> str:
-    """Strip the path and name it in `X-Forwarded-Prefix`, as some load balancers do."""
+    """Make nginx move the path prefix into `X-Forwarded-Prefix`, as some load balancers do."""
     stripped = "rewrite ^/node1(/.*) $1 break; proxy_pass"
     says_so = "proxy_set_header X-Forwarded-Prefix /node1;\n    proxy_set_header Host"
     text = passed_on(text).replace("proxy_pass", stripped)
@@ -68,10 +68,10 @@ def client(proxy: Nginx) -> TlsClient:
     return TlsClient(proxy, TOKEN)
 
 
-# Below a path
+# Serving under a path prefix
 
 
-def test_every_link_of_the_pages_works_below_a_path(node: NodeProcess, client: TlsClient) -> None:
+def test_all_page_links_work_under_path_prefix(node: NodeProcess, client: TlsClient) -> None:
     node.client.request("PUT", "/gossip/data/a%20b", b"1", Authorization=f"Bearer {TOKEN}")
     for page in ("/node1/", "/node1/api/docs", "/node1/admin/login/"):
         text = client.get(page).body.decode()
@@ -86,7 +86,7 @@ def reached(client: TlsClient, link: str) -> bool:
     return answer.status == 200 or (there.startswith("/node1/") and reached(client, there))
 
 
-def test_the_api_works_below_a_path_and_announces_it(client: TlsClient) -> None:
+def test_api_works_under_path_prefix_and_advertises_prefixed_url(client: TlsClient) -> None:
     written = client.request("PUT", "/node1/gossip/data/k", b"[1]")
     assert written.status == 201, written
     assert client.get("/node1/gossip/data/k/").json["data"] == [1]
@@ -96,13 +96,15 @@ def test_the_api_works_below_a_path_and_announces_it(client: TlsClient) -> None:
     assert client.get("/gossip/health").status == 404
 
 
-def test_a_peer_joins_below_a_path(proxy: Nginx) -> None:
+def test_peer_joins_under_path_prefix(proxy: Nginx) -> None:
     with dialed_by_tls(proxy, "/node1/ws", f"peer-{proxy.port}") as peer:
         peer.join()
         assert peer.receive()["type"] == "join"
 
 
-def test_the_answer_to_a_lost_upgrade_names_the_missing_headers(client: TlsClient) -> None:
+def test_websocket_request_without_upgrade_gets_426_listing_missing_headers(
+    client: TlsClient,
+) -> None:
     for path in ("/node1/ws", "/node1/ws/"):
         refused = client.get(path)
         assert refused.status == 426
@@ -110,11 +112,11 @@ def test_the_answer_to_a_lost_upgrade_names_the_missing_headers(client: TlsClien
 
 
 @pytest.mark.parametrize("path", ["/metrics", "/metrics/", "//metrics", "/node1/metrics"])
-def test_the_metrics_stay_closed_below_a_path(client: TlsClient, path: str) -> None:
+def test_proxy_blocks_metrics_under_path_prefix(client: TlsClient, path: str) -> None:
     assert client.get(f"/node1{path}").status == 404
 
 
-def test_a_repeated_prefix_does_not_bypass_a_guard_of_the_admin(client: TlsClient) -> None:
+def test_admin_is_not_reachable_through_doubled_path_prefix(client: TlsClient) -> None:
     assert client.get("/node1/admin/login/").status == 200
     assert client.get("/node1/node1/admin/login/").status == 404
 
@@ -132,7 +134,7 @@ def test_unusual_keys_pass_the_proxy_unchanged(node: NodeProcess) -> None:
 
 
 def log_in(client: Client, host: str, origin: str, below: str = "/node1") -> Answer:
-    """Send the login form of a node that is served below this path."""
+    """Submit the admin login form of a node that is served under the path prefix `below`."""
     page = client.request("GET", f"{below}/admin/login/", Host=host)
     token = FORM.findall(page.body)[0].decode()
     form = f"csrfmiddlewaretoken={token}&username=admin&password=of-the-admin&next={below}/admin/"
@@ -163,7 +165,7 @@ def test_the_admin_refuses_forms_from_other_origins(client: TlsClient, origin: s
     assert b"PUBLIC_URL" in answer.body
 
 
-def test_a_login_without_cookies_is_refused_with_the_reason(client: TlsClient) -> None:
+def test_login_without_cookies_gets_403_explaining_https_requirement(client: TlsClient) -> None:
     form = {"Content-Type": "application/x-www-form-urlencoded", "Origin": f"https://{NAME}"}
     answer = client.request("POST", "/node1/admin/login/", b"username=admin", **form)
     assert answer.status == 403
@@ -173,7 +175,7 @@ def test_a_login_without_cookies_is_refused_with_the_reason(client: TlsClient) -
 # Compression
 
 
-def test_the_etag_of_a_compressed_answer_protects_a_write(client: TlsClient) -> None:
+def test_weak_etag_of_gzipped_response_works_in_if_match(client: TlsClient) -> None:
     path = "/node1/gossip/data/compressed"
     assert client.request("PUT", path, b"1").status == 201
     read = client.request("GET", path, **{"Accept-Encoding": "gzip"})
@@ -195,10 +197,10 @@ def test_compressed_events_arrive_without_delay(client: TlsClient) -> None:
         assert any(b"event: data_set\n" in part for part in parts)
 
 
-# Logins at the proxy
+# Proxies with their own authentication
 
 
-def test_a_proxy_with_its_own_login_sends_the_api_token(node: NodeProcess) -> None:
+def test_proxy_with_basic_auth_can_substitute_api_token(node: NodeProcess) -> None:
     def logging_in(text: str) -> str:
         token = f'proxy_set_header Authorization "Bearer {TOKEN}";\n'
         return text.replace("    proxy_set_header Host", f"    {token}    proxy_set_header Host")
@@ -236,11 +238,15 @@ def test_a_caching_proxy_serves_no_outdated_data(node: NodeProcess) -> None:
             assert client.state()["report.csv"]["value"] == int(value)
 
 
-# Lost answers
+# Lost responses and retries
 
 
 class Forgetful:
-    """A proxy in front of a node that replaces its first answers; an empty one is lost."""
+    """A proxy that forwards every request to a node, but replaces the first responses.
+
+    Each item of `answers` replaces one response. An empty item simulates a lost response, and None
+    lets the real response through.
+    """
 
     def __init__(self, target: int, answers: Sequence[bytes | None]) -> None:
         self._target = target
@@ -265,7 +271,7 @@ class Forgetful:
 
 @contextmanager
 def forgetful(target: int, answers: Sequence[bytes | None] = (b"",)) -> Iterator[list[int]]:
-    """Two ports of one forgetful proxy, which look like two web processes."""
+    """Run one `Forgetful` proxy on two ports, which nginx treats as two web processes."""
     listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
     between = Forgetful(target, answers)
     threads = [threading.Thread(target=between.serve, args=(each,)) for each in listeners]
@@ -282,10 +288,11 @@ def forgetful(target: int, answers: Sequence[bytes | None] = (b"",)) -> Iterator
     ("query", "condition", "status"),
     [("", {}, 201), ("", {"If-None-Match": "*"}, 502), ("?ifVersion=0", {}, 502)],
 )
-def test_a_proxy_repeats_a_lost_write_only_without_a_condition(
+def test_proxy_retries_write_after_lost_response_only_if_unconditional(
     node: NodeProcess, query: str, condition: dict[str, str], status: int
 ) -> None:
-    # The repeated write would fail, because the first one has taken the key.
+    # nginx must not retry a conditional write. The retry would report a conflict, because the first
+    # attempt has already created the key.
     path = f"/gossip/data/lost-{len(query)}-{status}"
     with forgetful(node.port) as ports, nginx(ports) as proxy:
         answer = TlsClient(proxy, TOKEN).request("PUT", path + query, b'"mine"', **condition)
@@ -297,7 +304,7 @@ def test_a_proxy_repeats_a_lost_write_only_without_a_condition(
     ("method", "query", "status"),
     [("PUT", "", 200), ("PUT", "?cas=0", 502), ("DELETE", "?dc=dc1&cas=5", 502)],
 )
-def test_a_proxy_repeats_a_lost_write_of_consul_only_without_cas(
+def test_proxy_retries_consul_write_after_lost_response_only_without_cas(
     node: NodeProcess, method: str, query: str, status: int
 ) -> None:
     with forgetful(node.port) as ports, nginx(ports) as proxy:
@@ -306,11 +313,11 @@ def test_a_proxy_repeats_a_lost_write_of_consul_only_without_cas(
 
 
 def impatient(text: str) -> str:
-    """One second stands for the minute that nginx waits by default."""
+    """Shorten nginx's read timeout from the default of one minute to one second."""
     return "proxy_read_timeout 1s;\n" + below_a_path(text)
 
 
-def test_a_blocking_query_outlasts_the_timeout_of_other_reads(node: NodeProcess) -> None:
+def test_consul_blocking_query_is_exempt_from_default_proxy_read_timeout(node: NodeProcess) -> None:
     index = node.client.get("/v1/kv/quiet").headers["X-Consul-Index"]
     with nginx([node.port], impatient) as proxy:
         answer = TlsClient(proxy).get(f"/node1/v1/kv/quiet?index={index}&wait=2s")
@@ -318,7 +325,7 @@ def test_a_blocking_query_outlasts_the_timeout_of_other_reads(node: NodeProcess)
 
 
 @pytest.mark.parametrize("path", ["/gossip/data/k", "/v1/kv/k", "/v1/kv/k?index=0"])
-def test_other_reads_do_not_wait_long_for_a_frozen_process(path: str) -> None:
+def test_non_blocking_read_of_frozen_process_times_out_with_504(path: str) -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as frozen,
         nginx([frozen.getsockname()[1]], impatient) as proxy,
@@ -327,7 +334,7 @@ def test_other_reads_do_not_wait_long_for_a_frozen_process(path: str) -> None:
 
 
 def unavailable(message: str) -> bytes:
-    """The 503 of a web process."""
+    """Return a raw 503 response like the one that a web process sends."""
     body = failure(503, message).content
     head = f"HTTP/1.1 503 \r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
     return head.encode() + body
@@ -335,7 +342,7 @@ def unavailable(message: str) -> bytes:
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 @pytest.mark.parametrize("first", ["lost", "unknown"])
-def test_the_refusal_of_a_second_process_does_not_hide_a_write_at_the_first(
+def test_retried_write_rejected_by_second_process_reports_unknown_outcome(
     node: NodeProcess, method: str, first: str
 ) -> None:
     unknown = unavailable("The worker was lost: the write may still happen")
@@ -346,7 +353,7 @@ def test_the_refusal_of_a_second_process_does_not_hide_a_write_at_the_first(
     assert "the write may still happen" in answer.json["message"]
 
 
-def test_a_write_passes_a_process_that_is_away_and_its_answer_stays_as_it_is(
+def test_proxy_skips_unreachable_process_and_returns_write_response_unchanged(
     node: NodeProcess,
 ) -> None:
     with (
@@ -365,7 +372,7 @@ def test_a_write_passes_a_process_that_is_away_and_its_answer_stays_as_it_is(
 
 
 @pytest.mark.parametrize("host", ["10.42.0.17:3001", "[fd00::17]:3001"])
-def test_scrapers_and_balancers_may_ask_by_ip_address(node: NodeProcess, host: str) -> None:
+def test_metrics_and_status_page_accept_ip_address_as_host(node: NodeProcess, host: str) -> None:
     assert b"gossip_ready 1.0" in node.client.request("GET", "/metrics", Host=host).body
     assert node.client.request("GET", "/", Host=host).status == 200
 

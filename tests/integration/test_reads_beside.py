@@ -1,4 +1,8 @@
-"""A process beside the node keeps what it has read, and no read is old."""
+"""Tests reads from a process other than the worker, such as a management command.
+
+Such a process caches the entries that it reads, but must never return an outdated one. In these
+tests, `kept(key)` returns whether the key is cached.
+"""
 
 import os
 import signal
@@ -23,7 +27,8 @@ from tests.support.waiting import eventually
 def reader(node: NodeProcess) -> Iterator[Shell]:
     node.bring_up()
     with shell(node) as made:
-        # The first event after a reader has attached invalidates all keys, so the write comes then.
+        # The first change after a reader attaches invalidates its whole cache. Make that change
+        # here, so that it doesn't affect the tests.
         keep(made, "k", None)
         node.client.set("k", 1)
         keep(made, "k", 1)
@@ -35,7 +40,7 @@ def keep(reader: Shell, key: str, value: object) -> None:
     eventually(lambda: reader(f"connect(), value({key!r}), kept({key!r})") == wanted)
 
 
-def test_every_acknowledged_write_is_read(node: NodeProcess, reader: Shell) -> None:
+def test_cached_reader_sees_every_acknowledged_write(node: NodeProcess, reader: Shell) -> None:
     keep(reader, "absent", None)
     for number in range(100):
         node.client.set("k", number)
@@ -47,7 +52,7 @@ def test_every_acknowledged_write_is_read(node: NodeProcess, reader: Shell) -> N
     assert reader(f"{batch}\nvalue('k'), value('absent')") == [7, 7]
 
 
-def test_a_kept_entry_needs_neither_the_node_nor_the_thread(
+def test_cached_read_works_while_node_and_connection_thread_are_frozen(
     node: NodeProcess, reader: Shell
 ) -> None:
     node.client.set("other", 1)
@@ -72,7 +77,7 @@ began.wait(30)
 """
 
 
-def test_a_change_from_a_peer_is_read_once_it_is_announced(
+def test_read_after_watch_event_returns_at_least_that_version(
     node: NodeProcess, reader: Shell, tmp_path: Path
 ) -> None:
     settings = {**SETTINGS, "GOSSIP_BOOTSTRAP_PEERS": node.url}
@@ -84,10 +89,12 @@ def test_a_change_from_a_peer_is_read_once_it_is_announced(
         assert reader("old") == []
 
 
-def test_a_kept_entry_expires_on_time(node: NodeProcess, reader: Shell) -> None:
+def test_cached_entry_expires_on_time_while_node_is_frozen(
+    node: NodeProcess, reader: Shell
+) -> None:
     ends = reader("services.set('brief', 1, ttl=2).expires_at")
     reader("value('brief')")
-    # The node cannot announce the expiry.
+    # Pause the node so that it can't notify the reader when the entry expires.
     node.pause()
     assert reader(f"time.sleep(max(0, {ends} / 1000 - time.time()))\nkept('brief')") is False
     node.resume()
@@ -95,7 +102,7 @@ def test_a_kept_entry_expires_on_time(node: NodeProcess, reader: Shell) -> None:
 
 
 @pytest.mark.parametrize("end", ["kill", "stop"])
-def test_nothing_is_kept_over_a_restart_that_the_reader_has_not_noticed(
+def test_node_restart_invalidates_cache_before_reader_notices_disconnect(
     node: NodeProcess, reader: Shell, end: str
 ) -> None:
     reader("block()")
@@ -108,7 +115,7 @@ def test_nothing_is_kept_over_a_restart_that_the_reader_has_not_noticed(
 
 
 @pytest.mark.full
-def test_nothing_is_kept_once_a_standby_may_replace_a_frozen_worker() -> None:
+def test_cache_is_invalid_after_standby_replaces_frozen_worker() -> None:
     with (
         TemporaryDirectory() as directory,
         ScaledNode(Path(directory, "node"), web=1, workers=2, settings=SETTINGS) as scaled,
@@ -132,7 +139,7 @@ os.waitpid(child, 0)[1], value("k")
 """
 
 
-def test_a_fork_has_a_cache_of_its_own(reader: Shell) -> None:
+def test_forked_process_has_own_cache(reader: Shell) -> None:
     assert reader(FORK) == [0, 2]
 
 
@@ -148,7 +155,9 @@ child, location.pid, location.descriptor, location.name, location.now
 """
 
 
-def test_a_child_of_the_engine_does_not_keep_its_counters_valid(node: NodeProcess) -> None:
+def test_change_counters_become_invalid_when_engine_dies_despite_forked_child(
+    node: NodeProcess,
+) -> None:
     with shell(node) as engine, shell(node) as reader:
         child, *location = engine(ENGINE)
         try:
@@ -164,10 +173,11 @@ def test_a_child_of_the_engine_does_not_keep_its_counters_valid(node: NodeProces
                 os.kill(child, signal.SIGKILL)
 
 
-def test_reads_ask_the_node_where_memory_cannot_be_shared(node: NodeProcess) -> None:
+def test_reads_are_not_cached_without_shared_memory(node: NodeProcess) -> None:
     node.bring_up()
     with shell(node) as reader:
-        # As in another container, where the engine's process id means nothing.
+        # Simulate a reader in another container, which can't open the worker's shared memory
+        # through `/proc/<pid>`.
         reader(
             "from gossip.runtime import change_counters as counters\n"
             "counters.Path = lambda _, path=counters.Path: path('/proc/0/fd/0')\nNone"
@@ -188,7 +198,7 @@ len(services.get_many(f"large{number}" for number in range(10))), tracemalloc.ge
 
 
 @pytest.mark.full
-def test_the_memory_of_a_reader_is_bounded(reader: Shell) -> None:
+def test_read_cache_memory_is_bounded(reader: Shell) -> None:
     found, peak = reader(MEMORY)
     assert found == 10
     assert peak < 1.25 * MAX_BYTES
@@ -209,7 +219,7 @@ None
 """
 
 
-def test_get_many_is_one_call_within_its_bounds(reader: Shell) -> None:
+def test_get_many_uses_one_call_unless_key_count_or_size_exceeds_limit(reader: Shell) -> None:
     assert reader(MANY) is None
     assert reader("counted(cache.get_many, 'flag', 20)") == [10, 1]
     assert reader("counted(cache.get_many, 'flag', 20)") == [10, 0]
@@ -219,7 +229,7 @@ def test_get_many_is_one_call_within_its_bounds(reader: Shell) -> None:
 
 
 @pytest.mark.parametrize("end", ["kill", "stop", "pause"])
-def test_the_database_responds_while_the_node_is_away(
+def test_reads_fall_back_to_database_while_node_is_down_or_frozen(
     node: NodeProcess, reader: Shell, end: str
 ) -> None:
     node.client.set("k", 2)
@@ -236,7 +246,7 @@ READS = "value('k'), list(services.get_many(['k', 'absent'])), len(list(services
 
 
 @pytest.mark.parametrize("green", [False, True], ids=["threads", "gevent"])
-def test_the_database_of_a_node_that_is_long_gone_is_read_with_a_warning_each_minute(
+def test_database_fallback_warns_once_per_minute_if_node_is_long_gone(
     node: NodeProcess, green: bool
 ) -> None:
     node.bring_up()
@@ -249,14 +259,16 @@ def test_the_database_of_a_node_that_is_long_gone_is_read_with_a_warning_each_mi
         (warning,) = reader("logged")
         assert "node_missing" in warning
         assert str(node.data_dir) in warning
-        # What an HTTP response of this process would have in `Gossip-Stale`.
+        # This is the value that the process would send in the `Gossip-Stale` header.
         assert reader("services.cluster.mark()") == "worker"
         reader("time.monotonic = lambda real=time.monotonic: real() + 60\nNone")
         assert reader("value('k'), value('k'), len(logged)") == [1, 1, 2]
 
 
 @pytest.mark.parametrize("green", [False, True], ids=["threads", "gevent"])
-def test_the_database_of_a_provisional_node_reports_no_miss(node: NodeProcess, green: bool) -> None:
+def test_database_fallback_raises_for_missing_key_if_node_never_caught_up(
+    node: NodeProcess, green: bool
+) -> None:
     silent = f"ws://127.0.0.1:{free_port()}/ws"
     node.settings |= {"GOSSIP_BOOTSTRAP_PEERS": silent, "GOSSIP_FOUND_AFTER": "never"}
     node.start()
@@ -273,7 +285,7 @@ def test_the_database_of_a_provisional_node_reports_no_miss(node: NodeProcess, g
 
 
 @pytest.mark.full
-def test_a_new_process_far_from_the_worker_reads_the_database_without_a_lock() -> None:
+def test_process_on_other_machine_falls_back_to_database_without_lock_file() -> None:
     with (
         TemporaryDirectory() as directory,
         ScaledNode(Path(directory, "node"), web=1, workers=1, settings=SETTINGS) as scaled,
@@ -282,18 +294,20 @@ def test_a_new_process_far_from_the_worker_reads_the_database_without_a_lock() -
         scaled.clients[0].set("k", 1)
         scaled.active.kill()
         (scaled.data_dir / "engine.lock").unlink()
-        # Only the database of a server can be on another machine.
+        # Pretend to use PostgreSQL, because with SQLite the worker can't be on another machine.
         reader("from django.db import connection\nconnection.vendor = 'postgresql'\nNone")
         eventually(lambda: reader("value('k')") == 1)
 
 
-def test_a_value_is_not_shared_between_reads(node: NodeProcess, reader: Shell) -> None:
+def test_mutating_returned_value_does_not_affect_later_reads(
+    node: NodeProcess, reader: Shell
+) -> None:
     node.client.set("k", [1])
     keep(reader, "k", [1])
     assert reader("value('k').append(2), value('k')") == [None, [1]]
 
 
-def test_nothing_is_read_or_created_where_no_node_has_run(node: NodeProcess) -> None:
+def test_read_raises_and_creates_no_database_if_node_never_ran(node: NodeProcess) -> None:
     with shell(node) as reader:
         error = reader("value('k')")
     assert error.startswith("NoEngine")
@@ -302,7 +316,7 @@ def test_nothing_is_read_or_created_where_no_node_has_run(node: NodeProcess) -> 
     assert not list(node.data_dir.glob("*.sqlite3"))
 
 
-def test_no_miss_is_reported_or_kept_until_a_new_node_finds_its_cluster(
+def test_missing_key_raises_and_is_not_cached_while_node_is_provisional(
     node: NodeProcess, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), tmp_path / "peer", settings=SETTINGS) as peer:
@@ -326,7 +340,9 @@ connection.close()
 
 
 @pytest.mark.full
-def test_damaged_keys_are_read_as_the_node_has_them(node: NodeProcess, reader: Shell) -> None:
+def test_reading_damaged_key_raises_until_key_is_rewritten(
+    node: NodeProcess, reader: Shell
+) -> None:
     node.client.set("damaged", 1)
     keep(reader, "damaged", 1)
     node.stop()
@@ -350,7 +366,7 @@ block.__enter__()
 """
 
 
-def test_attached_uses_the_node_that_it_was_given(
+def test_attached_reads_and_writes_node_from_given_settings(
     node: NodeProcess, reader: Shell, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), tmp_path / "other", settings=SETTINGS) as other:
@@ -358,6 +374,7 @@ def test_attached_uses_the_node_that_it_was_given(
         assert reader("value('k'), services.set('k', 2).data") == [None, 2]
         assert (node.client.data(), other.client.data()) == ({"k": 1}, {"k": 2})
         assert "attached to another node" in reader("attached(settings.GOSSIP).__enter__()")
-    # The project's database is not that node's.
+    # The attached node has stopped. The read must not fall back to the project's database, which
+    # belongs to a different node.
     assert reader("value('k')").startswith("Unavailable")
     assert reader("block.__exit__(None, None, None), value('k')") == [False, 1]

@@ -1,4 +1,7 @@
-"""The tags of a site outlast a server that recycles all its processes at once, but not its stop."""
+"""A site's tags survive when its server recycles all processes at once.
+
+When the server shuts down instead, its processes must not wait to hand the tags over.
+"""
 
 import os
 import subprocess
@@ -65,7 +68,7 @@ def instance(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Instanc
 
 
 def workers(directory: Path, state: str = "runs") -> set[int]:
-    """Return the processes that serve the site now."""
+    """Return the IDs of the live server processes that have created a `<pid>.<state>` file."""
     running = set()
     for file in directory.glob(f"*.{state}"):
         with suppress(ProcessLookupError):
@@ -74,7 +77,9 @@ def workers(directory: Path, state: str = "runs") -> set[int]:
     return running
 
 
-def test_tags_outlast_recycling_and_do_not_delay_a_stop(instance: Instance, tmp_path: Path) -> None:
+def test_tags_survive_process_recycling_and_do_not_delay_shutdown(
+    instance: Instance, tmp_path: Path
+) -> None:
     with shell(instance, "shop.settings") as run:
         eventually(lambda: run("services.tag('role', 'shop')") is None)
         for _ in range(2):
@@ -83,9 +88,10 @@ def test_tags_outlast_recycling_and_do_not_delay_a_stop(instance: Instance, tmp_
                 (tmp_path / f"{pid}.end").touch()
             eventually(lambda former=former: not former & workers(tmp_path), within=90)
             eventually(lambda: run("connect() and services.tags()") == {"role": "shop"}, within=60)
-    # A worker that is stopped before it has the tags cannot tell that from recycling, and waits.
+    # Wait until both server processes have the tags. A process that is stopped earlier mistakes the
+    # shutdown for recycling, and waits for a replacement.
     eventually(lambda: len(workers(tmp_path, "tagged")) == 2, within=60)
     began = time.monotonic()
     instance.stop(60)
-    # gunicorn would kill a worker that waits after 30 seconds.
+    # Stay below 30 seconds, after which gunicorn would kill a waiting process and hide the delay.
     assert time.monotonic() - began < 25

@@ -1,4 +1,4 @@
-"""A scaled node survives a fail-over of Redis and a full Redis, and names one that is unfit."""
+"""A multi-process node survives a Redis failover or a full Redis, and rejects an unusable Redis."""
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
@@ -18,12 +18,12 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture
 def node() -> Iterator[ScaledNode]:
-    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
+    # Don't use `tmp_path`, which can be too long: a Unix socket path is limited to 107 bytes.
     with TemporaryDirectory(prefix="redis-") as directory:
         yield ScaledNode(Path(directory) / "node", web=2, workers=2)
 
 
-def test_a_node_follows_a_fail_over_of_redis_behind_one_address(node: ScaledNode) -> None:
+def test_node_recovers_after_redis_failover_behind_same_address(node: ScaledNode) -> None:
     port = free_port()
     for process in (*node.web, *node.workers):
         process.settings["GOSSIP_REDIS_URL"] = f"redis://127.0.0.1:{port}"
@@ -32,7 +32,8 @@ def test_a_node_follows_a_fail_over_of_redis_behind_one_address(node: ScaledNode
         first.set("before", 1)
         other.call("REPLICAOF", "127.0.0.1", node.redis.port)
         eventually(lambda: other.call("ROLE")[3] == b"connected")
-        # Existing connections stay open, to a server that becomes a read-only replica.
+        # Send new connections to the new primary. Existing connections stay open to the old server,
+        # which becomes a read-only replica.
         network.lead(0, other.port)
         other.call("REPLICAOF", "NO", "ONE")
         node.redis.call("REPLICAOF", "127.0.0.1", other.port)
@@ -41,7 +42,7 @@ def test_a_node_follows_a_fail_over_of_redis_behind_one_address(node: ScaledNode
         eventually(lambda: all(client.is_ready() for client in node.clients), within=20)
 
 
-def test_a_node_goes_on_with_a_full_redis_and_logs_it_once(node: ScaledNode) -> None:
+def test_node_keeps_working_when_redis_is_full_and_logs_once(node: ScaledNode) -> None:
     with node:
         first, second = node.clients
         active = node.active
@@ -58,7 +59,7 @@ def test_a_node_goes_on_with_a_full_redis_and_logs_it_once(node: ScaledNode) -> 
 
 
 @pytest.mark.parametrize("trouble", ["full", "cannot save"])
-def test_a_new_web_process_finds_the_worker_of_its_machine_while_redis_takes_no_writes(
+def test_new_web_process_finds_local_worker_while_redis_rejects_writes(
     node: ScaledNode, trouble: str
 ) -> None:
     with node:
@@ -83,7 +84,7 @@ def test_a_new_web_process_finds_the_worker_of_its_machine_while_redis_takes_no_
         ("--rename-command", "EVALSHA", ""),
     ],
 )
-def test_a_worker_that_may_run_no_scripts_ends_and_says_so(
+def test_worker_exits_with_error_if_redis_forbids_scripts(
     node: ScaledNode, options: tuple[str, ...]
 ) -> None:
     worker = node.workers[0]
@@ -94,7 +95,7 @@ def test_a_worker_that_may_run_no_scripts_ends_and_says_so(
     assert "scripts" in errors.splitlines()[-1]
 
 
-def test_a_worker_that_redis_cluster_sends_elsewhere_ends_and_says_so(node: ScaledNode) -> None:
+def test_worker_exits_with_error_on_redis_cluster_redirect(node: ScaledNode) -> None:
     def member(bus: int) -> AbstractContextManager[Valkey]:
         return valkey(options=("--cluster-enabled", "yes", "--cluster-port", str(bus)))
 

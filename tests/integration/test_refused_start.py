@@ -12,12 +12,12 @@ from tests.support.ports import free_port
 from tests.support.process import Launch, NodeProcess
 
 UNFIT = "\x07"
-"""A value that every variable but `IGNORED` refuses."""
+"""A value that is invalid for every environment variable except the one named in `IGNORED`."""
 IGNORED = "P2P_PORT"
 
 
 def _node(tmp_path: Path, launch: Launch = Launch.RUNGOSSIP, **settings: str) -> NodeProcess:
-    """A node that logs errors only."""
+    """Return a node that logs only errors."""
     quiet = {"GOSSIP_LOG_LEVEL": "error"}
     return NodeProcess(free_port(), tmp_path / "node", launch=launch, settings=quiet | settings)
 
@@ -30,7 +30,7 @@ def _only_line(node: NodeProcess) -> str:
     return errors.removeprefix("gossipnode: ")
 
 
-def test_a_refusal_names_the_variable_with_a_wrong_value(tmp_path: Path) -> None:
+def test_configuration_error_starts_with_name_of_invalid_variable(tmp_path: Path) -> None:
     for variable in VARIABLES:
         if variable.name != IGNORED:
             with pytest.raises(ConfigurationError, match=rf"^{variable.name}\b"):
@@ -38,7 +38,7 @@ def test_a_refusal_names_the_variable_with_a_wrong_value(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("launch", Launch)
-def test_every_launch_refuses_a_wrong_value_with_the_same_line(
+def test_every_server_rejects_invalid_setting_with_same_error_line(
     tmp_path: Path, launch: Launch
 ) -> None:
     line = _only_line(_node(tmp_path, launch, GOSSIP_FANOUT="0"))
@@ -54,14 +54,15 @@ def test_a_node_refuses_to_start_on_a_port_in_use(tmp_path: Path) -> None:
 
 
 def test_a_node_refuses_a_data_directory_that_it_cannot_create(tmp_path: Path) -> None:
-    # A file as its parent, because permissions do not stop root.
+    # Put the directory under a regular file. Removing permissions wouldn't work when the tests run
+    # as root.
     (tmp_path / "file").touch()
     directory = tmp_path / "file" / "data"
     line = _only_line(_node(tmp_path, GOSSIP_DATA_DIR=str(directory)))
     assert line.startswith(f"GOSSIP_DATA_DIR={directory} ")
 
 
-def test_a_node_names_the_wrong_line_of_its_members_file(tmp_path: Path) -> None:
+def test_invalid_members_file_error_includes_line_number(tmp_path: Path) -> None:
     members = tmp_path / "members"
     members.write_text("node-1\n")
     line = _only_line(_node(tmp_path, GOSSIP_MEMBERS_FILE=str(members)))

@@ -1,4 +1,4 @@
-"""What clients and operators see of real nodes that are full, damaged or catching up."""
+"""Tests what clients and operators see when a real node is full, damaged or catching up."""
 
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
@@ -27,7 +27,7 @@ def fill(client: Client) -> None:
 
 
 def damage(node: NodeProcess, key: str) -> None:
-    """Write a key, and start the node again with another value in its row."""
+    """Write a key, corrupt its value in the database, and restart the node."""
     node.client.set(key, "sound")
     assert node.stop() == 0
     with closing(sqlite3.connect(node.data_dir / "gossip.sqlite3")) as database, database:
@@ -35,7 +35,7 @@ def damage(node: NodeProcess, key: str) -> None:
     node.bring_up()
 
 
-def test_a_full_node_refuses_for_good_until_a_delete_makes_room(tmp_path: Path) -> None:
+def test_full_node_rejects_writes_until_delete_frees_space(tmp_path: Path) -> None:
     with (
         NodeProcess(free_port(), tmp_path / "node", settings=SMALL) as node,
         Client(url(node)) as client,
@@ -54,7 +54,7 @@ def test_a_full_node_refuses_for_good_until_a_delete_makes_room(tmp_path: Path) 
 
 
 @pytest.mark.full
-def test_alerts_fire_before_the_quota_and_for_a_damaged_key(tmp_path: Path) -> None:
+def test_alerts_fire_near_storage_quota_and_for_damaged_key(tmp_path: Path) -> None:
     with NodeProcess(free_port(), tmp_path / "node", settings=SMALL) as node:
         damage(node, "broken")
         while (stats := node.client.stats())["stateBytes"] < 80_000:
@@ -66,7 +66,7 @@ def test_alerts_fire_before_the_quota_and_for_a_damaged_key(tmp_path: Path) -> N
 
 
 @pytest.mark.full
-def test_the_pages_name_a_damaged_key_as_text_and_the_command_repairs_it(tmp_path: Path) -> None:
+def test_pages_show_damaged_key_html_escaped_and_set_command_repairs_key(tmp_path: Path) -> None:
     key = "<b>broken</b>"
     with NodeProcess(free_port(), tmp_path / "node") as node:
         assert make_user(node) == ""
@@ -86,7 +86,7 @@ def test_the_pages_name_a_damaged_key_as_text_and_the_command_repairs_it(tmp_pat
         assert script("get", key).output == "mended\n"
 
 
-def test_a_client_gets_503_from_a_newcomer_and_then_the_value_but_never_none(
+def test_client_gets_503_while_node_catches_up_and_then_value_never_none(
     tmp_path: Path,
 ) -> None:
     newcomer = NodeProcess(free_port(), tmp_path / "newcomer")

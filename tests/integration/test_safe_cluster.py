@@ -1,4 +1,7 @@
-"""Five machines, set up as the manual says, on a network that a stranger controls."""
+"""Tests the manual's production settings with five nodes on a network that an attacker controls.
+
+Each node runs in its own network namespace. The code calls the attacker the "stranger".
+"""
 
 import re
 import socket
@@ -47,7 +50,7 @@ def url(address: str) -> str:
 
 
 def variables(keys: Path, own: str, first: str) -> dict[str, str]:
-    """The variables of the manual, with the addresses and the file of this test."""
+    """Return the manual's production settings, with this test's addresses and cluster key file."""
     block = re.search(
         r"```ini\n(.*?)```", (ROOT / "docs/operating/start.md").read_text(), re.DOTALL
     )
@@ -63,7 +66,7 @@ def variables(keys: Path, own: str, first: str) -> dict[str, str]:
 
 
 class Tap:
-    """All packets that pass the switch."""
+    """A packet sniffer that records all traffic on the virtual network switch."""
 
     def __init__(self) -> None:
         self._packets = bytearray()
@@ -87,17 +90,21 @@ class Tap:
                 self._packets += tap.recv(70_000)
 
     def shows(self, text: bytes) -> bool:
-        """Whether the text passed, even under the four bytes with which a dialer masks frames."""
+        """Return whether `text` was captured, either unmasked or with WebSocket masking."""
         return _unmasked(text) in _unmasked(bytes(self._packets))
 
 
 def _unmasked(data: bytes) -> bytes:
-    """Each byte combined with the fourth after it, which cancels any mask."""
+    """XOR each byte with the byte four positions later, which cancels any WebSocket mask."""
     return (int.from_bytes(data[4:]) ^ int.from_bytes(data[:-4])).to_bytes(len(data) - 4)
 
 
 class Meddler:
-    """Passes on the links to the first node, and spoils one frame of a link for each fault."""
+    """A man-in-the-middle proxy in front of the first node.
+
+    Each function in `faults` alters, drops or duplicates one binary frame that the node sends. A
+    connection receives at most one fault.
+    """
 
     def __init__(self) -> None:
         self.faults: list[Callable[[bytes], list[bytes]]] = []
@@ -137,14 +144,16 @@ def run(directory: Path) -> None:
         machines = start(stack, directory)
         share(machines)
         for fault in FAULTS:
-            # On a busy machine a link may close for another reason before the fault shows.
+            # Retry, because on a busy machine the connection may close for another reason before
+            # the node detects the tampering.
             eventually(partial(spoil, meddler, fault, machines), within=60)
         eventually(lambda: ask(machines, encryption) == [["keys"] * 4] * 5)
         machines[0].run(lambda: Client(PORT).set("after the faults", 1))
         eventually(lambda: all(ask(machines, lambda client: client.data("after"))))
         for address in ADDRESSES:
             knock(address)
-    # The tap reads both directions: only a dialer sends a `join` before the proofs.
+    # Check that the sniffer can read the unencrypted handshake in both directions. Only the
+    # connecting node sends a `join` before authentication.
     assert tap.shows(b'"x":"challenge"')
     assert tap.shows(b'{"type":"join"')
     for kind in "key", "value", "tag", "label", "topic", "message":
@@ -152,14 +161,14 @@ def run(directory: Path) -> None:
 
 
 def spoil(meddler: Meddler, fault: Callable[[bytes], list[bytes]], machines: list[Machine]) -> bool:
-    """Spoil one frame, and assert that a node closes its link for that."""
+    """Tamper with one frame, and wait until a node closes the connection for failed decryption."""
     before = sum(ask(machines, undecrypted))
     meddler.faults[:] = [fault]
     return eventually(lambda: sum(ask(machines, undecrypted)) > before, within=15)
 
 
 def start(stack: ExitStack, directory: Path) -> list[Machine]:
-    """Start a node on each machine. The way to the first leads through the stranger."""
+    """Start a node on each machine. The first node is reached through the attacker's proxy."""
     keys = directory / "cluster.keys"
     keys.touch(0o600)
     keys.write_text(write_key(new_key()))
@@ -168,8 +177,8 @@ def start(stack: ExitStack, directory: Path) -> list[Machine]:
         own = STRANGER if machine is machines[0] else machine.address
         settings = variables(keys, own, STRANGER)
         node = NodeProcess(PORT, directory / machine.address, settings=settings)
-        # Neither the node nor its tables may come from the warm process: all tests share that, and
-        # it stays in the network where it began.
+        # Start and migrate the node in a fresh process. The preloaded process that tests usually
+        # fork from is shared by all tests, and stays in its original network namespace.
         node.warm, node.migrates = False, True
         stack.callback(node.kill)
         machine.run(node.start)
@@ -179,12 +188,12 @@ def start(stack: ExitStack, directory: Path) -> list[Machine]:
 
 
 def ask(machines: list[Machine], question: Callable[[Client], T]) -> list[T]:
-    """Ask each node from its own machine."""
+    """Call `question` with a client on each node's own machine, and return the results."""
     return [machine.run(lambda: question(Client(PORT))) for machine in machines]
 
 
 def share(machines: list[Machine]) -> None:
-    """Let each node publish a key, a tag and a message, and wait until all have them all."""
+    """Publish a key, a tag and a message from each node, and wait until they reach every node."""
     programs = [Program(f"http://127.0.0.1:{PORT}") for _ in machines]
     pairs = list(zip(machines, programs, strict=True))
     with ExitStack() as stack:
@@ -209,13 +218,13 @@ def publish(program: Program, name: str) -> None:
 
 
 def undecrypted(client: Client) -> int:
-    """The links that a node has closed for a frame that did not open."""
+    """Return how many connections the node has closed because it couldn't decrypt a frame."""
     found = re.search(rb'refused_total{reason="decryption"} (\d+)', client.get("/metrics").body)
     return int(found[1]) if found else 0
 
 
 def knock(address: str) -> None:
-    """Assert that the stranger gets the probes from this node, and nothing else."""
+    """Assert that the attacker can reach the health probe, but can't use the API or join."""
     closed = "/", "/metrics", "/admin/", "/gossip/data", "/gossip/peers", "/gossip/events"
     for method, path, status in (
         *(("GET", path, 403) for path in closed),

@@ -1,4 +1,7 @@
-"""A node in several processes and two embedded nodes share writes; every process serves all."""
+"""Tests a cluster of one multi-process ("scaled") node and two single-process ("embedded") nodes.
+
+Writes must reach every node, and every web process must serve the same data.
+"""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -18,7 +21,7 @@ def test_scaled_and_embedded_nodes_converge(mixed: Mixed) -> None:
     }
 
 
-def test_every_process_of_a_scaled_node_shows_its_history(mixed: Mixed) -> None:
+def test_every_web_process_serves_node_history(mixed: Mixed) -> None:
     for client in mixed.scaled.clients:
         records = client.get("/gossip/history").json["history"]
         assert "started" in {record["kind"] for record in records}
@@ -34,8 +37,8 @@ def test_a_delete_reaches_every_process_and_the_other_nodes(mixed: Mixed) -> Non
     eventually(lambda: embedded.state()["gone"]["version"] and embedded.read("gone").status == 404)
 
 
-def test_a_scaled_node_answers_500_reads_at_once(mixed: Mixed) -> None:
-    # The last request waits for all others.
+def test_scaled_node_serves_five_hundred_concurrent_reads(mixed: Mixed) -> None:
+    # Use a long timeout, because the last request has to wait for all the others.
     client = Client(mixed.scaled.clients[0].port, timeout=60)
     client.set("k", 1)
     paths = ["/gossip/stats", "/gossip/health", "/gossip/data", "/gossip/data/k", "/gossip/peers"]
@@ -92,7 +95,7 @@ def test_conditional_writes_at_several_processes_lose_no_update(mixed: Mixed) ->
     assert [client.read("counter").json["data"] for client in clients] == [added] * 3
 
 
-def test_peers_at_different_web_processes_meet_the_same_node(mixed: Mixed) -> None:
+def test_peers_connected_to_different_web_processes_see_same_node_id(mixed: Mixed) -> None:
     ports = [process.port for process in mixed.scaled.web[:2]]
     with dialed(ports[0], "peer-one") as one, dialed(ports[1], "peer-two") as two:
         names = set()
@@ -105,7 +108,7 @@ def test_peers_at_different_web_processes_meet_the_same_node(mixed: Mixed) -> No
         eventually(lambda: {"peer-one", "peer-two"} <= mixed.scaled.clients[2].statuses().keys())
 
 
-def test_a_program_attaches_to_a_scaled_node_and_uses_it(mixed: Mixed) -> None:
+def test_attached_program_reads_and_writes_through_scaled_node(mixed: Mixed) -> None:
     program = """
 import django
 django.setup()

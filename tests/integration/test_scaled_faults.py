@@ -1,4 +1,4 @@
-"""Faults of a scaled node's processes and of its Redis lose no acknowledged write."""
+"""A multi-process node loses no acknowledged write when one of its processes or Redis fails."""
 
 import threading
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ def test_the_standby_replaces_a_killed_worker_and_the_node_stays_a_member(mixed:
         mixed.scaled.wait_for_active(active)
         load.wait_for_more()
         for node in mixed.embedded:
-            # Some seconds of silence may raise a suspicion, but nobody calls the node lost.
+            # Peers may suspect the node during the takeover, but must not mark it as lost.
             assert node.client.statuses()[node_id] in {"active", "suspected"}
         mixed.wait_whole()
 
@@ -69,7 +69,7 @@ def test_a_node_stays_a_member_when_a_web_process_is_killed(mixed: Mixed) -> Non
 
 
 class Balancer:
-    """Sends requests to the web processes that were ready at its last check."""
+    """A load balancer that picks among the web processes that passed its last readiness check."""
 
     def __init__(self, clients: Sequence[Client]) -> None:
         self._clients = clients
@@ -122,7 +122,7 @@ def test_no_request_fails_while_redis_restarts_empty_or_hangs(mixed: Mixed) -> N
     assert (load.ledger.refused, load.ledger.unanswered) == (0, 0)
 
 
-def test_reads_without_a_worker_go_on_and_tell_their_age(mixed: Mixed) -> None:
+def test_reads_without_worker_succeed_with_age_header(mixed: Mixed) -> None:
     client = mixed.scaled.clients[0]
     client.set("known", 1)
     for worker in mixed.scaled.workers:
@@ -137,7 +137,7 @@ def test_reads_without_a_worker_go_on_and_tell_their_age(mixed: Mixed) -> None:
 
 
 @pytest.mark.full
-def test_the_standby_replaces_a_worker_that_lost_only_redis(mixed: Mixed) -> None:
+def test_standby_replaces_worker_that_is_cut_off_from_redis(mixed: Mixed) -> None:
     scaled = mixed.scaled
     port = free_port()
     first = scaled.active

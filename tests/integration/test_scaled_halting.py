@@ -1,4 +1,4 @@
-"""A worker is killed or paused at each step of a write."""
+"""Tests takeovers when the worker is killed or paused in the middle of a write."""
 
 import signal
 import sys
@@ -30,7 +30,7 @@ class HaltingWorker(Worker):
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP], ids=lambda it: it.name)
-def test_a_worker_halted_before_it_acknowledges_a_write_neither_loses_nor_repeats_it(
+def test_write_is_applied_once_if_worker_halts_between_commit_and_response(
     mixed: Mixed, number: signal.Signals
 ) -> None:
     other = mixed.scaled.active
@@ -42,7 +42,7 @@ def test_a_worker_halted_before_it_acknowledges_a_write_neither_loses_nor_repeat
         mixed.scaled.wait_for_active(halting)
         load.wait_for_more()
         if number is signal.SIGSTOP:
-            # Its lease is over, so it must not go on.
+            # The paused worker's lease has expired, so the worker must exit when it resumes.
             halting.resume()
             assert halting.wait_ended() == 1
             load.wait_for_more()
@@ -51,7 +51,7 @@ def test_a_worker_halted_before_it_acknowledges_a_write_neither_loses_nor_repeat
             assert "Traceback" not in log
 
 
-def test_a_take_over_waits_for_a_worker_paused_within_a_transaction(mixed: Mixed) -> None:
+def test_takeover_waits_for_worker_paused_inside_transaction(mixed: Mixed) -> None:
     other = mixed.scaled.active
     halting = HaltingWorker(other, WRITING, signal.SIGSTOP)
     with audited(mixed), written_to(mixed) as load, standing_by(mixed, halting):

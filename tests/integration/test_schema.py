@@ -1,4 +1,4 @@
-"""A node answers as its OpenAPI document says, checked by a fuzzer that reads the document."""
+"""Fuzzes a node with Schemathesis to check that its responses match the OpenAPI document."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -39,7 +39,7 @@ def node(
 
 
 def strict() -> dict[str, Any]:
-    """The document, changed to forbid fields that it does not name."""
+    """Return the OpenAPI document, modified to forbid undocumented fields."""
     strict = document()
     _close(strict)
     return strict
@@ -57,12 +57,12 @@ def _close(part: object) -> None:
 
 
 def expecting_conditions() -> SchemathesisConfig:
-    """A configuration that allows 412 for valid requests and for those with an invalid tag."""
+    """Return a configuration that accepts 412 for valid requests and for invalid ETags."""
     config = SchemathesisConfig()
     checks = config.projects.default.checks
     for check in (checks.positive_data_acceptance, checks.negative_data_rejection):
         check.expected_statuses = [*check.expected_statuses, "412"]
-    # For a batch with too many keys.
+    # A batch with too many keys is rejected with 413.
     checks.negative_data_rejection.expected_statuses.append("413")
     return config
 
@@ -70,9 +70,10 @@ def expecting_conditions() -> SchemathesisConfig:
 schema = schemathesis.openapi.from_dict(strict(), config=expecting_conditions()).exclude(
     path=WITHOUT_END
 )
-# Listeners have no end, and a query has one after minutes.
+# Skip the message endpoints. A listener's stream never ends, and a query can take minutes.
 schema = schema.exclude(path=["/gossip/messages", "/gossip/messages/"])
-# Without its `format`, this is the request for the members, and no mistake.
+# Skip the Prometheus targets. The fuzzer expects an error if it omits the required `format`
+# parameter, but the node then returns the ordinary member list.
 schema = schema.exclude(path="/gossip/peers/")
 
 
@@ -83,16 +84,17 @@ schema = schema.exclude(path="/gossip/peers/")
     phases=(Phase.explicit, Phase.generate),
     suppress_health_check=list(HealthCheck),
 )
-def test_every_answer_matches_the_openapi_document(
+def test_every_response_matches_openapi_document(
     case: "schemathesis.Case[Any]", node: NodeProcess
 ) -> None:
-    # No schema can say that the keys of a batch must differ, or which versions a node takes,
-    # or how many tags still fit. The kinds of records grow with each release.
+    # These endpoints may reject requests that match the schema. A schema can't express that the
+    # keys of a batch must be distinct, which versions the node accepts, or how many more tags fit.
+    # The kinds of history record aren't listed either, because each release adds more.
     inexact = {"/gossip/batch", "/gossip/history", "/gossip/tags/{name}"}
     excluded = [positive_data_acceptance] if case.path in inexact else []
     answer = case.call(base_url=f"http://localhost:{node.port}")
     if answer.status_code == 503 and "refused (copies)" in answer.text:
-        # A lone node cannot make a second copy.
+        # The request asked for several copies, which a single node can't provide.
         excluded += [not_a_server_error, positive_data_acceptance]
     case.validate_response(answer, excluded_checks=excluded)
 
@@ -106,7 +108,7 @@ def test_every_answer_matches_the_openapi_document(
         if method in described
     ],
 )
-def test_every_request_refuses_a_body_above_the_limit_as_documented(
+def test_every_endpoint_rejects_oversized_body_with_documented_413(
     node: NodeProcess, method: str, path: str
 ) -> None:
     most = (
@@ -118,7 +120,7 @@ def test_every_request_refuses_a_body_above_the_limit_as_documented(
     assert "413" in document()["paths"][path][method]["responses"]
 
 
-def test_the_answer_for_an_unknown_key_matches_the_document(node: NodeProcess) -> None:
+def test_missing_key_response_matches_openapi_document(node: NodeProcess) -> None:
     answer = httpx.get(f"http://localhost:{node.port}/gossip/data/never-written", trust_env=False)
     compatible = "GOSSIP_COMPAT_MISSING_200" in node.settings
     assert answer.status_code == (200 if compatible else 404)
@@ -126,7 +128,7 @@ def test_the_answer_for_an_unknown_key_matches_the_document(node: NodeProcess) -
 
 
 @pytest.mark.parametrize(("more", "status"), [({}, 202), ({"to": "x"}, 404), ({"wait": 0.01}, 200)])
-def test_the_answers_to_a_message_match_the_document(
+def test_send_message_responses_match_openapi_document(
     node: NodeProcess, more: dict[str, object], status: int
 ) -> None:
     answer = httpx.post(
@@ -140,12 +142,14 @@ def test_the_answers_to_a_message_match_the_document(
         schema["/gossip/messages"]["POST"].validate_response(answer)
 
 
-def test_the_targets_for_prometheus_match_the_document(node: NodeProcess) -> None:
+def test_prometheus_targets_match_openapi_document(node: NodeProcess) -> None:
     url = f"http://localhost:{node.port}/gossip/peers/?format=prometheus"
     schema["/gossip/peers/"]["GET"].validate_response(httpx.get(url, trust_env=False))
 
 
-def test_the_event_stream_begins_as_documented(node: NodeProcess) -> None:
+def test_event_stream_has_documented_content_type_and_rejects_unknown_types(
+    node: NodeProcess,
+) -> None:
     answer = node.client.request("HEAD", WITHOUT_END)
     assert answer.status == 200
     assert answer.headers["Content-Type"] == "text/event-stream"

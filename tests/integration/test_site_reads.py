@@ -1,4 +1,4 @@
-"""What a site reads: in templates, plainly in async code, and from the database."""
+"""Tests a site's reads: in templates, synchronously in async views, and from the database."""
 
 import re
 import shutil
@@ -24,7 +24,7 @@ Template("{{% load gossip %}}" + {!r}).render(Context()).strip()
 """
 
 
-def test_a_value_is_one_line_and_its_default_hides_no_error(tmp_path):
+def test_get_value_and_template_filter_use_default_only_for_missing_key(tmp_path):
     [flag] = re.findall(r"```django\n(.*?)```", text_of("README.md"), re.DOTALL)
     project = Project(tmp_path)
     with project.shell() as shell:
@@ -56,7 +56,7 @@ urlpatterns = [path("<keys>", plain)]
 """
 
 
-def test_a_plain_read_asks_the_node_and_waits_only_once_for_a_frozen_one(tmp_path):
+def test_sync_read_in_async_view_asks_node_and_waits_once_if_node_is_frozen(tmp_path):
     project, web = Project(tmp_path, SITE), NodeProcess(free_port(), tmp_path / "unused")
     project.add({"urls.py": PLAIN})
     command = [sys.executable, "-m", "uvicorn", "--port", str(web.port), "shop.asgi:application"]
@@ -67,7 +67,8 @@ def test_a_plain_read_asks_the_node_and_waits_only_once_for_a_frozen_one(tmp_pat
         server.wait_for("Uvicorn running")
         project.client.set("a", "stored")
         with closing(sqlite3.connect(project.data_dir / "gossip.sqlite3")) as database:
-            # The node has the peer's write, but cannot store it.
+            # Lock the database, so that the node has the peer's write only in memory. The view can
+            # then see the write only by asking the node.
             database.execute("BEGIN IMMEDIATE")
             peer.client.set("k", "new")
             eventually(lambda: project.client.read("k").status == 200)
@@ -88,7 +89,7 @@ connection_created.connect(lambda **_: opened.append(1), weak=False)
 
 
 @pytest.mark.parametrize("debug", [False, True])
-def test_reads_share_a_connection_and_miss_no_commit_and_no_new_directory(tmp_path, debug):
+def test_database_reads_reuse_connection_and_see_commits_and_restored_backup(tmp_path, debug):
     project = Project(tmp_path, {"settings.py": f"DEBUG = {debug}"})
     for value in "backup", "first":
         with project:
@@ -107,11 +108,12 @@ def test_reads_share_a_connection_and_miss_no_commit_and_no_new_directory(tmp_pa
         assert shell("value('k')") == "backup"
 
 
-def test_a_command_of_a_site_loads_neither_servers_nor_a_library_for_logs(tmp_path):
+def test_site_management_command_imports_no_server_or_logging_library(tmp_path):
     with Project(tmp_path).shell() as shell:
         shell("from django.core.checks import run_checks\nlen(run_checks())")
         loaded = set(shell("list(sys.modules)"))
     assert loaded & {"structlog", "twisted", "rich", "websockets"} == set()
-    # Version 42 loads its certificates together with the ciphers, which we need.
+    # cryptography 42 imports `x509` together with the ciphers that we need, so skip this check
+    # there.
     if not version("cryptography").startswith("42."):
         assert "cryptography.x509" not in loaded

@@ -1,6 +1,7 @@
-"""Each server of the manual keeps a site answering through recycling, reload, crash and stop.
+"""Under each server in the manual, a site keeps responding through recycling, reloads and crashes.
 
-All the while the site has a peer, and clients hold connections that never end by themselves.
+Its node also leaves the cluster when the server stops. Throughout each test, the site has a peer,
+and clients hold long-lived connections to it.
 """
 
 import json
@@ -31,19 +32,23 @@ from tests.support.warm import run
 pytestmark = pytest.mark.full
 
 WITHIN = 25.0
-"""Seconds for a stop, and between two responses. A machine that is not busy needs a few."""
+"""The time limit in seconds for a shutdown, and for the gap between two responses.
+
+An idle machine needs only a few seconds.
+"""
 CASES = {
-    # gunicorn must not hide a connection that stays open by giving up on it.
+    # Use a long graceful timeout. Otherwise gunicorn would kill a worker that leaves a connection
+    # open, and hide the bug.
     "gunicorn": ("--max-requests 100 --graceful-timeout 300", "recycle reload crash"),
     "uvicorn": ("--limit-max-requests 100", "crash recycle"),
-    # uvicorn abandons a reload if a worker starts slowly. With this option it may take as long to
-    # replace a worker that has ended.
+    # uvicorn abandons a reload if a worker starts slowly, so raise the timeout. This is a separate
+    # case, because uvicorn may then take just as long to replace a worker that has exited.
     "uvicorn-reload": ("--timeout-worker-healthcheck 60", "reload"),
     "wsgi": ("--max-requests 100", "recycle reload crash"),
     "daphne": ("", "crash"),
     "runserver": ("", "edit crash"),
 }
-"""The options of each server, and the methods of `Site` that it goes through before its stop."""
+"""For each server, its extra command-line options and the `Site` methods that the test calls."""
 UNSET = "/cluster/v1/kv/unset"
 REGISTER = """
 import os, pathlib
@@ -67,7 +72,7 @@ urlpatterns += [
 
 
 def typed(server: str) -> str:
-    """Return the manual's command for this server, without its variables."""
+    """Return the manual's command for this server, without its environment variables."""
     if server == "wsgi":
         return "gunicorn -b 127.0.0.1:8001 -w 2 shop.wsgi:application"
     # Requiring the port skips the WSGI command for gunicorn, which comes first in the manual.
@@ -84,14 +89,15 @@ def is_alive(pid: int) -> bool:
 
 
 class Program(Instance):
-    """A command of the manual, in a copy of the example project."""
+    """A server command from the manual, run in a copy of the example project."""
 
     def __init__(self, line: str, shop: Path, settings: dict[str, str]) -> None:
         super().__init__(free_port(), shop, Server.DAPHNE, settings)
         program, *words = line.replace("8001", str(self.port)).split()
         start = [str(shop / words.pop(0))] if program == "python" else ["-m", program]
         self._command = [sys.executable, *start, *words]
-        # A fork of the suite may not start processes as uvicorn and `runserver` do.
+        # uvicorn and `runserver` start their own subprocesses, so they need a fresh interpreter
+        # instead of a fork of the test suite's preloaded process.
         self.warm = "uvicorn" not in line and "runserver" not in line
 
     def command(self) -> list[str]:
@@ -99,7 +105,11 @@ class Program(Instance):
 
 
 class Site:
-    """The example project under a server. Peers and streams reach the program `node`."""
+    """The example project, running under one of the servers.
+
+    `server` is the program that serves the site. `node` is the program that peers and event streams
+    connect to. They differ only under WSGI, where `node` is `rungossip`.
+    """
 
     def __init__(self, server: str, options: str, directory: Path) -> None:
         self.name = server
@@ -118,21 +128,21 @@ class Site:
         run(migrate, cwd=shop, env=self.node.environment()).check_returncode()
 
     def start(self) -> None:
-        """Start the programs that do not run, as a supervisor does."""
+        """Start each program that isn't running, as a process supervisor would."""
         for program in self.programs:
             if not program.is_running:
                 program.start()
 
     def workers(self) -> set[int]:
-        """The processes that have loaded the site, and still run."""
+        """Return the IDs of the running processes that have loaded the site."""
         return {pid for file in self._shop.glob("shop/*.pid") if is_alive(pid := int(file.stem))}
 
     def engine(self) -> int:
-        """The process that runs the node."""
+        """Return the ID of the process that runs the node's engine."""
         return int(json.loads(self._lock.read_text())["pid"])
 
     def is_on(self, flag: str) -> bool | None:
-        """What a visitor sees; None if the site does not answer."""
+        """Return the flag's value as a visitor sees it, or None if the site doesn't respond."""
         with suppress(OSError):
             answer = self.server.client.get(f"/on/{flag}")
             if answer.status == 200:
@@ -151,12 +161,15 @@ class Site:
         eventually(lambda: not former & self.workers(), within=60)
 
     def edit(self) -> None:
-        """Reload `runserver`, which misses an edit until it has first looked at the file."""
+        """Touch a source file until `runserver` reloads.
+
+        The autoreloader misses changes made before its first scan, so one touch may not be enough.
+        """
         former, file = self.workers(), self._shop / "shop" / "urls.py"
         eventually(lambda: file.touch() or not former & self.workers())
 
     def crash(self) -> None:
-        """Kill the process that runs the node. Only a server with workers replaces it."""
+        """Kill the process that runs the engine, and restart it unless the server does that."""
         supervised = len(self.workers()) > 1 and self.node is self.server
         os.kill(self.engine(), signal.SIGKILL)
         if not supervised:
@@ -178,9 +191,10 @@ class Site:
 
 @contextmanager
 def answering(site: Site) -> Iterator[None]:
-    """Visit the site during the block: it shows no error, and is never silent for long."""
+    """Keep requesting a page during the block, and assert that there is no error or long outage."""
     over = threading.Event()
-    # `runserver` may crash so soon after its reload that no visit falls between the two starts.
+    # The test may kill `runserver` so soon after its reload that no request succeeds in between, so
+    # allow time for two restarts.
     longest = 2 * WITHIN if site.name == "runserver" else WITHIN
 
     def visit() -> None:
@@ -202,12 +216,17 @@ def answering(site: Site) -> Iterator[None]:
 
 @contextmanager
 def connected(site: Site, *, orderly: bool) -> Iterator[None]:
-    """Hold a blocking query and a stream during the block. `orderly`: see how they end."""
+    """Keep a Consul blocking query and an event stream open during the block.
+
+    If `orderly` is true, also open a peer connection, and assert afterwards that the server closed
+    all of them cleanly.
+    """
     port, client, close = site.node.port, site.node.client, b"Connection: close"
     eventually(lambda: client.get(f"{site.pages}/readyz").status == 200)
     with ExitStack() as held:
         query = None
-        # `rungossip` serves no Consul paths in a project, and `runserver` waits for a query.
+        # Skip the blocking query in two cases: `rungossip` doesn't serve a site's Consul URLs, and
+        # `runserver` would wait for the query to finish before exiting.
         if site.name not in {"wsgi", "runserver"}:
             index = eventually(lambda: client.get(UNSET).headers.get("X-Consul-Index"))
             path = f"{UNSET}?wait=5m&index={index}"
@@ -218,28 +237,33 @@ def connected(site: Site, *, orderly: bool) -> Iterator[None]:
         if not orderly:
             yield
             return
-        # The real peer may have no link that the server has accepted, since the site dials it too.
+        # Connect an extra peer, so that the server has an inbound WebSocket to close. The real
+        # peer's connection may be one that the site opened.
         link = held.enter_context(dialed(port, f"guest-{time.monotonic_ns()}"))
         link.join()
         assert link.receive()["type"] == "join"
         yield
-        # Less than between two heartbeats, which would keep the read going.
+        # Keep this timeout below the stream's heartbeat interval. Otherwise, heartbeats would keep
+        # the read waiting forever on a stream that stays open.
         stream.settimeout(10)
         assert b"event: end" in read_to_end(stream)
-        # 404 if the node's process was the first to go: the key is still not set.
+        # The blocking query returns 404 if the engine's process stopped first, because the key
+        # still doesn't exist.
         assert query is None or read_to_end(query)[9:12] in {b"503", b"404"}
         assert link.close_code() in {1000, 1001, 1012}
 
 
 def replicate(flag: str, peer: NodeProcess, site: Site) -> None:
-    """Wait until a new flag of the peer shows on the site, and the peer lists the site."""
+    """Set a flag on the peer, then wait until the site shows it and the peer lists the site."""
     peer.client.set(f"flags/{flag}", True)
     eventually(lambda: site.is_on(flag), within=60)
     eventually(lambda: peer.client.statuses().get("site") == "active")
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(case: str, tmp_path: Path) -> None:
+def test_site_responds_through_restarts_and_node_leaves_cluster_on_shutdown(
+    case: str, tmp_path: Path
+) -> None:
     server, (options, events) = case.partition("-")[0], CASES[case]
     site = Site(server, options, tmp_path)
     one_process = server in {"daphne", "runserver"}
@@ -253,7 +277,8 @@ def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(case: str, tmp_pat
                 for event in events.split():
                     if not one_process:
                         eventually(lambda: len(site.workers()) == 2, within=60)
-                    # Under WSGI the connections belong to `rungossip`, which goes on.
+                    # Under WSGI, the connections stay open, because they belong to `rungossip`,
+                    # which keeps running.
                     ends = server in {"gunicorn", "uvicorn"} and event != "crash"
                     with connected(site, orderly=ends):
                         getattr(site, event)()
@@ -261,15 +286,15 @@ def test_a_site_keeps_answering_and_its_node_leaves_at_a_stop(case: str, tmp_pat
             with connected(site, orderly=not one_process):
                 for program in site.programs:
                     program.stop(WITHIN)
-            # `runserver` ends abruptly.
+            # `runserver` exits without a graceful shutdown, so its node doesn't send `leave`.
             left = "suspected" if server == "runserver" else "inactive"
             eventually(lambda: peer.client.statuses()["site"] == left)
     finally:
         site.kill()
 
 
-def test_a_node_that_starts_while_its_server_stops_leaves_too(tmp_path: Path) -> None:
-    """So does a worker that takes the node over from one that has stopped a moment earlier."""
+def test_node_starting_during_server_shutdown_still_leaves_cluster(tmp_path: Path) -> None:
+    """The same happens when a process takes over from one that stopped a moment earlier."""
     site = Site("gunicorn", "-w 1", tmp_path)
     with NodeProcess(free_port(), tmp_path / "peer") as peer:
         site.server.settings["GOSSIP_BOOTSTRAP_PEERS"] = peer.url
@@ -282,7 +307,7 @@ def test_a_node_that_starts_while_its_server_stops_leaves_too(tmp_path: Path) ->
             site.kill()
 
 
-def test_a_node_leaves_although_its_only_link_runs_through_a_process_that_stops(
+def test_node_leaves_cluster_while_process_with_only_peer_connection_stops(
     tmp_path: Path,
 ) -> None:
     site = Site("uvicorn", "--workers 1", tmp_path)
@@ -298,7 +323,8 @@ def test_a_node_leaves_although_its_only_link_runs_through_a_process_that_stops(
             NodeProcess(free_port(), tmp_path / "peer", settings=dials) as peer,
         ):
             replicate("sale", peer, site)
-            # What the node sends on that link is still under way when the other process closes it.
+            # Delay the connection, so that the node's frames are still in transit when the other
+            # process closes it.
             network.disturb_node(Trouble.DELAY, 0, 0.9)
             site.server.signal_stop()
             eventually(lambda: "Waiting for application shutdown" in site.server.tail())
@@ -310,7 +336,9 @@ def test_a_node_leaves_although_its_only_link_runs_through_a_process_that_stops(
         site.kill()
 
 
-def test_a_node_that_stops_during_its_first_dials_leaves_too(tmp_path: Path) -> None:
+def test_node_stopped_while_connecting_to_bootstrap_peer_still_leaves_cluster(
+    tmp_path: Path,
+) -> None:
     site, port = Site("uvicorn", "--workers 1", tmp_path), free_port()
     behind = {"GOSSIP_PUBLIC_URL": f"ws://localhost:{port}/ws"}
     site.server.settings["GOSSIP_BOOTSTRAP_PEERS"] = behind["GOSSIP_PUBLIC_URL"]
@@ -328,7 +356,7 @@ def test_a_node_that_stops_during_its_first_dials_leaves_too(tmp_path: Path) -> 
             site.kill()
 
 
-def test_a_site_whose_own_node_cannot_start_reads_its_database(tmp_path: Path) -> None:
+def test_site_reads_from_database_when_node_fails_to_start(tmp_path: Path) -> None:
     site = Site("daphne", "", tmp_path)
     try:
         site.start()

@@ -1,4 +1,4 @@
-"""One of three members is on a thin line, while another sends more to all than that line takes."""
+"""One of three members has a slow connection, and another broadcasts faster than it can carry."""
 
 import os
 from concurrent.futures import ThreadPoolExecutor
@@ -19,12 +19,14 @@ pytestmark = pytest.mark.full
 
 
 def numbers(messages, last: int) -> list[int | None]:
-    """The numbers that a listener gets before this one, and None for each gap."""
+    """Return the message numbers received before `last`, with None in place of each `Gap`."""
     heard = (None if isinstance(each, Gap) else each.value[0] for each in messages)
     return list(takewhile(lambda number: number != last, heard))
 
 
-def test_a_slow_member_gets_gaps_and_holds_up_nobody_else(tmp_path: Path) -> None:
+def test_slow_member_receives_gaps_while_other_member_receives_every_message(
+    tmp_path: Path,
+) -> None:
     *ports, proxy = free_ports(4)
     thin = f"ws://127.0.0.1:{proxy}/ws"
     settings = {"GOSSIP_BOOTSTRAP_PEERS": thin}, {"GOSSIP_PUBLIC_URL": thin}
@@ -46,7 +48,8 @@ def test_a_slow_member_gets_gaps_and_holds_up_nobody_else(tmp_path: Path) -> Non
         thin_line = network.disturb_node(Trouble.DELAY, 0, 0.1)
         for last in count():
             a.send("news", [last, os.urandom(50_000).hex()])
-            # How many it takes depends on the speed of the machine, and on its socket buffers.
+            # Keep sending until a message is dropped. How many messages that takes depends on the
+            # machine's speed and its socket buffers.
             if nodes[1].client.stats()["refused"].get("post-blocked"):
                 break
             assert last < 1_000, "the thin line takes all"
@@ -55,7 +58,7 @@ def test_a_slow_member_gets_gaps_and_holds_up_nobody_else(tmp_path: Path) -> Non
         eventually(lambda: a.send("news", [-1]) or slow.done(), within=60)
         assert fast.result(20) == list(range(last + 1))
         heard = slow.result()
-    # Every loss has a gap in its place.
+    # Wherever messages are missing, the slow member's listener must have received a `Gap`.
     assert None in heard
     for before, number in zip([-1, *heard], [*heard, last + 1], strict=True):
         assert None in (before, number) or number == before + 1

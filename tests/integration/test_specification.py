@@ -1,6 +1,7 @@
-"""The specification as a stranger tries it: its messages, variables, endpoints and health.
+"""Black-box tests of the specification's messages, variables, endpoints and health states.
 
-Each node is `daphne` beside `manage.py rungossip --no-web`. The tests use only HTTP and `/ws`.
+Each node consists of `daphne` and `manage.py rungossip --no-web`. The tests use only HTTP and
+`/ws`.
 
 The tests of messages and endpoints run twice: with short intervals, and with default settings. The
 second run has to wait for the default intervals, so it is marked `full`.
@@ -51,13 +52,13 @@ class Pair(NamedTuple):
 
 
 def make(directory: Path, node_id: str, **settings: str) -> ScaledNode:
-    # A long lease lets a paused worker go on.
+    # Use a long lease, so that a worker that a test pauses can continue afterwards.
     own = {"NODE_ID": node_id, "GOSSIP_LEASE_TERM": "60000"}
     return ScaledNode(directory / node_id, web=1, workers=1, settings=own | settings)
 
 
 def announced(node: ScaledNode) -> str:
-    """An address of the node that is not its default."""
+    """Return a working URL for the node that differs from its default public URL."""
     return node.url.replace("localhost", "127.0.0.1")
 
 
@@ -92,8 +93,9 @@ def second(pair: Pair) -> Client:
 
 @contextmanager
 def specified(node: Client, node_id: str) -> Iterator[Peer]:
-    """A peer that knows only the five messages, and has joined."""
-    # A peer that promises to read would wait at its close for the frames that it left unread.
+    """Connect and join as a legacy peer, which uses only the specification's five message types."""
+    # Pass `reads=False`, or closing the connection would wait on the frames that the test left
+    # unread.
     with dialed(node.port, node_id, reads=False) as peer:
         peer.send("join", {"nodeId": node_id, "publicKey": "0xkey", "region": "eu"})
         eventually(lambda: node.statuses().get(node_id) == "active")
@@ -102,7 +104,7 @@ def specified(node: Client, node_id: str) -> Iterator[Peer]:
 
 @contextmanager
 def native(node: Client, node_id: str, **record: object) -> Iterator[Peer]:
-    """A peer that has joined as our nodes do."""
+    """Connect and join as a native peer, in the same way as a current gossipnode node."""
     with dialed(node.port, node_id, reads=False) as peer:
         peer.join(**record)
         eventually(lambda: node.statuses().get(node_id) == "active")
@@ -110,7 +112,7 @@ def native(node: Client, node_id: str, **record: object) -> Iterator[Peer]:
 
 
 def read_until(peer: Peer, last: Callable[[Frame], object]) -> list[Frame]:
-    """The frames up to this one. The peer answers pings meanwhile."""
+    """Read and return frames until one satisfies `last`. Answer any pings meanwhile."""
     frames: list[Frame] = []
     deadline = time.monotonic() + 30
     while not (frames and last(frames[-1])):
@@ -122,7 +124,7 @@ def read_until(peer: Peer, last: Callable[[Frame], object]) -> list[Frame]:
 
 
 def read_to(peer: Peer, end: float) -> list[Frame]:
-    """The frames that the node sent up to this time, in seconds since 1970."""
+    """Read and return frames until one has a timestamp of `end` (in Unix seconds) or later."""
     return read_until(peer, lambda frame: frame.get("timestamp", 0) >= end * 1000)
 
 
@@ -143,29 +145,29 @@ def listed(node: Client, query: str = "") -> dict[str, Any]:
 
 
 def usual_gap(milliseconds: list[int]) -> float:
-    """The median of the seconds between these times."""
+    """Return the median interval between these timestamps, in seconds."""
     gaps = sorted(later - earlier for earlier, later in pairwise(sorted(milliseconds)))
     return gaps[len(gaps) // 2] / 1000
 
 
-# The five messages
+# The specification's five message types
 
 
-def test_join_announces_a_node(first: Client) -> None:
+def test_join_announces_new_peer_and_is_answered_with_join(first: Client) -> None:
     with specified(first, "joiner") as peer:
         record = listed(first)["joiner"]
         assert (record["publicKey"], record["region"]) == ("0xkey", "eu")
         read_until(peer, lambda frame: frame["type"] == "join" and frame["from"] == "first")
 
 
-def test_leave_takes_a_node_off_the_active_peers(first: Client) -> None:
+def test_leave_message_marks_peer_inactive(first: Client) -> None:
     with specified(first, "leaver") as peer:
         peer.send("leave", {"reason": "shutdown"})
         eventually(lambda: first.statuses()["leaver"] == "inactive")
         assert "leaver" not in listed(first)
 
 
-def test_gossip_spreads_an_update(first: Client, second: Client) -> None:
+def test_gossip_message_replicates_update_to_all_nodes(first: Client, second: Client) -> None:
     with specified(first, "gossiper") as peer:
         for version in 1, 2:
             peer.send("gossip", entry("rumor", f"v{version}", version), ttl=5)
@@ -173,14 +175,14 @@ def test_gossip_spreads_an_update(first: Client, second: Client) -> None:
 
 
 @pytest.mark.parametrize("joined", [specified, native])
-def test_a_write_is_gossiped(first: Client, joined: Any) -> None:
+def test_write_is_sent_to_peer_as_gossip_message(first: Client, joined: Any) -> None:
     key = f"gossiped-{joined.__name__}"
     with joined(first, key) as peer:
         first.set(key, 1)
         read_until(peer, lambda frame: frame["type"] == "gossip" and key in keys(frame))
 
 
-def test_sync_brings_the_state_both_ways(first: Client) -> None:
+def test_sync_message_transfers_data_in_both_directions(first: Client) -> None:
     first.set("sync/ours", 1)
     with specified(first, "syncer") as peer:
         received = read_until(peer, lambda frame: "sync/ours" in keys(frame))[-1]
@@ -189,7 +191,7 @@ def test_sync_brings_the_state_both_ways(first: Client) -> None:
         eventually(lambda: first.data("sync/").keys() == {"sync/ours", "sync/a", "sync/b"})
 
 
-def test_heartbeat_keeps_track_of_a_node(first: Client) -> None:
+def test_heartbeat_updates_last_seen_and_heartbeat_count(first: Client) -> None:
     with specified(first, "beater") as peer:
         before = listed(first)["beater"]
         read_to(peer, time.time() + 0.01)
@@ -200,7 +202,7 @@ def test_heartbeat_keeps_track_of_a_node(first: Client) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("profile", ["default", "specification"])
-def test_real_nodes_exchange_all_five_messages(tmp_path: Path, profile: str) -> None:
+def test_real_nodes_exchange_all_five_message_types(tmp_path: Path, profile: str) -> None:
     def types(frames: list[Frame]) -> set[str]:
         return {frame["type"] for frame in frames}
 
@@ -229,31 +231,31 @@ def test_real_nodes_exchange_all_five_messages(tmp_path: Path, profile: str) -> 
             assert types(recorder.to_target) == while_running | {"leave"}
 
 
-# The nine variables
+# The specification's nine environment variables
 
 
-def test_bootstrap_peers_are_joined(second: Client) -> None:
+def test_node_joins_bootstrap_peer(second: Client) -> None:
     assert listed(second)["first"]["status"] == "active"
 
 
-def test_the_public_url_is_what_peers_learn(pair: Pair, first: Client) -> None:
+def test_public_url_is_advertised_as_gossip_endpoint(pair: Pair, first: Client) -> None:
     assert listed(first)["second"]["gossipEndpoint"] == announced(pair.second)
 
 
 @with_short_intervals
-def test_each_interval_has_a_round_with_fanout_peers(first: Client) -> None:
+def test_gossip_round_runs_every_interval_with_fanout_peers(first: Client) -> None:
     with ExitStack() as stack:
         peers = [stack.enter_context(native(first, f"listener-{name}")) for name in "abc"]
         end = time.time() + 20 * INTERVAL
         frames = [frame for peer in peers for frame in read_to(peer, end)]
     rounds = [frame["data"]["timestamp"] for frame in frames if exchange(frame) == "round"]
     assert len(set(rounds)) == len(rounds), "a round went to several peers"
-    # The second node gets a round now and then, so some gaps are longer.
+    # Some rounds go to the second node instead of these peers, so some intervals look longer.
     assert INTERVAL * 0.9 <= usual_gap(rounds) < INTERVAL * 4
 
 
 @with_short_intervals
-def test_a_write_travels_max_ttl_hops_and_repair_does_the_rest(
+def test_push_stops_at_max_ttl_and_anti_entropy_replicates_further(
     first: Client, second: Client
 ) -> None:
     with native(first, "far") as far:
@@ -278,7 +280,7 @@ def test_heartbeats_go_to_every_peer_at_their_interval(first: Client, joined: An
 
 
 @with_short_intervals
-def test_a_peer_that_only_answers_is_counted_at_each_heartbeat(first: Client) -> None:
+def test_heartbeat_count_increases_for_peer_that_only_answers_pings(first: Client) -> None:
     with native(first, "modest") as peer:
         before = listed(first)["modest"]
         for _ in range(4):
@@ -308,7 +310,7 @@ def test_an_inactive_peer_is_removed_after_the_cleanup_timeout(first: Client) ->
 
 
 @with_short_intervals
-def test_the_history_remembers_so_many_message_ids(first: Client) -> None:
+def test_duplicate_message_id_is_ignored_until_evicted_from_history(first: Client) -> None:
     with specified(first, "repeater") as peer:
         peer.send("gossip", entry("id/first"), messageId="same")
         peer.send("gossip", entry("id/remembered"), messageId="same")
@@ -319,7 +321,7 @@ def test_the_history_remembers_so_many_message_ids(first: Client) -> None:
 
 
 @pytest.mark.full
-def test_a_pause_takes_the_suspicion_timeout_and_a_crash_shows_at_once(tmp_path: Path) -> None:
+def test_paused_node_is_suspected_after_timeout_and_crashed_node_sooner(tmp_path: Path) -> None:
     with started(tmp_path, SETTINGS) as (watching, watched):
         node, processes = watching.clients[0], (*watched.web, *watched.workers)
         for process in processes:
@@ -342,7 +344,7 @@ def test_a_pause_takes_the_suspicion_timeout_and_a_crash_shows_at_once(tmp_path:
             read_until(peer, lambda frame: frame["type"] == "leave")
 
 
-# The seven endpoints; `/gossip/health` is below
+# The specification's seven HTTP endpoints, except `/gossip/health`, which is tested below
 
 
 def test_peers_lists_the_active_nodes(first: Client) -> None:
@@ -358,7 +360,7 @@ def test_stats_counts_peers_messages_and_rounds(first: Client) -> None:
     eventually(lambda: all(first.stats()[name] > before[name] for name in counters))
 
 
-def test_posted_data_shows_at_another_node_by_key_in_the_list_and_in_the_state(
+def test_posted_key_appears_in_data_and_state_endpoints_of_other_node(
     first: Client, second: Client
 ) -> None:
     value = {"status": "active", "timestamp": 1234567890}
@@ -375,12 +377,13 @@ def test_posted_data_shows_at_another_node_by_key_in_the_list_and_in_the_state(
     assert state["lastUpdated"] > before["lastUpdated"]
 
 
-# The three states of health
+# The specification's three health states
 
 
 def test_health_is_isolated_then_healthy_then_degraded(tmp_path: Path) -> None:
     began = time.time()
-    # This timeout is beyond the default of the cleanup, and only a crash shows within the test.
+    # The suspicion timeout is longer than the default cleanup timeout, and too long to expire
+    # during the test. Only a crashed peer can therefore become suspected.
     with make(tmp_path, "lone", GOSSIP_SUSPICION_TIMEOUT="90000", GOSSIP_INTERVAL="10") as lone:
         node = lone.clients[0]
         health = node.health()

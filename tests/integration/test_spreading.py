@@ -38,15 +38,15 @@ def test_a_key_with_a_ttl_expires_on_all_nodes(cluster: Cluster) -> None:
     eventually(lambda: all(other.read("expiry/short").status == 200 for other in others))
     assert first.state()["expiry/short"]["expiresAt"] == answer["expiresAt"]
     eventually(lambda: all(node.read("expiry/short").status == 404 for node in cluster.clients))
-    # The origin then publishes a tombstone.
+    # After the key expires, the node that wrote it publishes a tombstone.
     version = answer["version"] + 1
     gone = {"version": version, "timestamp": answer["expiresAt"]}
     eventually(lambda: all(node.state()["expiry/short"] == gone for node in cluster.clients))
 
 
-def test_every_pair_of_nodes_shares_exactly_one_link(cluster: Cluster) -> None:
-    # `wait_whole` waits until each pair has a link. Once crossed dials are settled, nothing opens
-    # a second one.
+def test_every_pair_of_nodes_has_exactly_one_connection(cluster: Cluster) -> None:
+    # `wait_whole` waits until every pair of nodes is connected. Two nodes may connect to each other
+    # simultaneously, but once they have closed the duplicate, no new connection may open.
     cluster.wait_whole()
     before = _after_rounds(cluster, 3)
     after = _after_rounds(cluster, 3)
@@ -55,13 +55,13 @@ def test_every_pair_of_nodes_shares_exactly_one_link(cluster: Cluster) -> None:
         assert stats["linksOpened"] == earlier["linksOpened"]
         connections = client.get("/p2p/stats").json["stats"]["activeConnections"]
         assert connections == len(cluster) - 1
-    # The kernel confirms it.
+    # Confirm this against the kernel's table of TCP sockets.
     for one, other in combinations(cluster, 2):
         assert len(_connected(one) & {ends[::-1] for ends in _connected(other)}) == 1
 
 
 def _connected(node: NodeProcess) -> set[tuple[int, int]]:
-    """Both ports of every TCP connection of this node, its own first."""
+    """Return the (local port, remote port) of each of the node's TCP connections."""
     held = set(node.open_files())
     return {ports for ports, name in sockets().items() if name in held}
 
@@ -76,7 +76,7 @@ def _lacks(client: Client, key: str) -> bool:
 
 
 def _after_rounds(cluster: Cluster, rounds: int) -> list[dict[str, Any]]:
-    """The counters of all nodes after so many more rounds of each."""
+    """Wait until each node has run `rounds` more gossip rounds, and return each node's stats."""
     lasts = [client.stats()["gossipRounds"] + rounds for client in cluster.clients]
     return [
         eventually(partial(_from_round, client, last))

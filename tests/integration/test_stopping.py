@@ -1,4 +1,4 @@
-"""What readers get from a process that stops, or whose worker has stopped."""
+"""Tests the responses to reads while a process is stopping, or after its worker has stopped."""
 
 import json
 from collections.abc import Iterator
@@ -57,7 +57,7 @@ def statuses_during_a_stop(process: NodeProcess) -> set[int]:
 
 
 @pytest.mark.parametrize("launch", [Launch.RUNGOSSIP, Launch.DAPHNE])
-def test_a_web_process_that_stops_answers_no_read_with_500(
+def test_stopping_web_process_never_returns_500_for_reads(
     scaled: ScaledNode, launch: Launch
 ) -> None:
     [web] = scaled.web
@@ -67,7 +67,7 @@ def test_a_web_process_that_stops_answers_no_read_with_500(
     assert statuses_during_a_stop(web) - {503} == {200, 404}
 
 
-def test_a_web_process_marks_what_it_answers_without_its_worker(scaled: ScaledNode) -> None:
+def test_web_process_sets_stale_header_while_worker_is_stopped(scaled: ScaledNode) -> None:
     [web], [worker] = scaled.web, scaled.workers
 
     def marks() -> set[str | None]:
@@ -83,17 +83,18 @@ def test_a_web_process_marks_what_it_answers_without_its_worker(scaled: ScaledNo
     assert marks() == {None}
 
 
-def test_a_read_that_waits_for_the_state_gets_503_at_a_stop(node: NodeProcess) -> None:
+def test_read_waiting_for_initial_sync_gets_503_on_shutdown(node: NodeProcess) -> None:
     node.bring_up()
     with connect(node.url, proxy=None) as older:
-        # A peer of an older cluster, which has entries and never sends them.
+        # Act as a peer from an older cluster that claims to have entries but never sends them. The
+        # node then stays in its initial sync.
         frame = join("older", gossip_endpoint=None)
         frame["data"]["root"] = root(1_000)
         older.send(json.dumps(frame))
         eventually(lambda: not node.client.is_ready())
         with closing(HTTPConnection("127.0.0.1", node.port, timeout=10)) as reader:
             reader.request("GET", "/gossip/data/k")
-            # By this answer the node has begun the read.
+            # Once this second request has been answered, the node has started handling the read.
             assert node.client.get("/gossip/peers").headers["Gossip-Stale"] == "behind"
             assert node.stop() == 0
             assert reader.getresponse().status == 503

@@ -1,4 +1,4 @@
-"""What the other processes of a node do when the one with the engine ends or is frozen."""
+"""Tests how a node's other processes react when the worker exits or freezes."""
 
 import http.client
 import time
@@ -18,7 +18,7 @@ from tests.support.waiting import eventually
 
 
 class Processes:
-    """Workers of one node without Redis, and a program beside them."""
+    """The workers of one node without Redis, and a Python shell that is attached to that node."""
 
     def __init__(self, directory: Path, held: ExitStack) -> None:
         self._directory, self._held, self._port = directory, held, free_port()
@@ -40,7 +40,7 @@ class Processes:
         return made
 
     def tags_at(self, worker: Worker) -> dict[str, str]:
-        """Return the first tags that this worker shows, once it has taken over."""
+        """Wait for `worker` to take over, and return the first tags that aren't stale."""
         eventually(lambda: "event=node " in worker.output.read_text())
         fresh = "port.client.connected and [services.tags(), port.stale]"
         return eventually(lambda: (it := self.shell(fresh)) and it[1] is None and it)[0]
@@ -53,7 +53,7 @@ def processes(tmp_path: Path) -> Iterator[Processes]:
 
 
 @pytest.mark.parametrize("end", ["kill", "stop"])
-def test_tags_outlast_takeovers_and_end_with_the_last_process(
+def test_tags_survive_takeovers_but_not_exit_of_last_process(
     processes: Processes, end: str
 ) -> None:
     run = processes.shell
@@ -67,12 +67,13 @@ def test_tags_outlast_takeovers_and_end_with_the_last_process(
     getattr(second, end)()
     assert processes.tags_at(third) == {"late": "2"}
     getattr(third, end)()
-    # The program beside it is no part of the node.
+    # The attached shell is still running, but it isn't one of the node's processes, so it doesn't
+    # preserve the tags.
     assert processes.tags_at(processes.worker("fourth")) == {}
 
 
 @pytest.mark.full
-def test_a_ttl_keeps_its_end(processes: Processes) -> None:
+def test_tag_keeps_original_expiry_time_after_takeover(processes: Processes) -> None:
     second = processes.standby("second")
     began = time.monotonic()
     processes.shell("services.tag('brief', '1', ttl=3), services.tag('long', '1', ttl=12)")
@@ -84,11 +85,14 @@ def test_a_ttl_keeps_its_end(processes: Processes) -> None:
 
 
 @pytest.mark.full
-def test_a_process_that_was_frozen_brings_no_removed_tag_back(processes: Processes) -> None:
+def test_takeover_by_previously_frozen_standby_does_not_restore_removed_tags(
+    processes: Processes,
+) -> None:
     second = processes.standby("second")
     processes.shell("services.tag('removed', '1'), services.tag('other', '1')")
     second.pause()
-    # The first change is in its socket, and the second never gets there.
+    # The paused standby has the first change waiting in its socket buffer, and never receives the
+    # second.
     assert processes.shell("services.untag('other'), services.untag('removed')") == [None, None]
     processes.first.kill()
     second.resume()
@@ -96,7 +100,7 @@ def test_a_process_that_was_frozen_brings_no_removed_tag_back(processes: Process
 
 
 @pytest.mark.full
-def test_a_web_process_carries_the_tags_over_the_restart_of_the_only_worker() -> None:
+def test_web_process_preserves_tags_across_restart_of_only_worker() -> None:
     with (
         TemporaryDirectory() as directory,
         ScaledNode(Path(directory, "node"), web=1, workers=1, settings=SETTINGS) as scaled,
@@ -112,7 +116,7 @@ def test_a_web_process_carries_the_tags_over_the_restart_of_the_only_worker() ->
 
 
 @pytest.mark.full
-def test_a_standby_carries_the_tags_of_a_frozen_worker() -> None:
+def test_standby_preserves_tags_when_replacing_frozen_worker() -> None:
     with (
         TemporaryDirectory() as directory,
         ScaledNode(Path(directory, "node"), web=1, workers=2, settings=SETTINGS) as scaled,

@@ -1,4 +1,4 @@
-"""Types the commands of docs/tutorial.md into one shell, and compares what they print."""
+"""Runs the commands of docs/tutorial.md in one shell, and compares their output with the page."""
 
 import os
 import re
@@ -18,13 +18,19 @@ from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 
 READS = re.compile(r"gossipnode (get|members|health) |cat |tail ")
-"""The commands that the reader is to repeat if they come too early. All others run once."""
+"""Matches the read-only commands, which the test retries because replication may take a moment.
+
+All other commands run only once.
+"""
 JOB_NOTICE = re.compile(r"^bash: .*\bKilled\b.*\n", re.MULTILINE)
 TIMEOUT = 90.0
 
 
 class Terminal:
-    """A shell that keeps its variables and jobs, with free ports and a directory of the test."""
+    """One bash session for all commands, so that variables and background jobs persist.
+
+    It replaces the tutorial's ports and data directory with free ports and a temporary directory.
+    """
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -44,7 +50,7 @@ class Terminal:
             os.killpg(self._shell.pid, signal.SIGKILL)
 
     def check(self, command: Command) -> bool:
-        """Run the command. It must print what the page shows, or else succeed in silence."""
+        """Run the command, which must print the documented output, or succeed silently if none."""
         code, output = self._run(self._local(command.text))
         assert command.shows(output), f"$ {command.text}\n{output}"
         assert command.shown or code == 0, f"$ {command.text}\nexit code {code}"
@@ -74,7 +80,7 @@ def terminal(tmp_path: Path) -> Iterator[Terminal]:
     opened = Terminal(tmp_path)
     yield opened
     opened.close()
-    # pytest shows this if the test failed.
+    # Print the nodes' logs, which pytest displays if the test failed.
     for log in sorted(tmp_path.glob("tutorial/*.log")):
         sys.stdout.write(f"{log.name}:\n{log.read_text()}\n")
 

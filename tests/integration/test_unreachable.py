@@ -1,4 +1,4 @@
-"""Members that only some others can reach stay listed, and health names them."""
+"""A member that only some nodes can reach stays active, and the health check reports its URL."""
 
 import time
 from pathlib import Path
@@ -13,7 +13,7 @@ SOON = {
     "GOSSIP_SUSPICION_TIMEOUT": "1500",
     "GOSSIP_CLEANUP_TIMEOUT": "2000",
 }
-"""Time-outs so short that a member that is wrongly suspected is lost during the test."""
+"""Timeouts short enough for a wrongly suspected member to become `lost` during the test."""
 
 
 def all_listed(cluster: Cluster) -> bool:
@@ -25,9 +25,9 @@ def all_listed(cluster: Cluster) -> bool:
 
 
 def stays(cluster: Cluster, seconds: float = 4.0) -> None:
-    """Wait until all nodes list all others as active for so many seconds without a break.
+    """Wait until every node has listed all the others as active for `seconds` without a break.
 
-    A node that cannot reach a member suspects it once; after that no suspicion may follow.
+    A node that can't reach a member suspects it once, but must not suspect it again.
     """
     since = time.monotonic()
     end = since + 30
@@ -41,7 +41,7 @@ def stays(cluster: Cluster, seconds: float = 4.0) -> None:
         time.sleep(0.1)
 
 
-def test_nodes_that_announce_one_shared_address_list_each_other(tmp_path: Path) -> None:
+def test_nodes_advertising_same_public_url_stay_active_and_replicate(tmp_path: Path) -> None:
     ports = free_ports(3)
     shared, first = f"ws://localhost:{ports[0]}/ws", f"ws://127.0.0.1:{ports[0]}/ws"
     nodes = [

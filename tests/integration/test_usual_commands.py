@@ -1,6 +1,6 @@
-"""Django's usual commands, typed in a fresh clone, give one node.
+"""Django's usual commands, run in a fresh clone, all work on the same node.
 
-A test of the default ports runs in a network of its own, where they are free.
+Tests that need the default ports run in their own network namespace, where those ports are free.
 """
 
 import functools
@@ -63,7 +63,7 @@ class Terminal(subprocess.Popen):
 
 
 class Clone(ExitStack):
-    """A checkout in which nothing has run."""
+    """A fresh checkout of the project, which has no data directory yet."""
 
     def __init__(self, directory):
         super().__init__()
@@ -94,19 +94,23 @@ class Clone(ExitStack):
         self.run("python manage.py createsuperuser")
 
     def admin(self, port, *titles):
-        """Log in, and return the pages with these titles."""
+        """Log in to the admin, and return the pages that the index links to under these titles."""
         with closing(Browser(NodeProcess(port, self.directory / "unused"))) as browser:
             index = browser.log_in().text
             return [browser.get(re.findall(rf'href="([^"]*)">{it}<', index)[0]) for it in titles]
 
     def peer_of(self, port):
-        """Start another node, which nobody can dial: it needs the address that ours announces."""
+        """Start a second node that joins through `port`, and return a client for it.
+
+        The second node accepts no peer connections, so it can reconnect only if the first node
+        advertises a correct address.
+        """
         settings = {
             "GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{port}/ws",
             "GOSSIP_PUBLIC_URL": "none",
         }
         node = NodeProcess(3002, self.directory / "peer", settings=settings)
-        # The warm process is in another network.
+        # Don't fork from the suite's preloaded process, which is in another network namespace.
         node.warm, node.migrates = False, True
         return self.enter_context(node).client
 
@@ -130,7 +134,7 @@ def on_default_ports(test):
 
 
 def assert_reaches(peer, port):
-    """Assert that the peer knows one node, at this port, and that its writes arrive there."""
+    """Assert that `peer` lists only the node at `port`, and that its writes replicate there."""
 
     def listed():
         peers = peer.get("/gossip/peers").json["peers"][1:]
@@ -144,7 +148,7 @@ def assert_reaches(peer, port):
 
 @on_default_ports
 @pytest.mark.parametrize("server", [DAPHNE, RUNSERVER])
-def test_a_plain_server_is_the_node_of_the_commands(clone, server):
+def test_server_without_options_uses_same_data_directory_as_manage_py(clone, server):
     clone.make_user()
     [line] = clone.start(server).lines("listening")
     assert "url=http://127.0.0.1:8000" in line
@@ -156,10 +160,11 @@ def test_a_plain_server_is_the_node_of_the_commands(clone, server):
 
 @on_default_ports
 @pytest.mark.parametrize("ports", [(8000, 3001), (3001, 8000)])
-def test_daphne_and_rungossip_are_one_node_whichever_stops(clone, ports):
+def test_daphne_and_rungossip_form_one_node_and_take_over_from_each_other(clone, ports):
     lines = {8000: DAPHNE, 3001: RUNGOSSIP}
     running = {port: clone.start(lines[port]) for port in ports}
-    # The node's port changes at a takeover, so the node must dial the peer to say so.
+    # Give the peer a public URL. The node's port changes at a takeover, so the node must be able to
+    # connect to the peer to announce the new port.
     clone.start(f"PORT=3002 GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{ports[1]}/ws {RUNGOSSIP}")
     for first, second in (ports, ports[::-1]):
         assert_reaches(Client(3002), first)
@@ -171,7 +176,7 @@ def test_daphne_and_rungossip_are_one_node_whichever_stops(clone, ports):
 
 
 @on_default_ports
-def test_rungossip_becomes_the_worker_of_a_daphne_on_its_port(clone):
+def test_rungossip_runs_as_worker_when_daphne_has_same_port(clone):
     daphne, worker = clone.start(f"{DAPHNE} -p 3001"), clone.start(RUNGOSSIP)
     [line] = worker.lines("running_as_worker")
     assert "--no-web" in line
@@ -187,7 +192,7 @@ def test_rungossip_becomes_the_worker_of_a_daphne_on_its_port(clone):
 
 @on_default_ports
 @pytest.mark.parametrize("order", [(DAPHNE, WORKER), (WORKER, DAPHNE)])
-def test_a_worker_beside_a_plain_daphne_says_which_urls_to_set(clone, order):
+def test_worker_and_default_daphne_log_which_url_variables_to_set(clone, order):
     first, second = map(clone.start, order)
     [line] = second.lines("urls_differ")
     second.stop()
@@ -201,7 +206,7 @@ def test_a_worker_beside_a_plain_daphne_says_which_urls_to_set(clone, order):
 
 
 @on_default_ports
-def test_a_process_that_joins_through_the_other_is_not_the_same_node(clone):
+def test_process_bootstrapping_from_other_process_needs_own_data_directory(clone):
     daphne = clone.start(DAPHNE)
     joining = "GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{}/ws".format
     assert "another GOSSIP_DATA_DIR" in clone.run(f"{joining(8000)} {RUNGOSSIP}", status=1)
@@ -214,14 +219,14 @@ def test_a_process_that_joins_through_the_other_is_not_the_same_node(clone):
 
 
 @on_default_ports
-def test_a_daphne_whose_port_is_typed_later_names_the_store_that_it_had(clone):
+def test_daphne_warns_when_explicit_port_changes_data_directory(clone):
     clone.start(DAPHNE).stop()
     [line] = clone.start(f"{DAPHNE} -p 8000").lines("other_data_dir")
     assert re.search("data/8000.*data/3001", line)
 
 
 @on_default_ports
-def test_a_daphne_whose_url_is_not_announced_says_so(clone):
+def test_daphne_warns_when_own_public_url_differs_from_worker_url(clone):
     clone.start(RUNGOSSIP)
     given = "GOSSIP_PUBLIC_URL=ws://127.0.0.2:8000/ws"
     [line] = clone.start(f"{given} {DAPHNE} -b 127.0.0.2").lines("urls_differ")
@@ -236,7 +241,7 @@ def test_a_second_server_on_the_port_of_rungossip_is_refused(clone):
 
 
 @pytest.mark.parametrize("first", [DAPHNE + " -p {}", "PORT={} " + RUNGOSSIP, None])
-def test_a_node_that_announces_another_port_is_told_which_to_set(clone, first):
+def test_public_url_with_different_port_gives_advice_to_set_port(clone, first):
     port, other = free_port(), free_port()
     second = f"PORT={port} GOSSIP_PUBLIC_URL=ws://localhost:{other}/ws {RUNGOSSIP}"
     if first:
@@ -247,14 +252,14 @@ def test_a_node_that_announces_another_port_is_told_which_to_set(clone, first):
     assert f"set PORT={other}" in said
 
 
-def test_rungossip_is_still_the_worker_of_a_daphne_behind_a_local_proxy(clone):
+def test_rungossip_becomes_standby_for_daphne_behind_local_proxy(clone):
     port, url = free_port(), f"GOSSIP_PUBLIC_URL=ws://localhost:{free_port()}/ws"
     clone.start(f"{url} {DAPHNE} -p {port}")
     assert clone.start(f"{url} PORT={port} {RUNGOSSIP}").lines("standing_by")
 
 
 @pytest.mark.parametrize("server", [DAPHNE + " -p {}", "PORT={} " + RUNGOSSIP])
-def test_a_node_names_the_variables_of_dotenv_that_it_lacks(clone, server):
+def test_node_warns_about_dotenv_variables_missing_from_environment(clone, server):
     (clone.directory / ".env").write_text("GOSSIP_API_TOKENS=a-secret\nGOSSIP_FANOUT=4\n")
     [line] = clone.start(f"GOSSIP_FANOUT=4 {server.format(free_port())}").lines("dotenv_ignored")
     assert "lacks GOSSIP_API_TOKENS: " in line
@@ -268,7 +273,7 @@ def test_runserver_logs_warning_about_port_in_dotenv(clone):
     assert re.search("data/3001.*PORT=3005.*data/3005", line)
 
 
-def test_a_web_process_with_redis_names_the_worker_that_it_lacks(clone, server):
+def test_web_process_with_redis_and_no_worker_suggests_rungossip_no_web(clone, server):
     port = free_port()
     web = clone.start(f"GOSSIP_REDIS_URL={server.url} {DAPHNE} -p {port}")
     refused = Client(port).post("colour", "blue")
@@ -277,7 +282,7 @@ def test_a_web_process_with_redis_names_the_worker_that_it_lacks(clone, server):
     assert "`manage.py rungossip --no-web`" in web.lines("worker_missing")[0]
 
 
-def test_runserver_at_an_address_has_the_user_of_the_commands(clone):
+def test_runserver_with_address_accepts_user_from_createsuperuser(clone):
     assert "`manage.py migrate`" in clone.run("python manage.py createsuperuser", status=1)
     clone.make_user()
     port = free_port()
@@ -294,14 +299,14 @@ def test_runserver_at_an_address_has_the_user_of_the_commands(clone):
         (f"PORT=3002 {RUNSERVER} 3003", "PORT=3002 differs"),
     ],
 )
-def test_runserver_refuses_a_wrong_address_in_one_line(clone, line, reason):
+def test_runserver_rejects_invalid_address_with_one_line_error(clone, line, reason):
     [error] = clone.run(line, status=1).splitlines()
     assert reason in error
     assert not clone.nodes()
 
 
 @on_default_ports
-def test_the_readme_gives_two_nodes_that_share_a_key(clone):
+def test_readme_commands_start_two_nodes_that_replicate_key(clone):
     program("curl")
     started = []
     for command in commands("README.md"):
@@ -323,13 +328,13 @@ def test_the_readme_gives_two_nodes_that_share_a_key(clone):
         assert Client(3002).get(path.replace(":key", "banner")).status == 200
 
 
-def test_the_readme_has_the_real_defaults():
+def test_readme_lists_actual_default_settings():
     shown = re.findall(r"^\| `(GOSSIP_\w+)` \| `?(.*?)`? \|", text_of("README.md"), re.MULTILINE)
     assert len(shown) == 9
     assert set(shown) <= {(each.name, each.default or "none") for each in VARIABLES}
 
 
-def test_pytest_without_the_packages_of_the_suite_says_what_to_install():
+def test_pytest_without_dev_requirements_prints_install_command():
     program = "import sys, pytest; sys.modules['django'] = None; pytest.main(['--collect-only'])"
     ended = subprocess.run(
         [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False
@@ -339,7 +344,7 @@ def test_pytest_without_the_packages_of_the_suite_says_what_to_install():
     assert "pip install -r requirements-dev.txt" in line
 
 
-def test_a_plain_pytest_is_make_test_and_a_named_file_runs_whole():
+def test_pytest_runs_quick_tests_by_default_and_all_tests_of_named_file():
     def collected(*words, without=()):
         options = "--collect-only", "-q", "--assert=plain", "-p", "no:schemathesis"
         program = (
@@ -368,7 +373,7 @@ def test_manage_py_without_the_requirements_says_how_to_install_them():
     assert "pip install -r requirements.txt" in line
 
 
-def test_a_second_runserver_is_told_how_to_become_a_second_node(clone):
+def test_second_runserver_fails_with_advice_to_set_port(clone):
     first, second = free_port(), free_port()
     clone.start(f"{RUNSERVER} {first}")
     refusal = clone.run(f"{RUNSERVER} {second}", status=1)

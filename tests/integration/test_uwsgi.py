@@ -1,4 +1,4 @@
-"""uWSGI forks in C, after a module of the site has read a key."""
+"""Tests a site under uWSGI, which forks from C code after the site reads a key at import time."""
 
 import os
 import signal
@@ -54,13 +54,16 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
 @pytest.mark.parametrize(
     ("options", "at_import"),
     [
-        # A thread in the process that forks would make some of its workers hang.
+        # Reading at import time must not start a thread in the process that later forks, because
+        # some of the forked workers would hang.
         ("--master --max-requests 3 --min-worker-lifetime 0", [1, False, "refused"]),
         ("", [1, False, "refused"]),
         ("--master --lazy-apps", [1, True, 1]),
     ],
 )
-def test_each_worker_reads_and_writes(project: Project, options: str, at_import: list) -> None:
+def test_every_uwsgi_worker_can_read_and_write_keys(
+    project: Project, options: str, at_import: list
+) -> None:
     uwsgi, port = program("uwsgi", str(Path(sys.executable).parent)), free_port()
     typed = f"--http-socket 127.0.0.1:{port} --processes 2 --enable-threads {options}"
     command = [uwsgi, *typed.split(), "--need-app", "--module", "shop.wsgi"]
@@ -79,7 +82,8 @@ def test_each_worker_reads_and_writes(project: Project, options: str, at_import:
             project.client.set("k", 2)
             eventually(two_workers_have_answered)
         finally:
-            # Without a master, nobody would end the second worker.
+            # Kill the whole process group. Without a uWSGI master, nothing else would stop the
+            # second worker.
             os.killpg(server.child.pid, signal.SIGKILL)
     for pid, page in pages.items():
         assert page == {"pid": pid, "k": 2, "import": at_import}

@@ -1,4 +1,4 @@
-"""The machine of Redis and the worker vanishes without closing a connection, as without power."""
+"""Simulates a power failure on the machine with Redis and the worker: no connection is closed."""
 
 import time
 from pathlib import Path
@@ -19,26 +19,27 @@ pytestmark = pytest.mark.full
 
 HOST = "10.99.0.1"
 GIVEN_UP = 7.0
-"""Seconds after which the kernel has ended every connection to that machine."""
+"""Seconds until the kernel has timed out every connection to the unreachable `HOST`."""
 WATCHED = 2.0
-"""Seconds for which the test then measures the processor time."""
+"""Seconds for which the test measures CPU time after the connections have timed out."""
 
 
-def test_a_web_process_that_loses_redis_and_the_worker_reads_on_and_does_not_spin() -> None:
+def test_web_process_serves_reads_without_busy_loop_after_losing_redis_and_worker() -> None:
     skip_without_own_network()
     in_own_network(lose_both)
 
 
 def lose_both() -> None:
     add_address(HOST)
-    # Not below pytest's directories: the path of a socket file has at most 107 bytes.
+    # Don't use `tmp_path`, which can be too long: a Unix socket path is limited to 107 bytes.
     with TemporaryDirectory(prefix="vanished-") as directory:
         scaled = ScaledNode(Path(directory) / "node", web=1, workers=1)
         scaled.redis.options = ("--bind", "127.0.0.1", HOST, "--protected-mode", "no")
         processes = [*scaled.web, *scaled.workers]
         for process in processes:
             process.settings["GOSSIP_REDIS_URL"] = f"redis://{HOST}:{scaled.redis.port}"
-            # The others come from a process outside this network.
+            # Don't fork from the suite's preloaded process, which is outside this network
+            # namespace.
             process.warm = False
         with scaled:
             (client,) = scaled.clients

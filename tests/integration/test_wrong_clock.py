@@ -1,4 +1,4 @@
-"""A node starts with its clock days off, as a machine may before it knows the time."""
+"""Tests a node that starts with a wrong clock, as a machine may before it has synchronized time."""
 
 import json
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ def clock(tmp_path: Path) -> Clock:
 
 @pytest.fixture
 def nodes(tmp_path: Path, clock: Clock) -> Iterator[list[NodeProcess]]:
-    """Two nodes, the first with this clock and the second with the right one."""
+    """Provide two nodes. The first uses the fake `clock`, and the second uses the real time."""
     ports = free_ports(2)
     first = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{ports[0]}/ws"}
     made = [
@@ -36,7 +36,7 @@ def nodes(tmp_path: Path, clock: Clock) -> Iterator[list[NodeProcess]]:
         node.kill()
 
 
-def test_a_write_outlives_one_of_a_fast_clock_that_it_follows(
+def test_later_write_wins_over_earlier_write_from_node_with_fast_clock(
     nodes: list[NodeProcess], clock: Clock
 ) -> None:
     wrong, right = nodes
@@ -51,7 +51,8 @@ def test_a_write_outlives_one_of_a_fast_clock_that_it_follows(
     for node in nodes:
         assert node.stop() == 0
     clock.set("0")
-    # Each starts alone first, and shows what its own store has kept.
+    # Restart the nodes one at a time, and check the data after each start. The second node starts
+    # first, so it can only have the data from its own database.
     for node in reversed(nodes):
         node.bring_up()
         assert node.client.data() == {"k": "later"}
@@ -59,14 +60,17 @@ def test_a_write_outlives_one_of_a_fast_clock_that_it_follows(
     assert [reason.partition(":")[0] for reason in right.client.health()["reasons"]] == ["future"]
 
 
-def test_a_fast_clock_ends_no_lease_at_another_node(nodes: list[NodeProcess], clock: Clock) -> None:
+def test_node_with_fast_clock_does_not_release_lease_of_other_node(
+    nodes: list[NodeProcess], clock: Clock
+) -> None:
     wrong, right = nodes
     clock.set("3m")
     for node in nodes:
         node.bring_up()
     lease = json.dumps({"key": "leader", "value": 1, "ttl": 60, "ifVersion": 0}).encode()
     assert right.client.request("POST", "/gossip/data", lease).status == 201
-    # Once this key has ended, the fast node has had time to judge the lease.
+    # Wait for a short-lived key to expire. By then, the node with the fast clock has had time to
+    # check the lease for expiry too.
     wrong.client.request("POST", "/gossip/data", b'{"key": "short", "value": 1, "ttl": 2}')
     eventually(lambda: "value" not in right.client.state().get("short", {"value": 1}))
     assert wrong.client.read("leader").status == 404

@@ -2,8 +2,11 @@
 
     python -m tests.soak [--seconds 1200] [--seed N] [--keep DIRECTORY]
 
-The seed determines the faults and their times, but real processes never run exactly the same. After
-a failure it prints the seed and the ends of the logs, and exits with status 1.
+The seed determines the faults and their times, but real processes never run exactly the same way
+twice. After a failure, the command prints the seed and the end of each log, and exits with status
+1.
+
+To understand the soak test, start with `Soak.run` in soak.py.
 """
 
 import argparse

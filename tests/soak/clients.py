@@ -1,4 +1,4 @@
-"""The clients of a soak test: one for each node reads, writes, and records what it saw."""
+"""The soak test's clients. Each one reads and writes keys on one node, and records the results."""
 
 import threading
 import time
@@ -17,22 +17,28 @@ from tests.soak.recorder import Recorder
 from tests.support.client import Answer, Client
 
 KEYS = tuple(f"soak/{number}" for number in range(300))
-"""So few keys that most writes replace a value of another writer, and the state does not grow."""
+"""The keys that clients write.
+
+There are few enough that most writes overwrite another client's value, and the data doesn't grow.
+"""
 LEASES = tuple(f"lease/{number}" for number in range(20))
-"""Keys with a ttl, which clients write only if they are absent."""
+"""Keys that are used as leases: clients write them with a TTL, and only if they don't exist."""
 TTLS = (8, 20)
 PAUSE = 0.2
-"""Mean seconds between two steps of one client: a load for eight nodes on two cores."""
+"""Mean seconds between a client's operations. This load suits eight nodes on two CPU cores."""
 DELETES = 0.15
 SIZES = (10, 10, 100, 1_000, 20_000)
 TIMEOUT = 5.0
-"""Seconds that a client waits for an answer, because a frozen node sends none."""
+"""Request timeout in seconds. A client needs one because a frozen node never responds."""
 PROMPT = 1.0
-"""Seconds beyond which a read is not recorded: nobody knows when the node answered it."""
+"""Reads that take longer than this many seconds aren't recorded.
+
+The time at which the node served such a read is too uncertain to check.
+"""
 
 
 class SoakClient:
-    """A thread that uses one node until `stop` is set, also while the node starts."""
+    """A thread that sends requests to one node until `stop` is set, even while the node is down."""
 
     def __init__(
         self, node: SoakNode, recorder: Recorder, seed: int, stop: threading.Event, *, writes: bool
@@ -45,16 +51,16 @@ class SoakClient:
         self._writes = writes
         self._number = 0
         self.odd: list[str] = []
-        """Answers that no client should get."""
+        """Descriptions of unexpected responses. Any of these fails the soak test."""
         self.thread = threading.Thread(target=self._run, name=f"client-{node.index}", daemon=True)
 
     def fill(self) -> None:
-        """Write every key with the largest value, because a growing state looks like a leak."""
+        """Write the largest value to every key, so that data growth isn't mistaken for a leak."""
         for key in KEYS:
             self._write(key, self._value(max(SIZES)))
 
     def read_all(self) -> Mapping[str, bytes | None]:
-        """Record the node's health and a list of all keys; return the list."""
+        """Read all keys and the node's health, record both, and return a digest of each value."""
         life, data = self._recorder.life(self._node.name), self._client.data()
         values = {key: _short(data.get(key)) for key in (*KEYS, *LEASES)}
         self._recorder.add(Read(0.0, self._node.name, values), life)
@@ -67,7 +73,8 @@ class SoakClient:
         for step, key in enumerate(cycle(keys)):
             if self._stop.wait(PAUSE * self._rng.uniform(0.5, 1.5)):
                 return
-            # The history has the write that nobody answered.
+            # Ignore connection errors. An unanswered write is already in the history, because
+            # `_write` records it before sending the request.
             with suppress(OSError):
                 self._read(key)
                 if self._writes:

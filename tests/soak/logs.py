@@ -1,4 +1,4 @@
-"""Finds the lines in a node's log that show a defect."""
+"""Finds the lines in a node's log that indicate a bug."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator
@@ -15,9 +15,10 @@ SHORTAGE = ("disk", "database")
 
 
 def complaints(log: Path, damaged: Collection[str] = ()) -> list[str]:
-    """The lines of a log that show a defect, or a store that did not recover.
+    """Return the log lines that indicate a bug, or a disk failure without a recovery.
 
-    `damaged`: the keys whose rows the test has damaged.
+    `damaged` lists the keys that the test corrupted on purpose. Errors about those keys are
+    ignored.
     """
     return list(_complaints(log.read_text(errors="replace").splitlines(), damaged))
 
@@ -36,7 +37,7 @@ def _complaints(lines: Iterable[str], damaged: Collection[str]) -> Iterator[str]
         ):
             continue
         elif found is None or found[2] in _GRAVE or "Traceback" in line:
-            # The file must contain log lines only, so a line without a level shows a defect.
+            # A node should write only structured log lines, so any other output indicates a bug.
             yield line
     if failing is not None:
         yield f"not recovered: {failing}"

@@ -1,4 +1,4 @@
-"""A node that a soak test freezes or kills, or whose disk or clock it spoils."""
+"""A node process that the soak test can freeze or kill, or give a faulty disk or clock."""
 
 import os
 import resource
@@ -15,7 +15,10 @@ from tests.support.clock import LIBRARY, Clock
 from tests.support.process import Launch, NodeProcess
 
 FULL = 16_384
-"""The size limit of files on a full disk in bytes: less than a database, so no commit succeeds."""
+"""The file size limit, in bytes, that simulates a full disk.
+
+It is smaller than any database, so every commit fails.
+"""
 
 
 class Condition(Enum):
@@ -29,9 +32,10 @@ class Condition(Enum):
 
 
 class SoakNode(NodeProcess):
-    """A node behind a proxy.
+    """A node process with methods for injecting faults. Peers reach it through a proxy.
 
-    Its output goes through a pipe, because the size limit of a full disk would apply to its log.
+    Its output goes through a pipe, because the file size limit that simulates a full disk would
+    otherwise apply to its log too.
     """
 
     def __init__(self, index: int, port: int, directory: Path, launch: Launch) -> None:
@@ -41,10 +45,10 @@ class SoakNode(NodeProcess):
         self._clock = directory / f"node-{index}.clock"
         self.condition = Condition.AWAY
         self.life = 0
-        """The number of times that it was started or resumed."""
+        """How many times the node has been restarted or resumed."""
 
     def add_settings(self, settings: Mapping[str, str]) -> None:
-        """Add variables to its environment."""
+        """Add environment variables for the node's process."""
         self.settings.update(settings)
 
     def open_output(self) -> BinaryIO:
@@ -79,7 +83,7 @@ class SoakNode(NodeProcess):
 
     @contextmanager
     def full_disk(self) -> Iterator[None]:
-        """Limit the size of its files to `FULL` during the block; writes beyond that fail."""
+        """Simulate a full disk during the block, by limiting the process's file size to `FULL`."""
         soft, hard = resource.prlimit(self.pid, resource.RLIMIT_FSIZE)
         resource.prlimit(self.pid, resource.RLIMIT_FSIZE, (FULL, hard))
         self.condition = Condition.FULL
@@ -90,20 +94,20 @@ class SoakNode(NodeProcess):
             self.condition = Condition.UP
 
     def use_own_clock(self) -> None:
-        """Let `set_clock` work from the next start on, if libfaketime is installed."""
+        """Enable `set_clock` from the node's next start, if libfaketime is installed."""
         if LIBRARY is not None:
             self.set_clock(0)
             self.add_settings(Clock(self._clock).settings)
 
     def set_clock(self, ahead: int) -> None:
-        """Set its wall clock so many seconds ahead. That takes effect within a second."""
-        # By a rename, or the node might read an empty file.
+        """Set the node's clock `ahead` seconds ahead of real time. This takes up to a second."""
+        # Replace the file atomically, so that the node never reads an empty file.
         written = self._clock.with_suffix(".new")
         written.write_text(f"{ahead:+}\n")
         written.replace(self._clock)
 
     def flip_a_bit(self, rng: Random) -> str:
-        """Damage a random value in the database of the node, which has ended; return its key."""
+        """Corrupt a random value in the stopped node's database, and return its key."""
         with closing(sqlite3.connect(self.data_dir / "gossip.sqlite3")) as connection, connection:
             rows = connection.execute("SELECT key, value FROM gossip_entry WHERE value LIKE '%x%'")
             key, value = rng.choice(sorted(rows))
@@ -112,7 +116,7 @@ class SoakNode(NodeProcess):
         return str(key)
 
     def on_disk(self) -> dict[str, int]:
-        """The version of every key in its database."""
+        """Return the version of every key in the node's database."""
         database = f"file:{self.data_dir}/gossip.sqlite3?mode=ro"
         with closing(sqlite3.connect(database, uri=True, timeout=10)) as connection:
             return dict(connection.execute("SELECT key, version FROM gossip_entry"))

@@ -11,27 +11,30 @@ from typing import NamedTuple
 from tests.support.proxy import Trouble
 
 SPARED = (0, 1)
-"""Nodes that are never stopped, so that their memory is measured from beginning to end."""
+"""Indexes of the nodes that are never restarted, so that a memory leak has time to show."""
 UNSTEADY = 5
-"""The node whose clock steps."""
+"""Index of the node whose clock jumps forwards and backwards."""
 STEPS = (-2 * 86_400, -180, 180, 2 * 86_400)
-"""Seconds by which that clock may be ahead."""
+"""Possible offsets, in seconds, for the clock of the `UNSTEADY` node."""
 LONGEST = 40.0
-"""Seconds of the longest fault: more than the suspicion time-out of 30, less than the 60 after
-which a member is removed."""
+"""Maximum duration of a fault, in seconds.
+
+This is more than the 30 seconds after which a silent connection is closed, and less than the 60
+after which a suspected member becomes `lost`.
+"""
 
 
 class Wrong(Enum):
-    """Faults of a process."""
+    """The kinds of fault that can affect a node's process."""
 
     KILL = "kill"
-    """SIGKILL, then a start with the same disk."""
+    """SIGKILL, then a restart with the same data directory."""
     WIPE = "wipe"
-    """SIGKILL, then a start with an empty disk."""
+    """SIGKILL, then a restart with an empty data directory."""
     FLIP = "flipped bit"
-    """SIGKILL, then a start with one damaged row."""
+    """SIGKILL, then a restart with one corrupted database row."""
     STOP = "stop"
-    """SIGTERM, then a start."""
+    """SIGTERM, then a restart."""
     FREEZE = "freeze"
     """SIGSTOP, then SIGCONT."""
     FULL = "full disk"
@@ -42,22 +45,22 @@ class Mishap(NamedTuple):
     """A planned fault of one process."""
 
     at: float
-    """Seconds from the beginning."""
+    """When the fault starts, in seconds from the start of the run."""
     wrong: Wrong
     seconds: float
-    """The time for which the node is away, its disk is full or its clock is wrong."""
+    """How long the node stays down or frozen, or has a full disk or a wrong clock."""
     seed: int
-    """Determines the damaged row, or the step of the clock."""
+    """Random seed for choosing the row to corrupt or the clock offset."""
 
 
 class Disorder(NamedTuple):
-    """A planned fault of connections."""
+    """A planned network fault, which affects some of the connections between nodes."""
 
     at: float
     trouble: Trouble
     seconds: float
     delay: float
-    """Seconds of delay for each chunk, if the fault is `Trouble.DELAY`."""
+    """Seconds by which the proxy delays each chunk of data, if the fault is `Trouble.DELAY`."""
     node: int | None
     """The node whose inbound connections are all affected; None for random connections."""
     share: float
@@ -76,12 +79,15 @@ _MISHAPS = {
 }
 _SPARED_MISHAPS = {Wrong.FREEZE: 2, Wrong.FULL: 1}
 _BETWEEN_MISHAPS = 35.0
-"""Mean seconds between two faults of one node: of eight nodes, one or two have one at a time."""
+"""Mean seconds between two faults of one node.
+
+With eight nodes, one or two are faulty at any given time.
+"""
 _BETWEEN_DISORDERS = 5.0
 
 
 def mishaps(seed: int, node: int, seconds: float) -> list[Mishap]:
-    """All faults of this node, one after the other."""
+    """Return the planned process faults for one node, in order. They never overlap."""
     rng = Random(f"mishaps {seed} {node}")
     weights = _SPARED_MISHAPS if node in SPARED else _MISHAPS
     if node == UNSTEADY:
@@ -99,7 +105,7 @@ def _mishaps(rng: Random, weights: dict[Wrong, int], end: float) -> Iterator[Mis
 
 
 def disorders(seed: int, nodes: int, seconds: float) -> Iterator[Disorder]:
-    """All faults of connections; they may overlap."""
+    """Yield the planned network faults in order of their start times. They may overlap."""
     rng = Random(f"disorders {seed}")
     at = _BETWEEN_DISORDERS * rng.uniform(0.2, 1.8)
     while at < seconds:
@@ -116,5 +122,5 @@ def disorders(seed: int, nodes: int, seconds: float) -> Iterator[Disorder]:
 
 
 def _duration(rng: Random) -> float:
-    """Mostly some seconds, sometimes long enough for a suspicion."""
+    """Return a random fault duration: usually up to ten seconds, sometimes up to `LONGEST`."""
     return rng.uniform(0.2, 10.0) if rng.random() < 0.85 else rng.uniform(10.0, LONGEST)

@@ -1,4 +1,4 @@
-"""Writes the history of a soak test from many threads."""
+"""Collects the requests, responses and faults of a soak test into one history, thread-safely."""
 
 import threading
 import time
@@ -12,7 +12,11 @@ _INTERRUPTIONS = (FaultKind.KILLED, FaultKind.STOPPED, FaultKind.STALLED)
 
 
 class Recorder:
-    """Gives each record its time, and keeps a node's answers on the right side of its faults."""
+    """Timestamps each record and adds it to the history that the consistency checker reads.
+
+    If a node is killed, stopped or frozen during a request, the recorder drops the response,
+    because the history would otherwise show the response after the fault.
+    """
 
     def __init__(self) -> None:
         self.history = ClientHistory()
@@ -23,7 +27,7 @@ class Recorder:
 
     @property
     def now(self) -> float:
-        """Seconds since the beginning."""
+        """Seconds since the recorder was created."""
         return time.monotonic() - self._began
 
     def life(self, node: str) -> int:
@@ -31,10 +35,11 @@ class Recorder:
         return self._lives[node]
 
     def add(self, record: Observation, life: int | None = None) -> bool:
-        """Add a record at the present time; return whether it was added.
+        """Add a record with the current time, and return whether it was added.
 
-        A client passes the `life` from before its request. Its record is dropped if the node is
-        down or has been interrupted since: it would seem to come from the wrong process.
+        A client passes the value that `life()` returned before its request. The record is dropped
+        if the node is down or has been interrupted since then, because the record would appear to
+        come from the wrong process.
         """
         with self._lock:
             node = record.node

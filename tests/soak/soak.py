@@ -1,4 +1,4 @@
-"""The soak test: eight real nodes take writes during many faults, then must recover and agree."""
+"""The soak test: eight real nodes accept writes during faults, then must recover and converge."""
 
 import signal
 import threading
@@ -36,20 +36,30 @@ from tests.support.waiting import eventually
 
 NODES = 8
 UNDER_DAPHNE = 0
-"""The node that runs under Daphne. It is never stopped, like one that runs under `rungossip`."""
+"""Index of the node that runs under Daphne. The others run under `rungossip`.
+
+This is one of the two `SPARED` nodes, so that both servers are checked for memory leaks.
+"""
 WRITERS = (0, 1, 2, 3, 4, 5)
 HEALS_WITHIN = 60.0
-"""Seconds from the last fault until all nodes list each other and have the same state. It is twice
-the time after a split of half a minute, because here nodes are also starting."""
+"""Seconds allowed after the last fault for all nodes to list each other and hold the same data.
+
+This is twice the recovery time after a 30-second partition, because nodes may also be restarting.
+"""
 SLACK = 3.0
-"""Seconds by which times in the history may be inexact: a busy machine, and libfaketime's cache."""
+"""Tolerance, in seconds, for the times in the history.
+
+A busy machine and libfaketime's cache both make those times inexact.
+"""
 LAG_MS = 50.0
-"""Milliseconds within which a node must answer 99 of 100 requests."""
+"""Limit on the 99th percentile of response times in milliseconds, excluding waits for a CPU."""
 CLOSES_WITHIN = 60.0
-"""Seconds until a node has as few open descriptors as at the start, when it had the same links.
-By then it has closed connections whose other end is silent."""
+"""Seconds allowed for a node's number of open file descriptors to return to its initial level.
+
+This is long enough for the node to close connections whose other end has gone silent.
+"""
 DESCRIPTORS = 2
-"""Descriptors that may be open in addition, such as the connection of a request."""
+"""How many extra file descriptors a node may have open at the end, such as for an HTTP request."""
 
 Log = Callable[[str], None]
 
@@ -70,13 +80,13 @@ class Report(msgspec.Struct, kw_only=True):
     keys: int = 0
     healed_seconds: float = 0.0
     answers: int = 0
-    """The number of measured answers to `GET /gossip/health`."""
+    """The number of `GET /gossip/health` requests whose response time was measured."""
     answer_ms: dict[str, float] = {}
     """Median, 99th percentile and maximum of the response times."""
     lag_ms: dict[str, float] = {}
-    """The same without the time in which the node or the test waited for a free processor."""
+    """Like `answer_ms`, but without the time that the node or the test spent waiting for a CPU."""
     slopes: list[float] = []
-    """Growth in bytes a second, in the second half, of the processes that ran throughout."""
+    """Memory growth of each `SPARED` node in the second half of the run, in bytes per second."""
     heaviest_mb: list[float] = []
     """The peak memory of each node."""
     descriptors: dict[str, list[int]] = {}
@@ -84,7 +94,7 @@ class Report(msgspec.Struct, kw_only=True):
 
 
 class Soak:
-    """One run. `seconds` is the duration of the faults."""
+    """One run of the soak test, which injects faults for `seconds` and then checks the cluster."""
 
     def __init__(
         self, directory: Path, *, seed: int, seconds: float, log: Log, lag_ms: float = LAG_MS
@@ -139,7 +149,7 @@ class Soak:
         return self.report
 
     def tails(self) -> str:
-        """The ends of all logs, to explain a failure."""
+        """Return the end of each node's log, to help diagnose a failure."""
         return "\n".join(f"--- node {node.index}\n{node.tail()}" for node in self._nodes)
 
     @staticmethod
@@ -207,11 +217,11 @@ class Soak:
 
     def _judge_history(self) -> None:
         def agree() -> bool:
-            # A lease may end between the reads at two nodes.
+            # The nodes can briefly differ if a lease expires between two reads, so this is retried.
             first, *others = [client.read_all() for client in self._clients]
             return all(other == first for other in others)
 
-        # If they never agree, the judge says so.
+        # Ignore a timeout here. If the nodes never agree, the consistency checker reports it below.
         with suppress(AssertionError):
             eventually(agree, within=30, pause=1.0)
         history = self._recorder.history
@@ -264,10 +274,10 @@ class Soak:
         self.report.descriptors = {"before": before, "after": after}
 
     def _judge_disks(self) -> None:
-        """Check that the database of each node has the state on which all agree."""
+        """Stop each node, and check that its database holds the data that the cluster agreed on."""
         state = self._nodes[0].client.state()
         self.report.keys = len(state)
-        # Leases may still end.
+        # Leave out the leases, which may still expire while the nodes are being stopped.
         agreed = {key: entry["version"] for key, entry in state.items() if key not in LEASES}
         for node in self._nodes:
             if (code := node.stop()) != 0:
@@ -311,7 +321,7 @@ def _as_few(node: SoakNode, earlier: int) -> bool:
 
 def _spread(seconds: list[float]) -> dict[str, float]:
     parts = {"p50": 0.5, "p99": 0.99, "max": 1.0}
-    # Without any answer, all are 0.
+    # If no response was measured, report 0 for every percentile.
     values = seconds or [0.0]
     return {name: round(percentile(values, part) * 1_000, 1) for name, part in parts.items()}
 

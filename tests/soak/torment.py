@@ -1,4 +1,4 @@
-"""Causes the planned faults: one thread for each node, and one for the connections."""
+"""Injects the planned faults, using one thread for each node and one for the network."""
 
 import threading
 import time
@@ -17,17 +17,23 @@ from tests.support.proxy import Disturbance, Link, Network
 from tests.support.waiting import eventually
 
 STOPS_WITHIN = 10.0
-"""Seconds within which a node must stop; on an idle machine it needs at most five."""
+"""Seconds allowed for a graceful stop. On an idle machine, a node needs at most five."""
 RECOVERS_WITHIN = 30.0
-"""Seconds within which a node must recover from a full disk; it tries its store every five."""
+"""Seconds allowed for a node to recover from a full disk or a wrong clock.
+
+After a full disk, the node retries its database every five seconds.
+"""
 READY_WITHIN = 90.0
-"""Seconds within which a node must be ready; an empty one gives up after a minute without data."""
+"""Seconds allowed for a restarted node to become ready.
+
+A node with an empty disk may wait for a minute before it gives up on receiving data.
+"""
 
 Log = Callable[[str], None]
 
 
 class Torment:
-    """Runs the faults of nodes and network, each in time."""
+    """Injects each process fault and network fault at its planned time."""
 
     def __init__(
         self, nodes: Sequence[SoakNode], network: Network, recorder: Recorder, log: Log
@@ -54,7 +60,7 @@ class Torment:
             thread.start()
 
     def end(self) -> None:
-        """Begin no more faults, and wait until the present ones are over."""
+        """Stop injecting faults, and wait until the current ones have ended."""
         self._stop.set()
         for thread in self._threads:
             thread.join()
@@ -66,7 +72,7 @@ class Torment:
             self.errors.append(error)
 
     def _wait_until(self, at: float) -> bool:
-        """Wait until this time; return False if the test ends earlier."""
+        """Wait until `at` seconds into the run. Return False if the test ends first."""
         return not self._stop.wait(max(0.0, self._began + at - time.monotonic()))
 
     # Processes

@@ -16,12 +16,15 @@ WEIGH_EVERY = 1.0
 """Seconds between two measurements of a node's memory."""
 TIMEOUT = 10.0
 GROWTH = 4_000_000
-"""Bytes by which a process that runs throughout may grow in the second half, by its slope. Also
-the bytes by which a restarted process may exceed the largest of them."""
+"""Allowed memory growth, in bytes.
+
+A process that is never restarted may grow by this much in the second half of the run. A restarted
+process may be this much larger than the largest process that was never restarted.
+"""
 
 
 class Weight(NamedTuple):
-    """The memory of a process at some time."""
+    """One measurement of a process's resident memory, in bytes."""
 
     at: float
     resident: int
@@ -32,16 +35,16 @@ class Answer(NamedTuple):
 
     took: float
     waited: float
-    """The part in which the node or the test waited for a free processor."""
+    """The part of `took` that the node or the test spent waiting for a CPU."""
 
     @property
     def net(self) -> float:
-        """The rest: the lag of the node's event loop, and the work for one request."""
+        """The response time without CPU waits: event loop lag plus request handling."""
         return max(0.0, self.took - self.waited)
 
 
 class Watch:
-    """Requests the health of one node again and again, unless the node is away."""
+    """Measures one node's response times and memory by polling it whenever it is up."""
 
     def __init__(self, node: SoakNode, stop: threading.Event) -> None:
         self._node = node
@@ -79,7 +82,7 @@ class Watch:
             self.failures.append(f"node {self._node.index}: {problem} after {took:.3f} s")
 
     def _waiting(self) -> float:
-        """Seconds that the node's main thread and this one have waited for a processor so far."""
+        """Return the total seconds that the node's main thread and this thread waited for a CPU."""
         return _waiting(f"/proc/{self._node.pid}") + _waiting("/proc/thread-self")
 
     def _weigh(self) -> None:
@@ -101,7 +104,7 @@ def _waiting(process: str) -> float:
 
 
 def slope(weights: Sequence[Weight], since: float) -> float:
-    """Growth of a process in bytes a second since this time, by linear regression.
+    """Return a process's memory growth after `since` in bytes per second, by linear regression.
 
     Raises `ValueError` if there are fewer than two samples.
     """
@@ -116,10 +119,11 @@ def leaks(
     since: float,
     seconds: float,
 ) -> Iterator[str]:
-    """Name the nodes that use too much memory, by the weights of each node.
+    """Yield a failure message for each node that uses too much memory.
 
-    Those that run throughout may grow by `GROWTH` in so many `seconds` since this time. The others
-    are restarted before their memory levels off, so their slope means nothing.
+    `throughout` lists the nodes that were never restarted. Each may grow by `GROWTH` during the
+    `seconds` after `since`. The other nodes restart before their memory levels off, so only their
+    peak memory is checked.
     """
     for index in throughout:
         growth = slope(weights[index], since)

@@ -209,7 +209,9 @@ async def _read_keys(query: PageParams, now: Overview) -> folders.KeysPage:
     """
     # Don't try to list keys while the node is catching up or can't join its cluster. The listing
     # would wait for several seconds and then fail.
-    if now.problems.keys() & {Problem.CATCHING_UP, Problem.REFUSED}:
+    if Problem.REFUSED in now.problems:
+        return folders.KeysPage(refusal="this node cannot join its cluster")
+    if Problem.CATCHING_UP in now.problems:
         return folders.KeysPage(refusal="this node is catching up")
     try:
         return await folders.page(query, now.me.last_seen)

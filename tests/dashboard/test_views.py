@@ -324,6 +324,16 @@ async def test_page_renders_without_key_listing_while_node_catches_up(
     assert "There are no keys" not in text
 
 
+async def test_key_listing_explains_that_refused_node_cannot_join_cluster(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.fall_behind()
+    port.set_overview(reasons=("refused: a cluster is there, but this node cannot join it: …",))
+    text = await all_views(client)
+    assert "The keys cannot be listed now: this node cannot join its cluster." in text
+    assert "this node is catching up" not in text
+
+
 @pytest.mark.parametrize("lack", [{"complete": False}, {"damaged": 1}])
 async def test_incomplete_or_damaged_node_warns_that_keys_may_be_missing(
     client: httpx.AsyncClient, port: FakePort, lack: dict[str, object]

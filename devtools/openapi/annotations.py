@@ -26,23 +26,27 @@ from gossip.api.urls import VIEWS
 from gossip.services import LIMITS
 
 ERRORS: Final = {
-    400: "Invalid request, key or value; for a misspelt option, the message has the right name",
-    401: "A token is needed",
+    400: (
+        "The request, key or value is invalid. If an option is misspelt, the message suggests"
+        " the correct name"
+    ),
+    401: "The request requires a valid token",
     403: "The request is not allowed. The message explains why",
     404: "There is no such key",
-    409: "The key does not have the version in `ifVersion`, at this node",
-    412: "The precondition in a header failed, at this node",
+    409: "The key's version on this node doesn't match `ifVersion`",
+    412: "The `If-Match` or `If-None-Match` condition isn't met on this node",
     413: (
         f"A value is larger than {LIMITS.value} bytes, the body is larger than any write, or a"
         f" batch has more than {LIMITS.batch_keys} items or {LIMITS.batch_bytes} bytes"
     ),
     415: "The body is not `application/json`, or it is compressed",
-    429: "Messages come faster than the other members take them; nothing was sent",
+    429: "Messages are being sent faster than other members can receive them. Nothing was sent",
     503: (
-        "Not now: the node catches up, the key is damaged, the disk fails, too many writes wait,"
-        " too few peers could confirm the `copies`, or the node stops or does not answer"
+        "Temporarily unavailable. The node is catching up, is shutting down, isn't responding or"
+        " can't write to its disk, or the key is damaged, too many writes are waiting, or too few"
+        " peers are available to confirm the requested `copies`"
     ),
-    507: "The state would grow beyond GOSSIP_MAX_STATE_BYTES; nothing was written",
+    507: "The data would exceed the storage quota, GOSSIP_MAX_STATE_BYTES. Nothing was written",
 }
 READ: Final = (400, 401, 503)
 WRITE: Final = (400, 401, 403, 409, 412, 415, 503, 507)
@@ -77,7 +81,7 @@ def _ok(name: str, description: str, **fields: Any) -> dict[Any, Any]:
 
 
 def _stream(component: str) -> dict[Any, Any]:
-    text = f"Server-sent events. The schema `{component}` has the data of each, by its name"
+    text = f"Server-sent events. The `{component}` schema describes the data of each event type"
     return {(200, "text/event-stream"): OpenApiResponse(str, text)}
 
 
@@ -85,41 +89,53 @@ _KEY: Final = OpenApiParameter(
     "key",
     {"type": "string", "minLength": 1, "maxLength": LIMITS.key},
     "path",
-    description=f"1 to {LIMITS.key} bytes, percent-encoded; one final slash does not count",
+    description=f"The key, 1 to {LIMITS.key} bytes, percent-encoded. One trailing slash is ignored",
 )
 _CONDITIONS: Final = (
     _header(
         "If-Match",
-        "Only if the key has a value with one of these `ETag`s, or any value for `*`",
+        "Apply the change only if the key's value has one of these `ETag`s. `*` matches any value",
         pattern=r'^(\*|"[0-9]+-[0-9a-f]{8}"(, "[0-9]+-[0-9a-f]{8}")*)$',
     ),
-    _header("If-None-Match", "Only if the key has no value", enum=["*"]),
+    _header("If-None-Match", "Apply the change only if the key has no value", enum=["*"]),
 )
-_AGE: Final = _header("Age", "Seconds since the node last reported, if long", response=[200, 304])
+_AGE: Final = _header(
+    "Age",
+    "Seconds since this web process last heard from its worker. Sent from two seconds on",
+    response=[200, 304],
+)
 _STALE: Final = _header(
     STALE,
-    "Only while the node knows that its view may be partial: why",
+    "Why the response may be stale or incomplete. Sent only while the node knows of a reason",
     enum=events.STALE_WORDS,
     response=[200, 201, 202, 304, 404, 409, 412, 503, 504],
 )
 _OF_ERRORS: Final = (
-    _header("WWW-Authenticate", "`Bearer`; `Basic` for reading", response=[401]),
-    _header("Retry-After", "Seconds", response=[429, 503]),
+    _header(
+        "WWW-Authenticate",
+        "The authentication scheme: `Bearer`, or `Basic` for reading",
+        response=[401],
+    ),
+    _header("Retry-After", "Seconds to wait before retrying", response=[429, 503]),
 )
-_DEPRECATION: Final = _header("Deprecation", "Since when (RFC 9745)", response=[200, 404])
-_SUCCESSOR: Final = _header("Link", "The request that replaces this one", response=[200])
+_DEPRECATION: Final = _header(
+    "Deprecation", "When this endpoint was deprecated (RFC 9745)", response=[200, 404]
+)
+_SUCCESSOR: Final = _header("Link", "The endpoint that replaces this one", response=[200])
 _WRITTEN: Final = OpenApiResponse(
-    bodies.WrittenSerializer, "It is on disk and on its way to the other nodes"
+    bodies.WrittenSerializer,
+    "The change is saved to disk and is being replicated to the other nodes",
 )
 _UNCONFIRMED: Final = {
     504: OpenApiResponse(
         bodies.UnconfirmedSerializer,
-        "The write is made and spreads, but too few nodes confirmed it in time; do not repeat it",
+        "The write is stored and is being replicated, but too few nodes confirmed it in time."
+        " Don't repeat it",
     )
 }
 _VALUE: Final = OpenApiResponse(
     bodies.VALUE,
-    "The value; with GOSSIP_COMPAT_MISSING_200, also that there is none",
+    "The key's value. With GOSSIP_COMPAT_MISSING_200, a missing key also returns this status",
 )
 _BATCH: Final = PolymorphicProxySerializer(
     "Batch", [bodies.WritesSerializer, bodies.EntriesSerializer, bodies.CheckSerializer], None
@@ -136,7 +152,9 @@ _BATCHED: Final = OpenApiResponse(
             ),
             success(
                 "Entries",
-                newer=CountField(help_text="Entries that were newer than ours"),
+                newer=CountField(
+                    help_text="The number of entries that were newer than this node's"
+                ),
                 copies=bodies.copies(),
                 warnings=bodies.warnings(),
             ),
@@ -144,10 +162,12 @@ _BATCHED: Final = OpenApiResponse(
         ],
         None,
     ),
-    "All of it is on disk and on its way to the other nodes, or the check has passed",
+    "The whole batch is saved to disk and is being replicated, or the `check` request passed",
 )
 _TAG: Final = "[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}"
-_NAME: Final = OpenApiParameter("name", str, "path", pattern=f"^{_TAG}$", description="Of the tag")
+_NAME: Final = OpenApiParameter(
+    "name", str, "path", pattern=f"^{_TAG}$", description="The name of the tag"
+)
 _TAGS: Final = OpenApiParameter(
     "tag",
     {"type": "array", "items": {"type": "string", "pattern": rf"^{_TAG}(=[\s\S]*)?$"}},
@@ -158,9 +178,12 @@ _SENDING: Final = PolymorphicProxySerializer(
 )
 _SEND: Final = (400, 401, 403, 415, 429, 503)
 _UNREACHABLE: Final = {
-    404: OpenApiResponse(ErrorSerializer, "The member in `to` cannot get messages")
+    404: OpenApiResponse(ErrorSerializer, "The member in `to` can't receive messages")
 }
-_EXPORT: Final = 'JSON lines: the format, the entries, and `{"entries":n}` if the export is whole'
+_EXPORT: Final = (
+    "JSON Lines: a header that identifies the format, and then one line for each entry. A complete"
+    ' export ends with `{"entries":n}`'
+)
 
 OPERATIONS: Final = {
     "GET /gossip/data": OperationSpec("data", _ok("Data", "The values by key", data=DictField())),
@@ -174,13 +197,18 @@ OPERATIONS: Final = {
     ),
     "GET /gossip/data/{key}": OperationSpec(
         "data",
-        {200: _VALUE, 304: OpenApiResponse(description="The value has that `ETag`")},
+        {200: _VALUE, 304: OpenApiResponse(description="The value still matches `If-None-Match`")},
         (*READ, 404),
         (
             _KEY,
             _header("If-None-Match", "The `ETag` of the value that the client has"),
             _header("ETag", "Version and hash of the value", response=[200, 304]),
-            _header("Expires-At", "Milliseconds since 1970, if it expires", response=[200, 304]),
+            _header(
+                "Expires-At",
+                "When the key expires, as Unix time in milliseconds. Sent only for keys that"
+                " expire",
+                response=[200, 304],
+            ),
         ),
     ),
     "PUT /gossip/data/{key}": OperationSpec(
@@ -220,7 +248,8 @@ OPERATIONS: Final = {
         "messages",
         {
             202: OpenApiResponse(
-                success("Sent", sent=CountField(), warnings=bodies.warnings()), "It is on its way"
+                success("Sent", sent=CountField(), warnings=bodies.warnings()),
+                "The messages were accepted for sending",
             )
         }
         | _UNREACHABLE,
@@ -235,18 +264,26 @@ OPERATIONS: Final = {
         _SEND,
         [
             serializers.StreamQuerySerializer,
-            _header("Gossip-Warnings", "`warnings` as JSON, if the value changed", response=[200]),
+            _header(
+                "Gossip-Warnings",
+                "The `warnings` list as JSON, if the node had to alter the value",
+                response=[200],
+            ),
         ],
         {"application/json": bodies.QuerySerializer},
         events.REPLIES,
         "Send a query, and stream its replies",
     ),
     "GET /gossip/tags": OperationSpec(
-        "cluster", _ok("Tags", "The values by name", tags=DictField(child=CharField()))
+        "cluster", _ok("Tags", "This node's tags, by name", tags=DictField(child=CharField()))
     ),
     "PUT /gossip/tags/{name}": OperationSpec(
         "cluster",
-        _ok("Tagged", "The other members get it within about a second", message=CharField())
+        _ok(
+            "Tagged",
+            "The tag is set. Other members receive it within about a second",
+            message=CharField(),
+        )
         | {413: OpenApiResponse(ErrorSerializer, "All tags together would exceed 1,024 bytes")},
         (400, 401, 403, 415, 503),
         (_NAME, bodies.TagOptionsSerializer),
@@ -255,7 +292,11 @@ OPERATIONS: Final = {
     "DELETE /gossip/tags/{name}": OperationSpec(
         "cluster",
         _ok("Untagged", "This node does not have the tag any more", message=CharField())
-        | {409: OpenApiResponse(ErrorSerializer, "The tag is one of GOSSIP_TAGS")},
+        | {
+            409: OpenApiResponse(
+                ErrorSerializer, "The tag is set in GOSSIP_TAGS, so it can't be removed"
+            )
+        },
         (400, 401, 403, 503),
         [_NAME],
     ),
@@ -268,14 +309,14 @@ OPERATIONS: Final = {
         "cluster",
         {200: OpenApiResponse(bodies.TargetGroupSerializer(many=True), "The targets")},
         parameters=[_TAGS, OpenApiParameter("format", enum=["prometheus"], required=True)],
-        summary="The members as targets for the HTTP service discovery of Prometheus",
+        summary="List members as targets for Prometheus's HTTP service discovery",
     ),
     "DELETE /gossip/peers/{id}": OperationSpec(
         "cluster",
-        _ok("Forgotten", "It is forgotten", message=CharField())
+        _ok("Forgotten", "The member has been forgotten", message=CharField())
         | {
             404: OpenApiResponse(ErrorSerializer, "No such member is listed"),
-            409: OpenApiResponse(ErrorSerializer, "The member is connected: stop it first"),
+            409: OpenApiResponse(ErrorSerializer, "The member is still connected. Stop it first"),
         },
         (400, 401, 403, 503),
         [OpenApiParameter("id", str, "path", description="The `nodeId`, percent-encoded")],
@@ -284,25 +325,40 @@ OPERATIONS: Final = {
         "cluster", _ok("Stats", "The counters", stats=bodies.AnnotatedStatsSerializer())
     ),
     "GET /gossip/health": OperationSpec(
-        "cluster", _ok("Health", "Status and reasons", health=serializers.HealthSerializer())
+        "cluster",
+        _ok(
+            "Health",
+            "The node's health status and any problems",
+            health=serializers.HealthSerializer(),
+        ),
     ),
     "GET /gossip/history": OperationSpec(
-        "cluster", _ok("History", "The records", history=serializers.RecordSerializer(many=True))
+        "cluster",
+        _ok("History", "The node's recent events", history=serializers.RecordSerializer(many=True)),
     ),
     "GET /healthz": OperationSpec(
-        "operation", _ok("Alive", "It does", alive=TrueField(), status=ChoiceField(["ok"])), ()
+        "operation",
+        _ok("Alive", "The process is responding", alive=TrueField(), status=ChoiceField(["ok"])),
+        (),
     ),
     "GET /readyz": OperationSpec(
         "operation",
-        _ok("Ready", "It can", ready=TrueField())
-        | {503: OpenApiResponse(bodies.NotReadySerializer, "It cannot")},
+        _ok("Ready", "The node can serve requests", ready=TrueField())
+        | {503: OpenApiResponse(bodies.NotReadySerializer, "The node can't serve requests")},
         (),
     ),
     "GET /metrics": OperationSpec(
-        "operation", {(200, "text/plain"): OpenApiResponse(str, "Text format 0.0.4")}
+        "operation",
+        {
+            (200, "text/plain"): OpenApiResponse(
+                str, "The metrics, in the Prometheus text format 0.0.4"
+            )
+        },
     ),
     "GET /api/schema": OperationSpec(
-        "operation", {200: OpenApiResponse(dict, "OpenAPI 3.1")}, (400, 401)
+        "operation",
+        {200: OpenApiResponse(dict, "This document, in OpenAPI 3.1 format")},
+        (400, 401),
     ),
     "GET /p2p/peers": OperationSpec(
         "old",

@@ -63,7 +63,10 @@ def success(name: str, **fields: Any) -> Any:
 
 def copies() -> serializers.IntegerField:
     """Return the field of a response that counts the copies of a write."""
-    text = "Nodes that have stored it, if the request names `copies` or GOSSIP_COPIES is not 1"
+    text = (
+        "The number of nodes that have stored the write. Present if the request includes"
+        " `copies` or GOSSIP_COPIES is not 1"
+    )
     return serializers.IntegerField(min_value=1, required=False, help_text=text)
 
 
@@ -73,7 +76,7 @@ class WarningSerializer(serializers.Serializer[Any]):
     key = serializers.CharField(required=False)
     reason = serializers.ChoiceField(
         WARNING_REASONS,
-        help_text="An integer beyond 2^53 was rounded, or an object had a name twice",
+        help_text="An integer beyond 2^53 was rounded, or an object had a duplicate key",
     )
     message = serializers.CharField()
 
@@ -113,7 +116,9 @@ class NotReadySerializer(ErrorSerializer):
 class UnconfirmedSerializer(serializers.Serializer[Any]):
     success = FalseField()
     message = serializers.CharField()
-    copies = serializers.IntegerField(min_value=1, help_text="Nodes that are known to have it")
+    copies = serializers.IntegerField(
+        min_value=1, help_text="The number of nodes known to have stored the write"
+    )
     warnings = warnings()
 
 
@@ -121,8 +126,8 @@ class CopyingSerializer(serializers.Serializer[Any]):
     copies = CopiesField(
         required=False,
         help_text=(
-            "Nodes that must store the write before the response, this one included, or `all`. The"
-            " default is GOSSIP_COPIES"
+            "How many nodes, including this one, must store the write before the response is"
+            " sent, or `all`. The default is GOSSIP_COPIES"
         ),
     )
 
@@ -131,7 +136,10 @@ class DeleteOptionsSerializer(serializers.Serializer[Any]):
     ifVersion = CountField(
         max_value=MAX_VERSION,
         required=False,
-        help_text="Only if the key has this version; 0: only if it has no value",
+        help_text=(
+            "Apply the change only if the key has this version. Use 0 to require that the key"
+            " has no value"
+        ),
     )
 
 
@@ -155,7 +163,12 @@ class WrittenSerializer(serializers.Serializer[Any]):
     success = TrueField()
     message = serializers.CharField()
     version = _version()
-    expiresAt = _version(required=False, help_text="Milliseconds since 1970, if there is a `ttl`")
+    expiresAt = _version(
+        required=False,
+        help_text=(
+            "When the key expires, as Unix time in milliseconds. Present if the write has a `ttl`"
+        ),
+    )
     copies = copies()
     warnings = warnings()
 
@@ -188,7 +201,9 @@ class BatchWriteField(serializers.DictField):
 )
 class WritesSerializer(CopyingSerializer):
     writes = serializers.ListField(
-        child=BatchWriteField(), max_length=LIMITS.batch_keys, help_text="Each key at most once"
+        child=BatchWriteField(),
+        max_length=LIMITS.batch_keys,
+        help_text="The writes and deletes. Each key may appear only once",
     )
 
 
@@ -196,7 +211,7 @@ class EntriesSerializer(CopyingSerializer):
     entries = serializers.ListField(
         child=serializers.DictField(),
         max_length=LIMITS.batch_keys,
-        help_text="Lines of an export, without its first and its last",
+        help_text="The entries to merge: the lines of an export, except the first and the last",
     )
 
 
@@ -218,7 +233,10 @@ class CheckedSerializer(serializers.Serializer[Any]):
 
 class ResultSerializer(serializers.Serializer[Any]):
     key = _key()
-    version = CountField(max_value=MAX_VERSION, help_text="0: there was no value to delete")
+    version = CountField(
+        max_value=MAX_VERSION,
+        help_text="The key's new version, or 0 if there was no value to delete",
+    )
     expiresAt = _version(required=False)
 
 
@@ -240,7 +258,10 @@ class MessageSerializer(serializers.Serializer[Any]):
     topic = _key()
     value = serializers.JSONField()
     to = serializers.CharField(
-        min_length=1, required=False, allow_null=True, help_text="A `nodeId`; without it, to all"
+        min_length=1,
+        required=False,
+        allow_null=True,
+        help_text="The `nodeId` of the recipient. Omit it to send to all members",
     )
 
 
@@ -271,7 +292,9 @@ VALUE: Final = inline_serializer(
     {
         "success": serializers.BooleanField(help_text="False only with GOSSIP_COMPAT_MISSING_200"),
         "data": serializers.JSONField(required=False, help_text="The value, if `success` is true"),
-        "message": serializers.CharField(required=False, help_text="If `success` is false"),
+        "message": serializers.CharField(
+            required=False, help_text="The error message, if `success` is false"
+        ),
         "key": serializers.CharField(required=False),
     },
 )
@@ -281,7 +304,9 @@ STATE: Final = inline_serializer(
         "nodeId": serializers.CharField(),
         "version": CountField(),
         "lastUpdated": TimeField(allow_null=True),
-        "dataCount": CountField(help_text="Keys held when the response began"),
+        "dataCount": CountField(
+            help_text="The number of keys that the node had when the response began"
+        ),
         "data": serializers.DictField(child=EntrySerializer()),
     },
 )

@@ -39,7 +39,7 @@ def _another(event: Any) -> Any:
 
 
 def _millis(text: str, **more: Any) -> IntegerField:
-    return IntegerField(help_text=f"Milliseconds since 1970: {text}", **more)
+    return IntegerField(help_text=f"{text}, as Unix time in milliseconds", **more)
 
 
 def _hello(name: str, **more: Any) -> Any:
@@ -47,7 +47,10 @@ def _hello(name: str, **more: Any) -> Any:
 
 
 def _data(name: str, **more: Any) -> Any:
-    written = {"timestamp": _millis("when it was written"), "origin": CharField(allow_null=True)}
+    written = {
+        "timestamp": _millis("When the change was written"),
+        "origin": CharField(allow_null=True),
+    }
     return _event(name, key=CharField(), version=IntegerField(), **written, **more)
 
 
@@ -56,7 +59,12 @@ def _stream(name: str, **events: Any) -> Any:
 
 
 _OF_ALL: Final = {
-    "heartbeat": _event("Heartbeat", stale=StaleField(help_text="As in `Gossip-Stale`")),
+    "heartbeat": _event(
+        "Heartbeat",
+        stale=StaleField(
+            help_text="Why the node's data may be stale, as in the `Gossip-Stale` header"
+        ),
+    ),
     "end": _event("End", reason=ChoiceField(END_REASONS), message=CharField()),
 }
 _PEER: Final = _event(
@@ -67,25 +75,49 @@ _MESSAGE: Final = _event(
     **{"from": CharField(help_text="The `nodeId` of the sender")},
     topic=CharField(),
     value=JSONField(),
-    to=CharField(required=False, help_text="If it is for this node alone"),
-    reply=CharField(required=False, help_text="If it is a query: the topic for replies"),
-    deadline=_millis("when the sender stops waiting, by the clock of this node", required=False),
-    position=ListField(child=IntegerField(), required=False, help_text="If it is for all"),
+    to=CharField(
+        required=False, help_text="The recipient. Present if the message was sent only to this node"
+    ),
+    reply=CharField(
+        required=False, help_text="The topic to send replies to. Present if the message is a query"
+    ),
+    deadline=_millis(
+        "When the sender stops waiting for replies, by this node's clock", required=False
+    ),
+    position=ListField(
+        child=IntegerField(),
+        required=False,
+        help_text=(
+            "The message's position in its sender's sequence. Present if it was sent to all members"
+        ),
+    ),
 )
 
 CHANGES: Final = _stream(
     "ChangeEvents",
     hello=_hello("Hello", resumed=BooleanField()),
-    data_set=_data("DataSet", value=JSONField(), expiresAt=_millis("its end", required=False)),
+    data_set=_data(
+        "DataSet", value=JSONField(), expiresAt=_millis("When the key expires", required=False)
+    ),
     data_deleted=_data("DataDeleted"),
-    synced=_event("Synced", stale=StaleField(help_text="As in `Gossip-Stale` of a listing")),
+    synced=_event(
+        "Synced",
+        stale=StaleField(
+            help_text=(
+                "Why the entries may be stale, as in the `Gossip-Stale` header of a key listing"
+            )
+        ),
+    ),
     **{kind.value: _another(_PEER) for kind in ChangeKind if kind.startswith("peer_")},
     gap=_event("Gap", message=CharField()),
 )
 MESSAGES: Final = _stream(
     "MessageEvents",
-    hello=_hello("ListenerHello", now=_millis("the clock of this node")),
+    hello=_hello("ListenerHello", now=_millis("The current time on this node")),
     message=_another(_MESSAGE),
-    gap=_event("MessageGap", **{"from": CharField(help_text="Its messages may be lost")}),
+    gap=_event(
+        "MessageGap",
+        **{"from": CharField(help_text="The sender whose messages may have been lost")},
+    ),
 )
 REPLIES: Final = _stream("ReplyEvents", reply=_another(_MESSAGE))

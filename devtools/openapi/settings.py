@@ -8,14 +8,15 @@ SPECTACULAR_SETTINGS = {
     "OAS_VERSION": "3.1.0",
     "TITLE": "gossipnode",
     "DESCRIPTION": (
-        "Services that find each other, watch each other's health and share a replicated key-value"
-        " state. Any node takes reads and writes. Every path works with or without a final slash,"
-        " and every `GET` also as `HEAD`. Where a request has two kinds of response, the path with"
-        " the slash describes the second, so that generated clients have one type for each."
+        "gossipnode lets services find each other, monitor each other and share a replicated"
+        " key-value store. Any node accepts reads and writes. Every path works with or without a"
+        " trailing slash, and every `GET` endpoint also accepts `HEAD`. If an endpoint has two"
+        " kinds of response, the path with the slash describes the second, so that generated"
+        " clients have one type for each."
     ),
     "LICENSE": {"name": "MIT", "identifier": "MIT"},
     "TAGS": [
-        {"name": "data", "description": "The replicated state"},
+        {"name": "data", "description": "The replicated key-value store"},
         {"name": "messages", "description": "Messages and queries, which are never stored"},
         {"name": "cluster", "description": "Members, their tags, and health"},
         {"name": "operation", "description": "For orchestrators, monitoring and tools"},

@@ -98,14 +98,14 @@ def _node_metrics(
     from prometheus_client.metrics_core import GaugeMetricFamily, InfoMetricFamily
 
     info = {"version": __version__, "node_id": overview.me.node_id, "region": overview.me.region}
-    yield InfoMetricFamily("gossip_node", "This node.", info)
+    yield InfoMetricFamily("gossip_node", "The version, ID and region of this node.", info)
     members = GaugeMetricFamily("gossip_members", "Other members by status.", labels=["status"])
     for status, count in (*overview.by_status.items(), ("absent", overview.absent)):
         members.add_metric([status], count)
     yield members
     silent = GaugeMetricFamily(
         "gossip_member_silent_timestamp_seconds",
-        "Since when a member that is suspected or lost does not answer.",
+        "Unix time at which a suspected or lost member stopped responding.",
         labels=["member", "status"],
     )
     # Deduplicate by labels. Two members may have the same name, and Prometheus rejects a response
@@ -119,14 +119,16 @@ def _node_metrics(
         silent.add_metric(labels, seconds)
     yield silent
     reasons = GaugeMetricFamily(
-        "gossip_health_reason", "1 for each kind of trouble that health names.", labels=["kind"]
+        "gossip_health_reason",
+        "1 for each kind of problem that the health check currently reports.",
+        labels=["kind"],
     )
     for kind in sorted(overview.problems):
         reasons.add_metric([kind], 1)
     yield reasons
     linked = GaugeMetricFamily(
         "gossip_members_linked",
-        "Active members with a connection here, by the cluster key that they proved it with.",
+        "Active members connected to this node, by the key that they authenticated with.",
         labels=["proof"],
     )
     proofs = Counter(view.proof or "none" for view in connected)
@@ -135,56 +137,84 @@ def _node_metrics(
     yield linked
     encrypted = GaugeMetricFamily(
         "gossip_members_by_encryption",
-        "Active members with a connection here, by what encrypts it: keys, tls or none.",
+        "Active members connected to this node, by type of encryption: keys, tls or none.",
         labels=["encryption"],
     )
     for encryption in get_args(Encryption):
         encrypted.add_metric([encryption], sum(view.encryption == encryption for view in connected))
     yield encrypted
     for name, text, value in (
-        ("gossip_ready", "1 while the node can serve.", services.ready().ready),
+        ("gossip_ready", "1 while the node can serve requests.", services.ready().ready),
         (
             "gossip_admits_strangers",
-            "1 where other machines reach the node and need no key of the cluster.",
+            "1 if nodes on other machines can join without a cluster key.",
             settings.GOSSIP.admits_strangers,
         ),
-        ("gossip_health_reasons", "What health names as wrong.", len(overview.reasons)),
+        (
+            "gossip_health_reasons",
+            "Number of problems that the health check reports.",
+            len(overview.reasons),
+        ),
         ("gossip_keys", "Keys with a value.", overview.live),
-        ("gossip_tombstones", "Deleted keys that are remembered.", overview.total - overview.live),
+        (
+            "gossip_tombstones",
+            "Tombstones (records of deleted keys) that the node keeps.",
+            overview.total - overview.live,
+        ),
         (
             "gossip_state_bytes",
             "Estimated memory of the entries and tombstones.",
             overview.state_bytes,
         ),
-        ("gossip_max_state_bytes", "The quota for keys and values.", overview.max_state_bytes),
+        (
+            "gossip_max_state_bytes",
+            "The storage quota for keys and values.",
+            overview.max_state_bytes,
+        ),
         (
             "gossip_quota_used_ratio",
-            "From 1 on, writes that grow the state fail.",
+            "Fraction of the storage quota in use. At 1 or above, writes that add data fail.",
             overview.quota_used,
         ),
         (
             "gossip_complete",
-            "0 while the node has not caught up, or lacks room.",
+            "1 if the node has caught up, and no entries are missing because of the quota.",
             overview.complete,
         ),
-        ("gossip_damaged_keys", "Keys whose stored rows failed their check.", overview.damaged),
+        (
+            "gossip_damaged_keys",
+            "Keys whose database rows were corrupt, and that have no valid entry yet.",
+            overview.damaged,
+        ),
         ("gossip_withheld_keys", "Deprecated, and always 0.", 0),
         ("gossip_set_aside", "Deprecated, and always 0.", 0),
-        ("gossip_links", "Open links.", overview.links),
-        ("gossip_self_doubt", "0 to 8: how slow this node finds itself.", overview.self_doubt),
-        ("gossip_answer_timeout_seconds", "What a member has to answer.", overview.answer_timeout),
+        ("gossip_links", "Open connections to other nodes.", overview.links),
+        (
+            "gossip_self_doubt",
+            "Local health score, from 0 (best) to 8. Higher values extend the probe timeout.",
+            overview.self_doubt,
+        ),
+        (
+            "gossip_answer_timeout_seconds",
+            "How long this node waits for a member to respond to a probe.",
+            overview.answer_timeout,
+        ),
         ("gossip_updates", "Updates applied since the start, local and remote.", overview.version),
         (
             "gossip_incarnation_timestamp_seconds",
-            "This life of the node.",
+            "The node's incarnation, a Unix time that increases each time the node starts.",
             overview.me.incarnation / 1000,
         ),
         (
             "gossip_last_round_timestamp_seconds",
-            "0: none yet.",
+            "Unix time of the last gossip round, or 0 before the first.",
             (overview.stats.last_gossip_time or 0) / 1000,
         ),
-        ("gossip_last_update_timestamp_seconds", "0: none yet.", overview.last_updated / 1000),
+        (
+            "gossip_last_update_timestamp_seconds",
+            "Unix time of the last applied update, or 0 before the first.",
+            overview.last_updated / 1000,
+        ),
     ):
         yield GaugeMetricFamily(name, text, value)
 
@@ -199,7 +229,9 @@ def _counter_metrics(overview: Overview) -> Iterator[Metric]:
     yield CounterMetricFamily(
         "gossip_heartbeats_sent", "Heartbeats sent.", overview.heartbeats_sent
     )
-    refused = CounterMetricFamily("gossip_refused", "Input refused, by reason.", labels=["reason"])
+    refused = CounterMetricFamily(
+        "gossip_refused", "Input from other nodes that was rejected, by reason.", labels=["reason"]
+    )
     for reason, count in sorted(counted.refused.items()):
         refused.add_metric([reason], count)
     yield refused
@@ -209,13 +241,33 @@ def _subscription_metrics() -> Iterator[Metric]:
     from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily
 
     counts = services.watch_counts()
-    yield GaugeMetricFamily("gossip_watchers", "Who is told what happens.", counts.watching)
-    yield CounterMetricFamily("gossip_watchers_refused", "Found no room.", counts.refused)
-    yield CounterMetricFamily("gossip_watchers_dropped", "Read too slowly.", counts.dropped)
+    yield GaugeMetricFamily(
+        "gossip_watchers",
+        "Watchers, which are clients subscribed to changes of data or members.",
+        counts.watching,
+    )
+    yield CounterMetricFamily(
+        "gossip_watchers_refused",
+        "Watchers rejected because the node had too many.",
+        counts.refused,
+    )
+    yield CounterMetricFamily(
+        "gossip_watchers_dropped", "Watchers disconnected for reading too slowly.", counts.dropped
+    )
     counts = services.listener_counts()
-    yield GaugeMetricFamily("gossip_listeners", "Who waits for messages.", counts.watching)
-    yield CounterMetricFamily("gossip_listeners_refused", "Found no room.", counts.refused)
-    yield CounterMetricFamily("gossip_listeners_dropped", "Read too slowly.", counts.dropped)
+    yield GaugeMetricFamily(
+        "gossip_listeners",
+        "Listeners, which are clients subscribed to application messages.",
+        counts.watching,
+    )
+    yield CounterMetricFamily(
+        "gossip_listeners_refused",
+        "Listeners rejected because the node had too many.",
+        counts.refused,
+    )
+    yield CounterMetricFamily(
+        "gossip_listeners_dropped", "Listeners disconnected for reading too slowly.", counts.dropped
+    )
 
 
 def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
@@ -226,26 +278,62 @@ def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
     )
 
     yield CounterMetricFamily(
-        "gossip_log_lines_dropped", "Lines of this process's log that nobody read.", STDERR.dropped
+        "gossip_log_lines_dropped",
+        "Log lines that this process dropped because its standard error wasn't being read.",
+        STDERR.dropped,
     )
     yield CounterMetricFamily(
         "gossip_sends_refused", "Requests to send messages that were refused.", vitals.sends_refused
     )
     yield _histogram(
-        "gossip_event_loop_lag_seconds", "How late timers of the node fired.", vitals.loop_lag
+        "gossip_event_loop_lag_seconds",
+        "How late the event loop ran the node's timers.",
+        vitals.loop_lag,
     )
-    yield _histogram("gossip_journal_commit_seconds", "Until durable.", vitals.commits)
+    yield _histogram(
+        "gossip_journal_commit_seconds",
+        "How long local writes took to reach the disk, for the oldest write of each commit.",
+        vitals.commits,
+    )
     for name, text, value in (
-        ("gossip_journal_backlog", "Learned and not yet on disk.", vitals.backlog),
-        ("gossip_journal_failing", "1 while the store fails.", vitals.journal_failing),
-        ("gossip_writes_waiting", "Local writes not yet answered.", vitals.writes_waiting),
-        ("gossip_sends_waiting", "Senders that wait for a slow member.", vitals.sends_waiting),
-        ("gossip_events_waiting", "Frames and others before the node.", vitals.events_waiting),
-        ("gossip_outbound_waiting_characters", "Before the sockets.", vitals.outbound_waiting),
-        ("gossip_web_processes", "Other processes of this node.", vitals.web_processes),
+        (
+            "gossip_journal_backlog",
+            "Entries and members waiting to be saved to the database in the background.",
+            vitals.backlog,
+        ),
+        (
+            "gossip_journal_failing",
+            "1 while the node can't write to its database.",
+            vitals.journal_failing,
+        ),
+        (
+            "gossip_writes_waiting",
+            "Local writes that the node hasn't acknowledged yet.",
+            vitals.writes_waiting,
+        ),
+        (
+            "gossip_sends_waiting",
+            "Requests to send messages that are waiting for a slow member.",
+            vitals.sends_waiting,
+        ),
+        (
+            "gossip_events_waiting",
+            "Events, mostly received frames, that the node hasn't processed yet.",
+            vitals.events_waiting,
+        ),
+        (
+            "gossip_outbound_waiting_characters",
+            "Characters queued for sending, on all connections together.",
+            vitals.outbound_waiting,
+        ),
+        (
+            "gossip_web_processes",
+            "Other processes connected to the process that runs the node.",
+            vitals.web_processes,
+        ),
         (
             "gossip_standby_timestamp_seconds",
-            "Since when a standby is there; 0: there is none.",
+            "Unix time at which the current standby worker was found, or 0 if there is none.",
             (vitals.standby_since or 0) / 1000,
         ),
     ):

@@ -108,29 +108,31 @@ class QueryParamsSerializer(serializers.Serializer[Any]):
 
 
 class PageQuerySerializer(QueryParamsSerializer):
-    prefix = TextParameter(help_text="Only keys that begin with this")
-    after = TextParameter(help_text="Only keys after this one: the last of the previous page")
-    limit = PositiveParameter(help_text="At most this many keys")
+    prefix = TextParameter(help_text="Return only keys with this prefix")
+    after = TextParameter(
+        help_text="Return only keys after this one. Pass the last key of the previous page"
+    )
+    limit = PositiveParameter(help_text="The maximum number of keys to return")
 
 
 class ExportQuerySerializer(QueryParamsSerializer):
-    prefix = TextParameter(help_text="Only keys that begin with this")
-    partial = FlagParameter(help_text="Export what the node has, even if it lacks keys")  # type: ignore[assignment]  # DRF moves fields out of the class
+    prefix = TextParameter(help_text="Return only keys with this prefix")
+    partial = FlagParameter(help_text="Export even if the node is missing some keys")  # type: ignore[assignment]  # DRF moves fields out of the class
 
 
 class StreamQuerySerializer(QueryParamsSerializer):
     heartbeat = PositiveParameter(
         default=int(HEARTBEAT),
-        help_text=f"Seconds of silence before a comment is sent, and never over {HEARTBEAT:.0f}",
+        help_text=f"Idle seconds before a keep-alive comment is sent, capped at {HEARTBEAT:.0f}",
     )
-    beats = FlagParameter(help_text="Send each such comment also as an event `heartbeat`")
+    beats = FlagParameter(help_text="Also send a `heartbeat` event with each keep-alive comment")
 
     def validate_heartbeat(self, seconds: int) -> float:
         return min(seconds, HEARTBEAT)
 
 
 class MessagesQuerySerializer(StreamQuerySerializer):
-    prefix = TextParameter(help_text="Only topics that begin with this")
+    prefix = TextParameter(help_text="Receive only messages whose topic has this prefix")
 
 
 class EventsQuerySerializer(StreamQuerySerializer):
@@ -140,10 +142,17 @@ class EventsQuerySerializer(StreamQuerySerializer):
         trim_whitespace=False,
         help_text="The kinds of events, separated by commas",
     )
-    prefix = TextParameter(help_text="Only keys that begin with this; members are not filtered")
-    key = TextParameter(default=None, help_text="Only exactly this key; members are not filtered")
+    prefix = TextParameter(
+        help_text="Watch only keys with this prefix. Member events aren't filtered"
+    )
+    key = TextParameter(
+        default=None, help_text="Watch only this key. Member events aren't filtered"
+    )
     current = FlagParameter(
-        help_text="Begin with the present entries and `synced`, unless the stream resumes"
+        help_text=(
+            "Send the current entries and a `synced` event first, unless the stream is being"
+            " resumed"
+        )
     )
 
     def read(self, request: Request) -> dict[str, Any]:
@@ -168,8 +177,9 @@ class PeersQuerySerializer(QueryParamsSerializer):
             "invalid_choice": f"must be one of {', '.join(MEMBER_STATUSES)}, all, absent"
         },
         help_text=(
-            "Only members with this status; `absent`: those that left and are off the lists. The"
-            " default is `active`; Prometheus also gets suspected and lost members"
+            "Return only members with this status. `absent` selects members that shut down and"
+            " are no longer listed. The default is `active`, plus suspected and lost members with"
+            " `format=prometheus`"
         ),
     )
     tag = serializers.ListField(child=TextParameter(), required=False)
@@ -177,20 +187,23 @@ class PeersQuerySerializer(QueryParamsSerializer):
         FORMATS,
         required=False,
         error_messages={"invalid_choice": f"must be one of {', '.join(FORMATS)}"},
-        help_text="`prometheus`: the members as targets for its HTTP service discovery",
+        help_text="Use `prometheus` to list members as targets for its HTTP service discovery",
     )
 
 
 class HistoryQuerySerializer(QueryParamsSerializer):
     kind = TextParameter(
-        help_text="Only records of this kind: `started`, `stopped`, `paused`, `met` (the members at"
-        " the join), `peer_…` as in events, `trouble` and `trouble_over` (a health reason),"
-        " `writes_refused`, or the name of a log event. Minute averages come only with `sample`"
+        help_text=(
+            "Return only records of this kind: `started`, `stopped`, `paused`, `met` (the"
+            " members found when the node joined), a `peer_…` event type, `trouble` and"
+            " `trouble_over` (a health problem began or ended), `writes_refused`, or the name of"
+            " a log event. Per-minute averages are returned only if you ask for `sample`"
+        )
     )
     before = PositiveParameter(help_text="Only records older than the one with this number")
     limit = PositiveParameter(
         default=HISTORY_DEFAULT_LIMIT,
-        help_text=f"At most this many, and never over {HISTORY_MAX_LIMIT:,}",
+        help_text=f"The maximum number of records to return, capped at {HISTORY_MAX_LIMIT:,}",
     )
 
     def validate_limit(self, limit: int) -> int:
@@ -244,29 +257,33 @@ class PeerSerializer(ObjectSerializer[MemberView]):
     version = serializers.CharField(source="record.version")
     heartbeatCount = CountField(source="heartbeat_count")
     tags = serializers.DictField(
-        source="record.tags", child=serializers.CharField(), help_text="What it says about itself"
+        source="record.tags",
+        child=serializers.CharField(),
+        help_text="The tags that the member publishes about itself",
     )
-    name = serializers.CharField(source="record.name", required=False, help_text="Its display name")
+    name = serializers.CharField(
+        source="record.name", required=False, help_text="The member's display name"
+    )
     software = serializers.CharField(
         source="record.software",
         required=False,
-        help_text="The release that it runs; legacy nodes do not say",
+        help_text="The release that the member runs. Legacy nodes don't report it",
     )
     silentSince = TimeField(
         source="silent_since",
         required=False,
-        help_text="When it stopped answering, if it is suspected or lost",
+        help_text="When the member stopped responding, if it is suspected or lost",
     )
     clusterKeys = serializers.ListField(
         source="record.cluster_keys",
         child=serializers.CharField(),
         required=False,
-        help_text="Names of the cluster keys that it accepts",
+        help_text="The names of the cluster keys that the member accepts",
     )
     encryption = serializers.ChoiceField(
         get_args(Encryption),
         required=False,
-        help_text="What encrypts this node's link to it, if there is one",
+        help_text="How this node's connection to the member is encrypted, if they are connected",
     )
 
 
@@ -296,7 +313,9 @@ class RecordSerializer(ObjectSerializer[Record]):
     name = serializers.CharField(required=False)
     detail = serializers.CharField(required=False)
     sample = RawObjectField(
-        source="detail", required=False, help_text="Writes and frames a second, latencies in ms"
+        source="detail",
+        required=False,
+        help_text="Writes and frames per second, and latencies in milliseconds",
     )
 
     def to_representation(self, instance: Record) -> dict[str, Any]:
@@ -324,7 +343,9 @@ class StatsSerializer(ObjectSerializer[StatsSource]):
     gossipRounds = CountField(source="overview.stats.gossip_rounds")
     lastGossipTime = TimeField(source="overview.stats.last_gossip_time", allow_null=True)
     selfDoubt = CountField(source="overview.self_doubt")
-    answerTimeout = serializers.SerializerMethodField("answer_timeout", help_text="Milliseconds")
+    answerTimeout = serializers.SerializerMethodField(
+        "answer_timeout", help_text="The current probe timeout in milliseconds"
+    )
     keys = CountField(source="overview.live")
     setAside = serializers.SerializerMethodField("set_aside", help_text="Always 0")
     links = CountField(source="overview.links")
@@ -333,9 +354,12 @@ class StatsSerializer(ObjectSerializer[StatsSource]):
     watchersDropped = CountField(source="watchers.dropped")
     refused = serializers.SerializerMethodField("by_reason", help_text="Rejected input by reason")
     stateBytes = CountField(
-        source="overview.state_bytes", help_text="Estimated memory, with tombstones"
+        source="overview.state_bytes",
+        help_text="Estimated memory use of the data, including tombstones",
     )
-    maxStateBytes = CountField(source="overview.max_state_bytes", help_text="The quota in force")
+    maxStateBytes = CountField(
+        source="overview.max_state_bytes", help_text="The effective storage quota in bytes"
+    )
 
     def get_fields(self) -> dict[str, Any]:
         """Add a field for each counter. Counters that are declared above keep their position."""

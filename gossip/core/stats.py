@@ -24,7 +24,7 @@ class Stats(msgspec.Struct, kw_only=True):
     A field with a `Label` appears in `/gossip/stats`, in `/metrics` and on the status page.
     """
 
-    messages_sent: Annotated[int, Label("Gossip", "Frames sent, on all links")] = 0
+    messages_sent: Annotated[int, Label("Gossip", "Frames sent to other nodes")] = 0
     messages_received: Annotated[int, Label("Gossip", "Valid frames received")] = 0
     gossip_rounds: Annotated[int, Label("Anti-entropy", "Gossip rounds")] = 0
     last_gossip_time: int | None = None
@@ -32,10 +32,10 @@ class Stats(msgspec.Struct, kw_only=True):
     entries_applied: Annotated[int, Label("Data", "New updates from peers")] = 0
     entries_stale: Annotated[int, Label("Data", "Known or outdated updates from peers")] = 0
     duplicates: Annotated[int, Label("Gossip", "Duplicate messages")] = 0
-    forwarded: Annotated[int, Label("Gossip", "Updates forwarded, on all links")] = 0
+    forwarded: Annotated[int, Label("Gossip", "Updates forwarded, counted per peer")] = 0
     writes: Annotated[int, Label("Data", "Local writes acknowledged")] = 0
     writes_refused: Annotated[int, Label("Data", "Local writes refused")] = 0
-    pulls: Annotated[int, Label("Anti-entropy", "Syncs begun because states differed")] = 0
+    pulls: Annotated[int, Label("Anti-entropy", "Syncs started because data differed")] = 0
     pages_served: Annotated[int, Label("Anti-entropy", "Pages of entries sent to peers")] = 0
     tombstones_dropped: Annotated[int, Label("Anti-entropy", "Old tombstones dropped")] = 0
     refutations: Annotated[int, Label("Failure detection", "Suspicions of this node refuted")] = 0
@@ -43,13 +43,13 @@ class Stats(msgspec.Struct, kw_only=True):
     replace."""
     probes_failed: Annotated[int, Label("Failure detection", "Failed probes")] = 0
     """A probe fails if neither a direct nor an indirect ping is acknowledged."""
-    posts_sent: Annotated[int, Label("User messages", "Messages that local clients sent")] = 0
+    posts_sent: Annotated[int, Label("User messages", "Messages sent by local clients")] = 0
     """This includes queries and replies."""
-    posts_delivered: Annotated[int, Label("User messages", "Messages delivered here")] = 0
+    posts_delivered: Annotated[int, Label("User messages", "Messages delivered on this node")] = 0
     """This includes messages that this node sent itself."""
-    posts_forwarded: Annotated[int, Label("User messages", "Frames of messages forwarded")] = 0
+    posts_forwarded: Annotated[int, Label("User messages", "Message frames forwarded")] = 0
     """A frame is counted once for each link on which it is forwarded."""
-    gaps: Annotated[int, Label("User messages", "Possible losses of messages")] = 0
+    gaps: Annotated[int, Label("User messages", "Possible message losses detected")] = 0
     links_opened: Annotated[int, Label("Connections", "Connections opened")] = 0
     links_closed: Annotated[int, Label("Connections", "Connections closed")] = 0
     dials: Annotated[int, Label("Connections", "Attempts to connect")] = 0

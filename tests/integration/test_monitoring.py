@@ -99,7 +99,7 @@ def test_memory_and_cpu_panels_show_worker_and_scraped_web_process(tmp_path):
             if panel["title"] == title
             for target in panel["targets"]
         ]
-        for title in ("Memory", "Processor time")
+        for title in ("Memory", "CPU time")
     )
     with (
         ScaledNode(tmp_path / "scaled", web=1, workers=1) as scaled,

@@ -1,4 +1,7 @@
-"""Doubles of legacy nodes in the test's event loop, beside native nodes as processes."""
+"""Helpers for clusters that mix fake legacy nodes with native (gossipnode) nodes.
+
+The fake nodes run in the test's event loop, and the native nodes run as separate processes.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable
@@ -15,10 +18,15 @@ from tests.support.waiting import eventually
 T = TypeVar("T")
 
 TIMERS = Timers().scaled(1 / 25)
-"""25 times faster on both sides; constants that no setting changes keep their values."""
+"""Timers that run 25 times faster than the defaults. `SETTINGS` applies them to native nodes.
+
+Delays that a native node has no setting for keep their normal length.
+"""
 TWO_MINUTES = 24
-"""Two minutes of the deployed nodes, in rounds: long enough for four redials and for the removal of
-a silent peer."""
+"""The number of gossip rounds in two minutes at the default interval.
+
+That is long enough for a legacy node to reconnect four times, and to remove a silent peer.
+"""
 
 
 def _millis(seconds: float) -> str:
@@ -34,21 +42,21 @@ SETTINGS = {
 
 
 def legacy(node_id: str, *, port: int = 0, bootstrap: Iterable[str] = ()) -> Double:
-    """A legacy node with these timers; `async with` starts it."""
+    """Return a fake legacy node that uses the fast `TIMERS`. Start it with `async with`."""
     return Double(Settings(node_id, port=port, bootstrap=tuple(bootstrap), timers=TIMERS))
 
 
 async def soon(condition: Callable[[], T], *, within: float = 20.0) -> T:
-    """`eventually` for a condition that may block, such as a request to a process.
+    """Wait until a condition is met. The condition may block, for example on an HTTP request.
 
-    The condition runs in a thread, so that the doubles go on meanwhile.
+    This runs `eventually` in a thread, so that the fake nodes in the event loop keep running.
     """
     return await asyncio.to_thread(eventually, condition, within=within)
 
 
 @asynccontextmanager
 async def running(*nodes: NodeProcess) -> AsyncIterator[None]:
-    """Start native nodes and wait until they serve; kill them in the end."""
+    """Start native nodes and wait until they are ready. Kill them when the block ends."""
     try:
         for node in nodes:
             node.start()
@@ -60,11 +68,11 @@ async def running(*nodes: NodeProcess) -> AsyncIterator[None]:
             node.kill()
 
 
-# Questions that both kinds of nodes answer
+# Helpers that inspect either a fake legacy node or a native node
 
 
 def listed(node: Double | Client) -> set[str]:
-    """The ids of all other members that a node lists, in whatever status."""
+    """Return the IDs of the other members that a node lists, except those that are `lost`."""
     if isinstance(node, Client):
         return {node_id for node_id, status in node.statuses().items() if status != "lost"}
     return {peer.node_id for peer in node.node.peers}
@@ -93,7 +101,7 @@ def versions(node: Double | Client) -> dict[str, Any]:
 
 
 def agree(nodes: Iterable[Double | Client]) -> dict[str, Any]:
-    """Assert that all nodes have the same values and versions; return keys with their values."""
+    """Assert that all nodes have the same values and versions, and return the values by key."""
     first, *others = nodes
     agreed, at = data(first), versions(first)
     for other in others:

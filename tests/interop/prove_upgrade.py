@@ -1,11 +1,14 @@
-"""Upgrade many real nodes of an earlier release one by one, under writes and deletes.
+"""Check a rolling upgrade of real nodes from an earlier release, during writes and deletes.
 
 python -m tests.interop.prove_upgrade
 
-Seed 1 has forty nodes of 0.5.0, with a cluster key. Seed 2 has forty of 0.3.0, which closes the
-links beyond eighteen in such a cluster. The upgraded nodes must not dial them again and again, and
-must link all to all once the last one is gone. Seed 3 has eighty of 0.6.0, beyond the full mesh.
-Seed 4 has five of 0.7.0, and seed 5 has five of 0.8.0.
+Each seed selects a cluster. Seed 1 has 40 nodes of 0.5.0, with a cluster key. Seed 2 has 40 nodes
+of 0.3.0, which keeps only 18 connections in a cluster of that size and closes the rest. The
+upgraded nodes must not keep reconnecting to those nodes, and must form a full mesh once the last
+old node is gone.
+
+Seed 3 has 80 nodes of 0.6.0, which is too many for a full mesh. Seed 4 has five nodes of 0.7.0, and
+seed 5 has five of 0.8.0.
 """
 
 import random
@@ -36,12 +39,15 @@ CLUSTERS = (
     (RELEASE_0_7, 5, True),
     (RELEASE_0_8, 5, True),
 )
-"""The release and the size of each seed, and whether it has a cluster key."""
+"""For each seed: the release, the number of nodes, and whether they use a cluster key."""
 WHOLE = "whole"
 CALM = 20.0
-"""Seconds for which the dials of the half-upgraded cluster are counted."""
+"""How many seconds to count connection attempts for, once half of the nodes are upgraded."""
 MOST_DIALS = 3
-"""For each node in that time. The overlay itself dials every half minute."""
+"""The most connection attempts allowed in `CALM` seconds, averaged over the nodes.
+
+Some are expected, because a node in a partial mesh opens a connection every 30 seconds.
+"""
 PATIENCE = 120.0
 
 
@@ -87,7 +93,11 @@ def prove(seed: int, at: str) -> Run:
 
 
 def _upgrade(nodes: Cluster, rng: random.Random) -> tuple[UpgradeTraffic, float]:
-    """Return the writes, and the dials of a node while half of the cluster is upgraded."""
+    """Upgrade the nodes in random order while clients write and delete keys.
+
+    Return the traffic, and the average number of connection attempts that a node made in `CALM`
+    seconds at the halfway point.
+    """
     dials = 0.0
     # Every node stores every write, so a large cluster on one machine needs a lower rate.
     with UpgradeTraffic(nodes.clients, pause=0.5 if len(nodes) > 5 else 0.03) as traffic:

@@ -1,4 +1,4 @@
-"""Raw WebSocket peers for tests of the double; the test sends and reads each frame itself."""
+"""Bare WebSocket clients and servers for testing the fake legacy node, frame by frame."""
 
 import asyncio
 import itertools
@@ -17,7 +17,7 @@ from tests.interop.double.settings import Settings, Timers
 from tests.support.nowhere import CLOSED
 
 DEADLINE = 20.0
-"""Seconds that a test waits for anything; more than a busy machine needs."""
+"""The timeout for every wait, in seconds. It is generous so that tests pass on a busy machine."""
 
 NOWHERE = f"ws://127.0.0.1:{CLOSED}/ws"
 """An endpoint where nobody listens."""
@@ -31,19 +31,19 @@ _ids = itertools.count(1)
 
 
 async def until(condition: Callable[[], object]) -> None:
-    """Let other tasks run until the condition holds."""
+    """Poll until the condition is met, and let other tasks run in the meantime."""
     async with asyncio.timeout(DEADLINE):
         while not condition():
             await asyncio.sleep(0.002)
 
 
 def settings(node_id: str = "0xd9d6") -> Settings:
-    """Settings with the timers of deployed nodes, so that none fires during a short test."""
+    """Return settings with the real, slow timers, so that rounds don't disturb a short test."""
     return Settings(node_id, seed=1)
 
 
 def about(node_id: str, endpoint: str | None = NOWHERE) -> dict[str, Any]:
-    """The data of a `join`; without an endpoint the double does not dial back."""
+    """Return the `data` of a `join`. If `endpoint` is None, the fake node won't connect back."""
     return {"nodeId": node_id} | ({} if endpoint is None else {"gossipEndpoint": endpoint})
 
 
@@ -53,7 +53,7 @@ def gossip(key: str, version: Any = 1, **entry: Any) -> dict[str, Any]:
 
 
 class RawSocket:
-    """One connection to a double."""
+    """A WebSocket connection to a fake legacy node, on which the test sends and reads frames."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -69,7 +69,7 @@ class RawSocket:
         return message
 
     async def join(self, node_id: str = "0xraw", endpoint: str | None = NOWHERE) -> None:
-        """Join, and read the `sync` that answers a newcomer."""
+        """Send a `join` with a new ID, and read the `sync` that the node responds with."""
         await self.send("join", about(node_id, endpoint), **{"from": node_id})
         assert (await self.next())["type"] == "sync"
 
@@ -86,10 +86,10 @@ class RawSocket:
         return message
 
     async def came(self) -> list[dict[str, Any]]:
-        """The frames that answer everything sent so far.
+        """Wait until the node has handled everything sent so far, and return the unread frames.
 
-        It sends the `join` of a newcomer, which a double always answers, and reads up to that
-        answer: a double handles the frames of a socket in order.
+        This sends a `join` with a new ID, which the node always answers with a `sync`, and reads up
+        to that `sync`. It works because the node handles the frames of a socket in order.
         """
         await self.send("join", {}, **{"from": f"newcomer-{next(_ids)}"})
         frames: list[dict[str, Any]] = []
@@ -108,7 +108,7 @@ class RawSocket:
 
 @asynccontextmanager
 async def dialed(peer: Double, path: str = "") -> AsyncIterator[RawSocket]:
-    """Connect to a double."""
+    """Open a WebSocket connection to a fake legacy node."""
     async with connect(
         peer.url + path, ping_interval=None, proxy=None, max_size=None
     ) as connection:
@@ -116,7 +116,7 @@ async def dialed(peer: Double, path: str = "") -> AsyncIterator[RawSocket]:
 
 
 class RawServer:
-    """A server for doubles to dial: it accepts every connection and answers nothing."""
+    """A WebSocket server for fake nodes to connect to. It sends nothing unless the test does."""
 
     def __init__(self) -> None:
         self.sockets: list[RawSocket] = []
@@ -138,7 +138,7 @@ class RawServer:
         await connection.wait_closed()
 
     async def socket(self, index: int) -> RawSocket:
-        """The connection with this number, after reading its first frame, which is a `join`."""
+        """Wait for the connection with this index, read its initial `join`, and return it."""
         await until(lambda: len(self.sockets) > index)
         socket = self.sockets[index]
         assert (await socket.next())["type"] == "join"
@@ -147,7 +147,7 @@ class RawServer:
 
 @asynccontextmanager
 async def mesh(count: int, timers: Timers) -> AsyncIterator[list[Double]]:
-    """Start so many doubles and wait until each has a connection to every other."""
+    """Start `count` fake legacy nodes, and wait until each is connected to all the others."""
     async with AsyncExitStack() as stack:
         peers: list[Double] = []
         for index in range(count):

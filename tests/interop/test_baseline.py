@@ -1,6 +1,7 @@
-"""Doubles reproduce what was measured with five legacy nodes in a full mesh.
+"""Fake legacy nodes replicate as slowly as five real ones did when measured in a full mesh.
 
-The measurements were in seconds; the tests count rounds, so that a busy machine changes nothing.
+The measurements were in seconds. The tests count gossip rounds instead, so that a busy machine
+doesn't affect the result.
 """
 
 from collections.abc import Iterable
@@ -21,12 +22,12 @@ def keys(peers: Iterable[Double]) -> list[int]:
 
 
 async def rounds(peer: Double, count: int) -> None:
-    """Wait until this peer has begun so many more rounds."""
+    """Wait until this peer has started `count` more gossip rounds."""
     end = peer.node.stats.rounds + count
     await until(lambda: peer.node.stats.rounds >= end)
 
 
-async def test_a_single_write_reaches_all_legacy_nodes_within_three_rounds() -> None:
+async def test_single_write_reaches_all_legacy_nodes_within_three_rounds() -> None:
     async with mesh(5, FAST) as peers:
         writer = peers[0]
         before = writer.node.stats.rounds
@@ -43,5 +44,5 @@ async def test_100_keys_need_more_than_five_minutes_to_reach_all_legacy_nodes() 
             peers[0].set(f"k{index}", index)
         await rounds(peers[0], 12)  # one minute
         assert max(keys(peers[1:])) < 50
-        await rounds(peers[0], 48)  # five minutes: 78–85 keys were measured
+        await rounds(peers[0], 48)  # after five minutes, real nodes had 78–85 keys
         assert all(70 <= known <= 95 for known in keys(peers[1:])), keys(peers)

@@ -1,4 +1,4 @@
-"""One native node beside legacy nodes, as its operator sees it."""
+"""Tests for one native node in a cluster of legacy nodes, through its HTTP API and its log."""
 
 import asyncio
 from contextlib import AsyncExitStack
@@ -21,7 +21,7 @@ BY_DEFAULT = {
     "GOSSIP_SUSPICION_TIMEOUT": "30000",
     "GOSSIP_CLEANUP_TIMEOUT": "60000",
 }
-"""The default timers, for tests in which fast rounds and redials would hide a long wait."""
+"""The default timers, for tests in which fast rounds and reconnections would hide a long delay."""
 CAPABILITIES = ["bls-signing", "message-aggregation"]
 
 
@@ -50,7 +50,7 @@ def has(legacy: Double, keys: dict[str, int]) -> bool:
     return data(legacy) == keys
 
 
-async def test_a_restarted_native_node_lists_a_legacy_node_with_all_its_fields(
+async def test_native_node_lists_legacy_peer_details_before_and_after_restart(
     tmp_path: Path,
 ) -> None:
     ours = make_ours(tmp_path, **BY_DEFAULT)
@@ -71,13 +71,13 @@ async def test_a_restarted_native_node_lists_a_legacy_node_with_all_its_fields(
 
 
 @pytest.mark.full
-async def test_a_legacy_node_gets_the_state_after_each_of_several_quick_restarts(
+async def test_legacy_node_receives_all_data_after_each_quick_restart(
     tmp_path: Path,
 ) -> None:
     ours = make_ours(tmp_path, **BY_DEFAULT, GOSSIP_PUBLIC_URL="none")
     [port] = free_ports(1)
     ours.settings["GOSSIP_BOOTSTRAP_PEERS"] = f"ws://127.0.0.1:{port}/ws"
-    # That peer is silent at first, and the node is to be ready without it.
+    # The bootstrap peer isn't running yet, so let the node become ready without it.
     ours.settings["GOSSIP_FOUND_AFTER"] = "1000"
     keys = {f"key/{number:03}": number for number in range(100)}
     file = tmp_path / "gossip-peers.json"
@@ -89,7 +89,9 @@ async def test_a_legacy_node_gets_the_state_after_each_of_several_quick_restarts
                 await soon(partial(has, legacy, keys), within=8)
 
 
-async def test_a_native_node_distinguishes_legacy_nodes_without_an_identity(tmp_path: Path) -> None:
+async def test_native_node_distinguishes_legacy_nodes_sharing_unknown_node_id(
+    tmp_path: Path,
+) -> None:
     ours = make_ours(tmp_path)
     async with running(ours), AsyncExitStack() as stack:
         nameless = []
@@ -103,7 +105,7 @@ async def test_a_native_node_distinguishes_legacy_nodes_without_an_identity(tmp_
         for number, legacy in enumerate(nameless):
             legacy.identify(f"0x{number}")
         await soon(lambda: active(ours.client) == {"0x0", "0x1"})
-        # Far more than its rounds would bring.
+        # Write far more keys than the legacy node's gossip rounds could deliver in time.
         later = {f"later/{number}": number for number in range(1_000)}
         for key, value in later.items():
             nameless[1].set(key, value)
@@ -112,7 +114,7 @@ async def test_a_native_node_distinguishes_legacy_nodes_without_an_identity(tmp_
         assert (await asyncio.to_thread(ours.client.health))["reasons"] == []
 
 
-async def test_health_and_log_say_why_a_legacy_state_cannot_be_fetched(tmp_path: Path) -> None:
+async def test_health_and_log_report_failed_download_from_legacy_node(tmp_path: Path) -> None:
     ours = make_ours(tmp_path)
     api = NOWHERE.replace("ws://", "http://").removesuffix("/ws")
     async with running(ours), make_legacy("legacy", ours, gossip_endpoint=NOWHERE):
@@ -129,7 +131,7 @@ async def test_health_and_log_say_why_a_legacy_state_cannot_be_fetched(tmp_path:
 
 
 @pytest.mark.full
-async def test_a_native_node_fetches_a_large_legacy_state_except_invalid_text(
+async def test_native_node_downloads_large_legacy_state_and_skips_invalid_unicode(
     tmp_path: Path,
 ) -> None:
     ours = make_ours(tmp_path, **BY_DEFAULT)

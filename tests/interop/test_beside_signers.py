@@ -1,4 +1,4 @@
-"""Two native nodes beside signers of release 1.13."""
+"""Tests for two native nodes in a cluster with signers, which are legacy nodes of release 1.13."""
 
 import asyncio
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ HOUR = 3_600.0
 
 @pytest.fixture(scope="module")
 def ours(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
-    """Their rounds are so rare that only a push brings a write to a legacy node."""
+    """Start two native nodes with hourly rounds, so that writes reach legacy nodes only by push."""
     directory, settings = tmp_path_factory.mktemp("signers"), {"GOSSIP_INTERVAL": "3600000"}
     first, second = (
         NodeProcess(port, directory / name, settings=SETTINGS | settings | {"NODE_ID": name})
@@ -45,12 +45,14 @@ def signer(node_id: str, *seeds: NodeProcess, **changes: Any) -> Double:
 
 
 def walled(node_id: str, seed: NodeProcess) -> Double:
-    """A signer that reaches only its seed, and that nobody can dial."""
+    """Return a signer that connects only to `seed`, and that no node can connect to."""
     timers = replace(TIMERS, dial_back=HOUR, dial_learned=HOUR, redial=HOUR)
     return signer(node_id, seed, gossip_endpoint=NOWHERE, timers=timers)
 
 
-async def test_the_frames_of_signers_are_no_faults(ours: Pair) -> None:
+async def test_cosign_and_leave_messages_from_signers_are_not_counted_as_refused(
+    ours: Pair,
+) -> None:
     client = ours[0].client
     async with signer("stays", ours[0]) as stays, signer("leaves", ours[0]) as leaves:
         await until(lambda: stays.url in leaves.node.connections)
@@ -60,7 +62,8 @@ async def test_the_frames_of_signers_are_no_faults(ours: Pair) -> None:
         await leaves.end()
         await soon(lambda: client.statuses()["leaves"] == "inactive")
         await until(lambda: stays.node.stats.sent["leave"])
-        # It follows the forwarded `leave`.
+        # This write is sent after the forwarded `leave`, so its arrival shows that the native node
+        # has handled the `leave`.
         stays.set("after", 1)
         await soon(lambda: "after" in client.data())
         # The signer may have left while our node fetched its state over HTTP.
@@ -68,14 +71,16 @@ async def test_the_frames_of_signers_are_no_faults(ours: Pair) -> None:
 
 
 @pytest.mark.parametrize("seed", [0, 1], ids=["one seed", "two seeds"])
-async def test_signers_that_reach_only_native_nodes_hear_each_other(ours: Pair, seed: int) -> None:
+async def test_signed_heartbeats_are_relayed_between_signers_through_native_nodes(
+    ours: Pair, seed: int
+) -> None:
     a, b = f"a{seed}", f"b{seed}"
     async with walled(a, ours[0]) as one, walled(b, ours[seed]) as other:
         await until(lambda: b in one.node.auth and a in other.node.auth)
         assert (one.node.auth[b]["by"], other.node.auth[a]["by"]) == (b, a)
 
 
-async def test_a_write_reaches_a_signer_that_only_another_node_is_linked_to(ours: Pair) -> None:
+async def test_write_reaches_signer_connected_only_to_another_native_node(ours: Pair) -> None:
     async with walled("far", ours[0]) as far:
         await soon(lambda: "far" in active(ours[0].client))
         await asyncio.to_thread(ours[1].client.set, "far", 1)
@@ -83,7 +88,7 @@ async def test_a_write_reaches_a_signer_that_only_another_node_is_linked_to(ours
         assert "far" not in await asyncio.to_thread(active, ours[1].client)
 
 
-async def test_a_node_can_announce_no_public_key_so_that_it_passes_for_no_signer(
+async def test_compat_no_public_key_setting_hides_public_key_in_all_peer_lists(
     ours: Pair,
 ) -> None:
     async with signer("asked", ours[0]) as asked:

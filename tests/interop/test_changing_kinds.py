@@ -18,7 +18,7 @@ ID = "changing"
 
 
 @pytest.mark.parametrize("crashes", [False, True], ids=["leaves", "crashes"])
-async def test_the_others_list_a_replaced_node_with_its_present_capabilities(
+async def test_peers_list_current_capabilities_when_node_switches_between_native_and_legacy(
     tmp_path: Path, crashes: bool
 ) -> None:
     others = Cluster(tmp_path, 2, settings=SETTINGS)
@@ -50,5 +50,6 @@ async def test_the_others_list_a_replaced_node_with_its_present_capabilities(
                 await soon(lambda: is_listed("bls-signing"))
                 peer.set(f"legacy/{turn}", turn)
                 await soon(lambda: len(agree([*clients, peer])) == 2 + 2 * turn, within=40)  # noqa: B023
-                # One node may have brought the data before the other has greeted.
+                # The legacy node may have received the data from one native node before the other
+                # one has sent its `join`.
                 await soon(lambda: len(active(peer)) == 2, within=40)

@@ -1,4 +1,7 @@
-"""Real nodes of each kind dial a bootstrap peer that has a crowd, which the test plays."""
+"""Nodes of several releases try to join through a bootstrap peer at its connection limit.
+
+The test fills that peer's connections with fake members.
+"""
 
 from contextlib import ExitStack
 
@@ -23,16 +26,18 @@ overlay.SETTLED = float("inf")
 
 
 @pytest.mark.parametrize("release", [None, RELEASE_0_6, RELEASE_0_3])
-def test_a_node_that_is_sent_on_founds_no_cluster_and_denies_no_key(tmp_path, release):
-    # The crowd answers no probes.
+def test_node_redirected_by_full_bootstrap_peer_stays_unready_until_it_can_sync(tmp_path, release):
+    # Use long timeouts, because the fake members don't answer pings.
     patient = {"GOSSIP_SUSPICION_TIMEOUT": "300000", "GOSSIP_CLEANUP_TIMEOUT": "300000"}
-    # The peer would close its surplus links after ten seconds, and a slow newcomer meet no crowd.
+    # Stop the bootstrap peer from closing its surplus connections after ten seconds. Otherwise, it
+    # would no longer be full by the time a slow new node connects.
     (tmp_path / "keeping.py").write_text(KEEPING)
     patient |= {"DJANGO_SETTINGS_MODULE": "keeping", "PYTHONPATH": str(tmp_path)}
     with NodeProcess(free_port(), tmp_path / "seed", settings=patient) as seed, ExitStack() as end:
         seed.client.set("key", 1)
         settings = {"GOSSIP_BOOTSTRAP_PEERS": seed.url, "GOSSIP_FOUND_AFTER": "1000"}
-        # The peer may dial any member without a link, and would give the newcomer the state.
+        # Advertise an unreachable URL. Otherwise, the bootstrap peer might connect to the new node
+        # itself and send it the data.
         settings["GOSSIP_PUBLIC_URL"] = f"ws://127.0.0.1:{CLOSED}/new/ws"
         newcomer = NodeProcess(free_port(), tmp_path / "new", settings=settings)
         run_from(newcomer, release and checkout(tmp_path / "code", release))
@@ -55,7 +60,8 @@ def test_a_node_that_is_sent_on_founds_no_cluster_and_denies_no_key(tmp_path, re
 
             eventually(was_sent_on_often, within=90)
             assert not newcomer.client.is_ready()
-            # A legacy node could not follow a referral.
+            # The full peer still accepts a legacy node, because legacy nodes can't follow a
+            # referral to another member.
             legacy = crowd.enter_context(dialed(seed.port, "legacy"))
             legacy.send("join", {"nodeId": "legacy"})
             eventually(lambda: seed.client.statuses().get("legacy") == "active")

@@ -1,4 +1,4 @@
-"""Queries with deadlines beside a node of version 0.2.0, which knows none."""
+"""Tests for query deadlines in a cluster with a node of release 0.2.0, which has no deadlines."""
 
 import json
 import time
@@ -29,11 +29,11 @@ def listening(node: NodeProcess) -> Iterator[Iterator[Any]]:
         yield (each for each in data if "topic" in each)
 
 
-def test_version_0_2_forwards_a_deadline_and_its_queries_have_none(tmp_path: Path) -> None:
+def test_release_0_2_forwards_query_deadlines_but_sends_queries_without_one(tmp_path: Path) -> None:
     old, left, right = nodes = [NodeProcess(port, tmp_path / str(port)) for port in free_ports(3)]
     run_from(old, checkout(tmp_path / "code", RELEASE_0_2))
     for node in left, right:
-        # Nobody can dial them, so they reach each other only through the old node.
+        # These two nodes advertise no URL, so they can communicate only through the old node.
         node.settings |= {"GOSSIP_BOOTSTRAP_PEERS": old.url, "GOSSIP_PUBLIC_URL": "none"}
     with ExitStack() as stack:
         clients = {stack.enter_context(n): stack.enter_context(Client(url(n))) for n in nodes}

@@ -32,7 +32,7 @@ ENVELOPE = ["type", "from", "data", "timestamp", "ttl", "messageId", "version"]
 
 
 def me(peer: Double) -> dict[str, Any]:
-    """The double's record of itself."""
+    """Return the `data` that the fake node should send in its own `join`."""
     return {
         "nodeId": "0xd9d6",
         "publicKey": "0xpub",
@@ -48,7 +48,7 @@ def me(peer: Double) -> dict[str, Any]:
 # Handshakes and frames
 
 
-async def test_a_legacy_server_accepts_no_compression_and_checks_no_origin() -> None:
+async def test_legacy_server_accepts_handshake_without_origin_and_declines_compression() -> None:
     async with Double(settings()) as peer, connect(peer.url, origin=None) as connection:
         assert connection.response is not None
         assert "Sec-WebSocket-Extensions" not in connection.response.headers
@@ -56,7 +56,7 @@ async def test_a_legacy_server_accepts_no_compression_and_checks_no_origin() -> 
 
 
 @pytest.mark.parametrize("path", ["/", "x", "?query"])
-async def test_a_legacy_node_upgrades_only_the_path_ws(path: str) -> None:
+async def test_legacy_node_accepts_websockets_only_at_ws_path(path: str) -> None:
     async with Double(settings()) as peer:
         if path == "?query":
             async with dialed(peer, path) as raw:
@@ -68,7 +68,7 @@ async def test_a_legacy_node_upgrades_only_the_path_ws(path: str) -> None:
         assert refused.value.response.status_code == 400
 
 
-async def test_a_legacy_client_offers_compression_and_sends_no_origin() -> None:
+async def test_legacy_client_offers_compression_and_sends_no_origin() -> None:
     async with RawServer() as server, Double(replace(settings(), bootstrap=(server.url,))):
         request = (await server.socket(0)).connection.request
         assert request is not None
@@ -77,7 +77,7 @@ async def test_a_legacy_client_offers_compression_and_sends_no_origin() -> None:
         assert "Origin" not in request.headers
 
 
-async def test_a_legacy_client_compresses_when_the_server_agrees() -> None:
+async def test_legacy_client_uses_compression_when_server_agrees() -> None:
     async with RawServer() as server, Double(replace(settings(), bootstrap=(server.url,))) as peer:
         raw = await server.socket(0)
         assert raw.connection.protocol.extensions
@@ -86,7 +86,7 @@ async def test_a_legacy_client_compresses_when_the_server_agrees() -> None:
         assert peer.get("k") == "long " * 100
 
 
-async def test_a_legacy_node_accepts_binary_and_fragmented_json() -> None:
+async def test_legacy_node_accepts_binary_and_fragmented_json() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send_text(b'{"type":"gossip","data":{"key":"k","value":1,"version":1}}')
         parts = ['{"messageId":1,"type":"gossip",', '"data":{"key":"l","value":2,"version":1}}']
@@ -95,14 +95,14 @@ async def test_a_legacy_node_accepts_binary_and_fragmented_json() -> None:
         assert (peer.get("k"), peer.get("l")) == (1, 2)
 
 
-async def test_a_legacy_node_accepts_a_frame_above_a_mebibyte() -> None:
+async def test_legacy_node_accepts_frame_above_1_mib() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("gossip", gossip("k", value="x" * 2**20))
         assert await raw.came() == []
         assert peer.get("k") == "x" * 2**20
 
 
-async def test_a_legacy_node_closes_on_a_frame_above_100_mebibytes() -> None:
+async def test_legacy_node_closes_connection_on_frame_above_100_mib() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         header = b"\x81\xff" + struct.pack("!Q", MAX_FRAME + 1) + b"mask"
         raw.connection.transport.write(header)
@@ -110,27 +110,27 @@ async def test_a_legacy_node_closes_on_a_frame_above_100_mebibytes() -> None:
         assert await raw.closed() == 1009
 
 
-async def test_a_legacy_node_closes_on_invalid_utf_8() -> None:
+async def test_legacy_node_closes_connection_on_invalid_utf_8() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.connection.send(b"\xff", text=True)
         assert await raw.closed() == 1007
 
 
 @pytest.mark.parametrize("text", ["{", "[]", "5", "null", '"x"', "{}", '{"type":"x"}', b"\xff"])
-async def test_a_legacy_node_ignores_invalid_messages(text: str | bytes) -> None:
+async def test_legacy_node_ignores_invalid_messages(text: str | bytes) -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send_text(text)
         assert await raw.came() == []
 
 
-async def test_a_legacy_node_ends_without_a_leave() -> None:
+async def test_legacy_node_stops_without_sending_leave() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.join()
         await peer.end()
         assert await raw.closed() == 1006
 
 
-async def test_release_1_13_signs_its_heartbeats_cosigns_and_ends_with_a_leave() -> None:
+async def test_release_1_13_sends_signed_heartbeats_cosign_requests_and_leave() -> None:
     recent = replace(settings(), recent=True, timers=QUICK_HEARTBEATS)
     async with Double(recent) as peer, dialed(peer) as raw:
         await raw.join()
@@ -141,10 +141,10 @@ async def test_release_1_13_signs_its_heartbeats_cosigns_and_ends_with_a_leave()
         assert (await raw.next_of("leave"))["from"] == recent.node_id
 
 
-# Messages that it sends
+# Messages that the fake node sends
 
 
-async def test_a_legacy_node_sends_a_join_first_when_it_dials() -> None:
+async def test_legacy_node_sends_join_first_on_outbound_connection() -> None:
     async with RawServer() as server, Double(replace(settings(), bootstrap=(server.url,))) as peer:
         await until(lambda: server.sockets)
         message = await server.sockets[0].next()
@@ -156,7 +156,7 @@ async def test_a_legacy_node_sends_a_join_first_when_it_dials() -> None:
         assert message["version"] == 0
 
 
-async def test_the_frames_of_a_double_look_like_recorded_ones() -> None:
+async def test_fake_node_frames_match_frames_recorded_from_real_node() -> None:
     fixed = Settings("0xd9d6", gossip_endpoint="ws://127.0.0.1:17001/ws", timers=QUICK_ROUNDS)
     async with Double(fixed) as peer, dialed(peer) as raw:
         peer.set("wire-a", {"x": 1})
@@ -171,7 +171,7 @@ async def test_the_frames_of_a_double_look_like_recorded_ones() -> None:
     assert re.fullmatch(sample % ("gossip", entry + "}", 5), texts[1])
 
 
-async def test_a_legacy_server_sends_nothing_before_a_join_arrives() -> None:
+async def test_legacy_server_sends_nothing_before_receiving_join() -> None:
     async with Double(replace(settings(), timers=FAST)) as peer, dialed(peer) as raw:
         peer.set("k", 1)
         peer.node.peers.record("0xother", {}, now=2**53).status = "suspected"
@@ -179,21 +179,21 @@ async def test_a_legacy_server_sends_nothing_before_a_join_arrives() -> None:
         assert (await raw.came(), peer.node.stats.sent.total()) == ([], 1)
 
 
-async def test_a_legacy_node_sends_its_state_to_unknown_ids_only() -> None:
+async def test_legacy_node_sends_sync_only_to_unknown_ids() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.join()
         await raw.send("join", about("0xraw"))
         assert await raw.came() == []
 
 
-async def test_a_legacy_node_sends_an_empty_state_as_an_empty_array() -> None:
+async def test_legacy_node_without_data_sends_sync_with_empty_array() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("join", about("0xraw"))
         message = await raw.next()
         assert (message["data"], message["ttl"], list(message)) == ([], 0, ENVELOPE)
 
 
-async def test_a_legacy_node_introduces_a_newcomer_and_the_others_to_each_other() -> None:
+async def test_legacy_node_sends_discovery_to_new_peer_and_announcement_to_others() -> None:
     async with Double(settings()) as peer, dialed(peer) as first, dialed(peer) as second:
         await first.join("0xone", "ws://127.0.0.1:9/one")
         await second.join("0xtwo", "ws://127.0.0.1:9/two")
@@ -210,7 +210,7 @@ async def test_a_legacy_node_introduces_a_newcomer_and_the_others_to_each_other(
         }
 
 
-async def test_a_legacy_node_describes_other_peers_with_seven_fields() -> None:
+async def test_legacy_peer_discovery_has_seven_fields_per_peer() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("join", me(peer) | {"nodeId": "0xone", "extra": 1}, **{"from": "0xone"})
         await raw.send("join", about("0xtwo"), **{"from": "0xtwo"})
@@ -222,7 +222,7 @@ async def test_a_legacy_node_describes_other_peers_with_seven_fields() -> None:
         assert list(mentioned.items()) == [("id", "0xone"), *given.items()]
 
 
-async def test_a_legacy_node_sends_a_join_to_all_connections_after_its_start() -> None:
+async def test_legacy_node_broadcasts_join_after_startup() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.join()
         peer.outgoing.introduce()
@@ -230,7 +230,7 @@ async def test_a_legacy_node_sends_a_join_to_all_connections_after_its_start() -
         assert (message["type"], message["ttl"], message["data"]) == ("join", 5, me(peer))
 
 
-async def test_a_legacy_node_sends_each_connection_one_random_key_a_round() -> None:
+async def test_legacy_node_sends_one_random_key_per_connection_per_round() -> None:
     async with Double(replace(settings(), timers=QUICK_ROUNDS)) as peer, dialed(peer) as raw:
         await raw.join()
         for index in range(20):
@@ -242,7 +242,7 @@ async def test_a_legacy_node_sends_each_connection_one_random_key_a_round() -> N
         assert len({frame["data"]["key"] for frame in frames}) > 1
 
 
-async def test_a_legacy_round_reaches_at_most_fanout_connections() -> None:
+async def test_legacy_round_reaches_at_most_fanout_connections() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         for index in range(5):
             await raw.send("join", about("0xraw", f"ws://127.0.0.1:9/{index}"))
@@ -253,14 +253,14 @@ async def test_a_legacy_round_reaches_at_most_fanout_connections() -> None:
         assert peer.node.stats.sent["gossip"] == 3
 
 
-async def test_a_legacy_node_sends_a_write_only_when_a_round_draws_it() -> None:
+async def test_legacy_node_does_not_send_write_before_next_round() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.join()
         peer.set("k", 1)
         assert await raw.came() == []
 
 
-async def test_a_legacy_node_sends_heartbeats_on_every_mapped_connection() -> None:
+async def test_legacy_node_sends_heartbeats_to_every_connected_peer() -> None:
     timed = replace(settings(), timers=QUICK_HEARTBEATS)
     async with Double(timed) as peer, dialed(peer) as first, dialed(peer) as second:
         await first.join("0xone", "ws://127.0.0.1:9/one")
@@ -268,15 +268,15 @@ async def test_a_legacy_node_sends_heartbeats_on_every_mapped_connection() -> No
         for raw in (first, second):
             message = await raw.next_of("heartbeat")
             assert message["ttl"] == 1
-            # The double reads the clock twice, so the envelope may be a millisecond later.
+            # The timestamp in `data` is taken first, so it can't be later than the message's.
             assert message["data"].pop("timestamp") <= message["timestamp"]
             assert message["data"] == {"status": "active", "version": 0}
 
 
-# Start and end
+# Stopping and crashing
 
 
-async def test_a_stopped_double_leaves_no_task_or_socket() -> None:
+async def test_stopped_fake_node_leaks_no_tasks_or_sockets() -> None:
     async with RawServer() as server:
         before = asyncio.all_tasks()
         async with Double(replace(settings(), bootstrap=(server.url, NOWHERE))) as peer:
@@ -286,20 +286,20 @@ async def test_a_stopped_double_leaves_no_task_or_socket() -> None:
         assert peer.open_sockets == 0
 
 
-async def test_a_host_that_ends_in_a_number_and_is_no_address_kills_a_legacy_node() -> None:
+async def test_legacy_node_crashes_on_peer_url_with_invalid_numeric_host() -> None:
     named = {"id": "0xodd", "gossipEndpoint": "ws://127.0.0.1.1:3001/ws"}
     async with Double(replace(settings(), timers=FAST)) as peer, dialed(peer) as raw:
         await raw.send("join", {"type": "peer_discovery", "peers": [named]})
         await until(lambda: peer.died)
 
 
-async def test_a_large_state_kills_a_legacy_node() -> None:
+async def test_legacy_node_runs_out_of_memory_on_large_state() -> None:
     async with Double(replace(settings(), fatal_state=1_000)) as peer, dialed(peer) as raw:
         await raw.send("gossip", {"key": "k", "value": "x" * 1_000, "version": 1})
         await until(lambda: peer.died == "out of memory")
 
 
-async def test_an_empty_field_of_a_join_keeps_its_earlier_value() -> None:
+async def test_empty_field_in_join_does_not_overwrite_known_value() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("join", {"publicKey": "0xsigner", "region": "eu"})
         await raw.send("join", {"publicKey": "", "region": "us"})
@@ -308,7 +308,7 @@ async def test_an_empty_field_of_a_join_keeps_its_earlier_value() -> None:
         assert (known.public_key, known.region) == ("0xsigner", "us")
 
 
-async def test_a_legacy_node_drops_the_expiry_of_an_entry() -> None:
+async def test_legacy_node_drops_expires_at_field_from_entries() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("gossip", {"key": "k", "value": 1, "version": 1, "expiresAt": 2})
         await raw.send("join", about("0xraw"))

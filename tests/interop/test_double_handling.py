@@ -24,7 +24,7 @@ from tests.interop.raw import (
 DEEP = '{"a":' * 100_000 + "1" + "}" * 100_000
 
 
-async def test_a_legacy_node_drops_a_repeated_message_id_of_another_type() -> None:
+async def test_legacy_node_drops_duplicate_message_id_even_if_type_differs() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("heartbeat", {}, messageId="same")
         await raw.send("gossip", gossip("k"), messageId="same")
@@ -32,7 +32,7 @@ async def test_a_legacy_node_drops_a_repeated_message_id_of_another_type() -> No
         assert peer.get("k") is UNDEFINED
 
 
-async def test_a_legacy_node_remembers_the_id_of_an_invalid_message() -> None:
+async def test_legacy_node_remembers_id_of_invalid_message() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("nonsense", messageId="same")
         await raw.send("gossip", gossip("k"), messageId="same")
@@ -41,7 +41,7 @@ async def test_a_legacy_node_remembers_the_id_of_an_invalid_message() -> None:
 
 
 async def forwarded(raw: RawSocket, other: RawSocket, ttl: Any, kind: object = "gossip") -> Any:
-    """The message with this `ttl` as a mapped connection gets it; None if it is not forwarded."""
+    """Send a message on `raw`. Return the copy forwarded to `other`, or None if there is none."""
     sent = await raw.send(kind, gossip("k"), ttl=ttl, mine="kept")
     await raw.send("heartbeat", {}, ttl=1)
     message = await other.next()
@@ -55,7 +55,7 @@ async def forwarded(raw: RawSocket, other: RawSocket, ttl: Any, kind: object = "
     ("ttl", "expected"),
     [(5, 4), (1, 0), (10**9, 999_999_999), (1.5, 0.5), ("7", 6), (True, 0)],
 )
-async def test_a_legacy_node_decrements_the_ttl_by_javascript_arithmetic(
+async def test_legacy_node_decrements_ttl_with_javascript_arithmetic(
     ttl: Any, expected: float
 ) -> None:
     async with Double(settings()) as peer, dialed(peer) as raw, dialed(peer) as other:
@@ -66,13 +66,13 @@ async def test_a_legacy_node_decrements_the_ttl_by_javascript_arithmetic(
 
 
 @pytest.mark.parametrize("ttl", [0, -5, None, False, "x", {}])
-async def test_a_legacy_node_forwards_no_message_without_a_positive_ttl(ttl: Any) -> None:
+async def test_legacy_node_does_not_forward_message_without_positive_ttl(ttl: Any) -> None:
     async with Double(settings()) as peer, dialed(peer) as raw, dialed(peer) as other:
         await other.join()
         assert await forwarded(raw, other, ttl) is None
 
 
-async def test_a_legacy_node_returns_a_message_to_its_sender_on_another_socket_only() -> None:
+async def test_legacy_node_forwards_message_back_to_sender_only_on_different_socket() -> None:
     async with Double(settings()) as peer, dialed(peer) as mapped, dialed(peer) as second:
         await mapped.join()
         sent = await second.send("gossip", gossip("k"), ttl=1, **{"from": "0xraw"})
@@ -81,7 +81,7 @@ async def test_a_legacy_node_returns_a_message_to_its_sender_on_another_socket_o
         assert await mapped.came() == []
 
 
-async def test_a_legacy_node_forwards_to_at_most_fanout_connections() -> None:
+async def test_legacy_node_forwards_to_at_most_fanout_connections() -> None:
     async with Double(replace(settings(), fanout=2)) as peer, AsyncExitStack() as stack:
         raw = await stack.enter_async_context(dialed(peer))
         for index in range(4):
@@ -92,13 +92,13 @@ async def test_a_legacy_node_forwards_to_at_most_fanout_connections() -> None:
         assert peer.node.stats.sent["gossip"] == 2
 
 
-async def test_a_legacy_node_forwards_unknown_message_types() -> None:
+async def test_legacy_node_forwards_unknown_message_types() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw, dialed(peer) as other:
         await other.join()
         assert await forwarded(raw, other, 1, "nonsense") is not None
 
 
-async def test_a_legacy_node_accepts_entries_from_anybody() -> None:
+async def test_legacy_node_accepts_entries_from_senders_that_never_joined() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("gossip", gossip("a"), **{"from": 5})
         await raw.send("sync", [gossip("b"), gossip("c", version="7"), None, {}])
@@ -108,20 +108,20 @@ async def test_a_legacy_node_accepts_entries_from_anybody() -> None:
 
 
 @pytest.mark.parametrize("endpoint", ["http://127.0.0.1:9/ws", "x", "ws://", 5])
-async def test_a_legacy_node_ignores_a_join_with_an_invalid_endpoint(endpoint: Any) -> None:
+async def test_legacy_node_ignores_join_with_invalid_endpoint(endpoint: Any) -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("join", {"gossipEndpoint": endpoint}, **{"from": "0xbad"})
         assert await raw.came() == []
         assert peer.node.peers.get("0xbad") is None
 
 
-async def test_a_legacy_node_ignores_a_join_with_its_own_id() -> None:
+async def test_legacy_node_ignores_join_with_own_id() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send("join", about("0xd9d6"), **{"from": "0xd9d6"})
         assert await raw.came() == []
 
 
-async def test_a_legacy_node_distinguishes_ids_of_different_types() -> None:
+async def test_legacy_node_distinguishes_ids_of_different_json_types() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         for node_id in (5, "5", True):
             await raw.send("join", {}, **{"from": node_id})
@@ -131,7 +131,7 @@ async def test_a_legacy_node_distinguishes_ids_of_different_types() -> None:
 
 @pytest.mark.parametrize("endpoint", ["http://127.0.0.1:9", "nonsense", "ws://127.0.0.1:99999/ws"])
 @pytest.mark.parametrize("shape", ["peer_discovery", "peer_announcement"])
-async def test_a_legacy_node_forwards_an_invalid_endpoint_and_dies_of_it(
+async def test_legacy_node_forwards_invalid_endpoint_and_then_crashes(
     endpoint: str, shape: str
 ) -> None:
     timed = replace(settings(), timers=QUICK_DIALS)
@@ -147,14 +147,14 @@ async def test_a_legacy_node_forwards_an_invalid_endpoint_and_dies_of_it(
             await connect(peer.url)
 
 
-async def test_a_legacy_node_dies_of_a_deeply_nested_value() -> None:
+async def test_legacy_node_crashes_on_deeply_nested_value() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.send_text(f'{{"type":"gossip","data":{{"key":"k","version":1,"value":{DEEP}}}}}')
         assert await raw.closed() == 1006
         assert peer.died == "a value nested too deep"
 
 
-async def test_a_heartbeat_in_anybodys_name_revives_a_known_peer() -> None:
+async def test_spoofed_heartbeat_reactivates_known_peer_but_adds_no_unknown_peer() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw, dialed(peer) as liar:
         await raw.join()
         peer.node.check_liveness(now_ms() + 30_001)
@@ -165,7 +165,7 @@ async def test_a_heartbeat_in_anybodys_name_revives_a_known_peer() -> None:
         assert peer.node.peers.get("0xstranger") is None
 
 
-async def test_a_legacy_node_believes_a_leave_in_another_peers_name() -> None:
+async def test_legacy_node_accepts_spoofed_leave() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw, dialed(peer) as liar:
         await raw.join()
         await liar.send("leave", {"reason": "shutdown"}, **{"from": "0xraw"})

@@ -29,7 +29,7 @@ def json_body(response: httpx.Response, status: int = 200) -> Any:
     return response.json()
 
 
-async def test_a_legacy_node_lists_itself_and_its_active_peers(
+async def test_legacy_node_lists_itself_and_active_peers(
     peer: Double, client: httpx.AsyncClient
 ) -> None:
     async with dialed(peer) as raw:
@@ -46,7 +46,7 @@ async def test_a_legacy_node_lists_itself_and_its_active_peers(
     assert [listed["nodeId"] for listed in body["peers"]] == ["0xd9d6"]
 
 
-async def test_the_stats_of_a_legacy_node_count_only_other_peers(client: httpx.AsyncClient) -> None:
+async def test_legacy_stats_exclude_node_itself_from_peer_counts(client: httpx.AsyncClient) -> None:
     assert json_body(await client.get("/gossip/stats")) == {
         "success": True,
         "stats": {
@@ -61,7 +61,7 @@ async def test_the_stats_of_a_legacy_node_count_only_other_peers(client: httpx.A
     }
 
 
-async def test_a_legacy_node_is_isolated_healthy_or_degraded(
+async def test_legacy_health_reports_isolated_healthy_or_degraded(
     peer: Double, client: httpx.AsyncClient
 ) -> None:
     health = json_body(await client.get("/gossip/health"))["health"]
@@ -78,7 +78,7 @@ async def test_a_legacy_node_is_isolated_healthy_or_degraded(
     assert json_body(await client.get("/gossip/health"))["health"]["status"] == "degraded"
 
 
-async def test_a_legacy_node_that_never_had_a_peer_does_not_gossip(
+async def test_legacy_node_runs_no_rounds_before_first_peer(
     peer: Double, client: httpx.AsyncClient
 ) -> None:
     peer.outgoing.round(1)
@@ -89,7 +89,7 @@ async def test_a_legacy_node_that_never_had_a_peer_does_not_gossip(
     assert (await client.get("/health")).status_code == 200
 
 
-async def test_a_legacy_node_writes_and_reads_a_key(client: httpx.AsyncClient) -> None:
+async def test_legacy_node_writes_and_reads_key(client: httpx.AsyncClient) -> None:
     written = await client.post("/gossip/data", json={"key": "a/b", "value": {"x": [1]}})
     assert json_body(written, 201) == {"success": True, "message": "Data set for key 'a/b'"}
     read = json_body(await client.get("/gossip/data/a%2Fb"))
@@ -101,17 +101,17 @@ async def test_a_legacy_node_writes_and_reads_a_key(client: httpx.AsyncClient) -
 
 
 @pytest.mark.parametrize("value", [0, False, "", None])
-async def test_a_legacy_node_stores_empty_values(value: Any, client: httpx.AsyncClient) -> None:
+async def test_legacy_node_stores_falsy_values(value: Any, client: httpx.AsyncClient) -> None:
     await client.post("/gossip/data", json={"key": "k", "value": value})
     assert json_body(await client.get("/gossip/data/k")) == {"success": True, "data": value}
 
 
-async def test_a_legacy_node_answers_200_for_a_missing_key(client: httpx.AsyncClient) -> None:
+async def test_legacy_node_returns_200_for_missing_key(client: httpx.AsyncClient) -> None:
     body = json_body(await client.get("/gossip/data/k"))
     assert body == {"success": False, "message": "Key 'k' not found"}
 
 
-async def test_a_legacy_node_hides_entries_without_a_value(
+async def test_legacy_node_hides_entries_without_value(
     peer: Double, client: httpx.AsyncClient
 ) -> None:
     peer.node.state.merge({"key": "k", "version": 1}, 1, 2)
@@ -119,7 +119,9 @@ async def test_a_legacy_node_hides_entries_without_a_value(
     assert json_body(await client.get("/gossip/data"))["data"] == {}
 
 
-async def test_a_legacy_node_shows_its_whole_state(peer: Double, client: httpx.AsyncClient) -> None:
+async def test_legacy_state_endpoint_returns_entries_with_versions(
+    peer: Double, client: httpx.AsyncClient
+) -> None:
     peer.node.state.merge({"key": "k", "value": 1, "version": 2, "timestamp": 3}, 1, 1_000)
     assert json_body(await client.get("/gossip/state")) == {
         "success": True,
@@ -144,25 +146,27 @@ async def test_a_legacy_node_shows_its_whole_state(peer: Double, client: httpx.A
         ([], ["key should not be empty", "key must be a string"]),
     ],
 )
-async def test_a_legacy_node_refuses_an_invalid_write_with_reasons(
+async def test_legacy_node_rejects_invalid_write_with_validation_messages(
     body: Any, messages: list[str], client: httpx.AsyncClient
 ) -> None:
     answer = json_body(await client.post("/gossip/data", json=body), 400)
     assert answer == {"message": messages, "error": "Bad Request", "statusCode": 400}
 
 
-async def test_a_legacy_node_takes_a_form(peer: Double, client: httpx.AsyncClient) -> None:
+async def test_legacy_node_accepts_form_encoded_write(
+    peer: Double, client: httpx.AsyncClient
+) -> None:
     json_body(await client.post("/gossip/data", data={"key": "a", "value": "1"}), 201)
     assert peer.get("a") == "1"
 
 
-async def test_a_legacy_node_answers_400_to_malformed_json(client: httpx.AsyncClient) -> None:
+async def test_legacy_node_returns_400_for_malformed_json(client: httpx.AsyncClient) -> None:
     headers = {"Content-Type": "application/json"}
     answer = await client.post("/gossip/data", content=b"{", headers=headers)
     assert json_body(answer, 400)["error"] == "Bad Request"
 
 
-async def test_a_legacy_node_refuses_a_body_above_100_kib(
+async def test_legacy_node_rejects_body_above_100_kib(
     peer: Double, client: httpx.AsyncClient
 ) -> None:
     assert MAX_BODY == 102_400
@@ -177,11 +181,11 @@ async def test_a_legacy_node_refuses_a_body_above_100_kib(
 
 
 @pytest.mark.parametrize("path", ["peers", "stats", "data", "state", "health"])
-async def test_a_legacy_node_ignores_a_trailing_slash(path: str, client: httpx.AsyncClient) -> None:
+async def test_legacy_node_ignores_trailing_slash(path: str, client: httpx.AsyncClient) -> None:
     assert json_body(await client.get(f"/gossip/{path}/"))["success"] is True
 
 
-async def test_a_trailing_slash_is_no_part_of_a_key(client: httpx.AsyncClient) -> None:
+async def test_trailing_slash_is_not_part_of_key(client: httpx.AsyncClient) -> None:
     assert (await client.post("/gossip/data/", json={"key": "k", "value": 1})).status_code == 201
     assert json_body(await client.get("/gossip/data/k/"))["data"] == 1
 
@@ -197,7 +201,7 @@ async def test_a_trailing_slash_is_no_part_of_a_key(client: httpx.AsyncClient) -
         ("GET", "/ws"),
     ],
 )
-async def test_a_legacy_node_answers_404_to_wrong_methods_and_paths(
+async def test_legacy_node_returns_404_for_wrong_methods_and_paths(
     method: str, path: str, client: httpx.AsyncClient
 ) -> None:
     assert json_body(await client.request(method, path), 404) == {
@@ -207,7 +211,7 @@ async def test_a_legacy_node_answers_404_to_wrong_methods_and_paths(
     }
 
 
-async def test_a_legacy_node_dies_of_a_deeply_nested_body(
+async def test_legacy_node_crashes_on_deeply_nested_body(
     peer: Double, client: httpx.AsyncClient
 ) -> None:
     deep = b'{"key":"k","value":' + b"[" * 40_000 + b"]" * 40_000 + b"}"

@@ -1,4 +1,4 @@
-"""Unit tests of the parts of the double, without a network."""
+"""Unit tests for the components of the fake legacy node. They don't use the network."""
 
 from typing import Any
 
@@ -12,7 +12,7 @@ from tests.interop.double.state import State
 
 
 class Wire:
-    """A socket that goes nowhere."""
+    """A fake socket that discards everything sent on it."""
 
     def __init__(self, dialed: str | None = None) -> None:
         self.dialed = dialed
@@ -22,10 +22,10 @@ class Wire:
     def close(self) -> None: ...
 
 
-# The history
+# The history of message IDs
 
 
-def test_the_history_removes_old_ids_only_above_its_limit() -> None:
+def test_history_removes_old_ids_only_when_over_limit() -> None:
     history = History(1_000, max_age=60_000)
     for index in range(1_000):
         history.add(index, 0, now=100_000)
@@ -34,7 +34,7 @@ def test_the_history_removes_old_ids_only_above_its_limit() -> None:
     assert len(history) == 1
 
 
-def test_the_history_removes_ids_by_the_timestamp_of_their_sender() -> None:
+def test_history_expires_ids_by_sender_timestamp() -> None:
     history = History(0, max_age=60_000)
     history.add("kept", 40_000, now=100_000)
     history.add("old", 39_999, now=100_000)
@@ -43,7 +43,7 @@ def test_the_history_removes_ids_by_the_timestamp_of_their_sender() -> None:
 
 
 @pytest.mark.parametrize("timestamp", [10**15, "soon", UNDEFINED, {}])
-def test_the_history_keeps_ids_with_a_future_or_invalid_timestamp(timestamp: Any) -> None:
+def test_history_keeps_ids_with_future_or_invalid_timestamp(timestamp: Any) -> None:
     history = History(0, max_age=60_000)
     history.add("id", timestamp, now=10**12)
     assert "id" in history
@@ -52,21 +52,21 @@ def test_the_history_keeps_ids_with_a_future_or_invalid_timestamp(timestamp: Any
 # The map from endpoints to sockets
 
 
-def test_a_dialed_socket_replaces_the_mapped_one() -> None:
+def test_outbound_socket_replaces_existing_socket_for_endpoint() -> None:
     connections, old, new = Connections(), Wire(), Wire("ws://a")
     connections.came_in("ws://a", old)
     connections.opened("ws://a", new)
     assert connections.get("ws://a") is new
 
 
-def test_an_inbound_socket_replaces_no_mapped_one() -> None:
+def test_inbound_socket_does_not_replace_existing_socket_for_endpoint() -> None:
     connections, old, new = Connections(), Wire("ws://a"), Wire()
     connections.opened("ws://a", old)
     connections.came_in("ws://a", new)
     assert connections.get("ws://a") is old
 
 
-def test_closing_a_dialed_socket_unmaps_any_socket_of_its_endpoint() -> None:
+def test_closing_outbound_socket_removes_endpoint_even_if_newer_socket_is_open() -> None:
     connections = Connections()
     first, second = Wire("ws://a"), Wire("ws://a")
     connections.opened("ws://a", first)
@@ -75,7 +75,7 @@ def test_closing_a_dialed_socket_unmaps_any_socket_of_its_endpoint() -> None:
     assert len(connections) == 0
 
 
-def test_closing_an_inbound_socket_unmaps_only_itself() -> None:
+def test_closing_inbound_socket_removes_only_its_own_endpoints() -> None:
     connections, mapped, spare = Connections(), Wire(), Wire()
     connections.came_in("ws://a", mapped)
     connections.came_in("ws://b", mapped)
@@ -84,7 +84,7 @@ def test_closing_an_inbound_socket_unmaps_only_itself() -> None:
     assert connections.sockets() == [spare]
 
 
-def test_excluding_a_socket_excludes_all_its_endpoints() -> None:
+def test_excluded_socket_is_omitted_for_all_its_endpoints() -> None:
     connections, both, other = Connections(), Wire(), Wire()
     connections.came_in("ws://a", both)
     connections.came_in("ws://b", both)
@@ -93,10 +93,10 @@ def test_excluding_a_socket_excludes_all_its_endpoints() -> None:
     assert connections.sockets(besides=both) == [other]
 
 
-# The peers
+# The table of known peers
 
 
-def test_a_new_record_keeps_old_fields_that_it_lacks() -> None:
+def test_peer_update_keeps_fields_that_it_omits() -> None:
     peers = Peers()
     peers.record("a", {"region": "local", "publicKey": "0x1"}, now=1)
     peers.record("a", {"region": "moon"}, now=2)
@@ -105,7 +105,7 @@ def test_a_new_record_keeps_old_fields_that_it_lacks() -> None:
     ]
 
 
-def test_a_peer_is_suspected_after_the_time_out() -> None:
+def test_silent_peer_is_suspected_after_timeout() -> None:
     peers = Peers()
     peer = peers.record("a", {}, now=0)
     peers.suspect(30_000, 30_000)
@@ -114,7 +114,7 @@ def test_a_peer_is_suspected_after_the_time_out() -> None:
     assert peers.count("suspected") == 1
 
 
-def test_the_cleanup_removes_only_peers_that_are_not_active() -> None:
+def test_cleanup_removes_only_non_active_peers_after_timeout() -> None:
     peers = Peers()
     peer = peers.record("a", {}, now=0)
     peers.clean(60_001, 60_000)
@@ -126,7 +126,7 @@ def test_the_cleanup_removes_only_peers_that_are_not_active() -> None:
     assert list(peers) == []
 
 
-# The state
+# The replicated data
 
 
 def merged(state: State, version: Any, value: Any = "new") -> bool:
@@ -135,38 +135,38 @@ def merged(state: State, version: Any, value: Any = "new") -> bool:
 
 
 @pytest.mark.parametrize("version", [1, "1", True, 1e300, float("inf"), 0.5, [1]])
-def test_the_state_accepts_every_version_that_javascript_finds_positive(version: Any) -> None:
+def test_state_accepts_any_version_that_is_positive_in_javascript(version: Any) -> None:
     assert merged(State(), version)
 
 
 @pytest.mark.parametrize("version", [0, -1, "x", None, False, {}, UNDEFINED])
-def test_the_state_ignores_versions_that_are_not_positive(version: Any) -> None:
+def test_state_ignores_versions_that_are_not_positive(version: Any) -> None:
     assert not merged(State(), version)
 
 
 @pytest.mark.parametrize(("stored", "version"), [(5, 5), (5, "5"), ("5", 5), (True, 1), (2, 1)])
-def test_the_state_ignores_equal_and_older_versions(stored: Any, version: Any) -> None:
+def test_state_ignores_equal_and_older_versions(stored: Any, version: Any) -> None:
     state = State()
     assert merged(state, stored, "old")
     assert not merged(state, version)
     assert state.get("k") == "old"
 
 
-def test_no_version_replaces_an_infinite_one() -> None:
+def test_merge_never_replaces_entry_with_infinite_version() -> None:
     state = State()
     assert merged(state, float("inf"), "poison")
     assert not merged(state, 2**53)
     assert not merged(state, float("inf"))
 
 
-def test_a_local_write_replaces_even_a_later_version() -> None:
+def test_local_write_replaces_entry_with_greater_version() -> None:
     state = State()
     merged(state, 9_999)
     state.write("k", "mine", now=5)
     assert state.entries["k"].version == 5
 
 
-def test_the_state_stores_an_entry_without_a_value_as_undefined() -> None:
+def test_state_stores_entry_without_value_as_undefined() -> None:
     state = State()
     assert merged(state, 1, "old")
     assert merged(state, 2, UNDEFINED)
@@ -174,7 +174,7 @@ def test_the_state_stores_an_entry_without_a_value_as_undefined() -> None:
     assert state.entries["k"].as_gossip() == {"key": "k", "version": 2}
 
 
-def test_the_state_forwards_only_four_fields_of_an_entry() -> None:
+def test_state_drops_unknown_entry_fields() -> None:
     state = State()
     entry = {"key": "k", "value": None, "version": 1, "timestamp": 7}
     assert state.merge(entry | {"deleted": True, "origin": "x"}, 1, 2)
@@ -182,11 +182,11 @@ def test_the_state_forwards_only_four_fields_of_an_entry() -> None:
 
 
 @pytest.mark.parametrize("item", [None, 5, [], {}, {"key": 5, "version": 1}])
-def test_the_state_ignores_invalid_entries(item: Any) -> None:
+def test_state_ignores_invalid_entries(item: Any) -> None:
     assert not State().merge(item, 1, 2)
 
 
-def test_the_counter_of_updates_includes_local_and_remote_ones() -> None:
+def test_applied_counter_includes_local_and_remote_updates() -> None:
     state = State()
     state.write("k", 1, now=1)
     merged(state, 2)

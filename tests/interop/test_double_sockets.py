@@ -14,7 +14,7 @@ from tests.interop.raw import (
 )
 
 
-async def test_a_legacy_node_dials_a_newcomer_back_and_sends_on_that_connection() -> None:
+async def test_legacy_node_connects_back_to_new_peer_and_sends_on_that_connection() -> None:
     timed = replace(settings(), timers=QUICK_DIALS)
     async with RawServer() as server, Double(timed) as peer, dialed(peer) as raw:
         await raw.join(endpoint=server.url)
@@ -24,7 +24,7 @@ async def test_a_legacy_node_dials_a_newcomer_back_and_sends_on_that_connection(
         assert await raw.came() == []
 
 
-async def test_a_legacy_node_dials_an_endpoint_that_is_already_connected() -> None:
+async def test_legacy_node_opens_second_connection_to_already_connected_endpoint() -> None:
     timed = replace(settings(), timers=QUICK_DIALS)
     async with RawServer() as server, Double(replace(timed, bootstrap=(server.url,))) as peer:
         await (await server.socket(0)).join(endpoint=server.url)
@@ -32,10 +32,10 @@ async def test_a_legacy_node_dials_an_endpoint_that_is_already_connected() -> No
         assert peer.open_sockets == 2
 
 
-async def test_a_legacy_node_dials_all_1_000_peers_of_a_list() -> None:
+async def test_legacy_node_connects_to_all_1_000_peers_in_discovery_message() -> None:
     timed = replace(settings(), timers=QUICK_DIALS)
     names = [{"id": f"0x{index}", "gossipEndpoint": NOWHERE} for index in range(1_000)]
-    names.append({"id": "0xd9d6", "gossipEndpoint": NOWHERE})  # itself, which it skips
+    names.append({"id": "0xd9d6", "gossipEndpoint": NOWHERE})  # its own ID, which it skips
     async with Double(timed) as peer, dialed(peer) as raw:
         await raw.send("join", {"type": "peer_discovery", "peers": names})
         await until(lambda: peer.node.stats.dials == 1_000)
@@ -44,7 +44,7 @@ async def test_a_legacy_node_dials_all_1_000_peers_of_a_list() -> None:
         assert len(peer.node.peers.active()) == 1_001
 
 
-async def test_a_legacy_node_dials_an_announced_peer() -> None:
+async def test_legacy_node_connects_to_announced_peer() -> None:
     timed = replace(settings(), timers=QUICK_DIALS)
     async with RawServer() as server, Double(timed) as peer, dialed(peer) as raw:
         named = {"id": "0xnew", "gossipEndpoint": server.url}
@@ -53,7 +53,7 @@ async def test_a_legacy_node_dials_an_announced_peer() -> None:
         assert [known.node_id for known in peer.node.peers.active()] == ["0xnew"]
 
 
-async def test_a_legacy_node_sends_nothing_to_a_peer_that_it_cannot_dial_back() -> None:
+async def test_legacy_node_stops_sending_to_peer_when_connecting_back_fails() -> None:
     timed = replace(settings(), timers=QUICK_DIALS)
     async with Double(timed) as peer, dialed(peer) as raw:
         await raw.join()
@@ -63,8 +63,8 @@ async def test_a_legacy_node_sends_nothing_to_a_peer_that_it_cannot_dial_back() 
         assert peer.open_sockets == 1
 
 
-async def test_a_legacy_node_loses_a_peer_that_closes_the_connection_it_dialed() -> None:
-    """As measured: the peer answered with a `join`, then closed; three new sockets came."""
+async def test_legacy_node_reconnects_three_times_when_peer_closes_older_connection() -> None:
+    """A real legacy node opened three new sockets after its peer sent `join` and then closed."""
     timers = replace(QUICK_DIALS, redial=0.5)
     async with RawServer() as server:
         started = replace(settings(), timers=timers, bootstrap=(server.url,))
@@ -80,7 +80,7 @@ async def test_a_legacy_node_loses_a_peer_that_closes_the_connection_it_dialed()
             assert peer.node.stats.dials == 5
 
 
-async def test_a_legacy_node_redials_its_bootstrap_peer_only_when_alone() -> None:
+async def test_legacy_node_reconnects_to_bootstrap_peer_only_when_it_has_no_connections() -> None:
     timers = replace(QUICK_DIALS, redial=0.05)
     async with RawServer() as server, RawServer() as boot:
         timed = replace(settings(), timers=timers, bootstrap=(boot.url,))
@@ -88,7 +88,7 @@ async def test_a_legacy_node_redials_its_bootstrap_peer_only_when_alone() -> Non
             await raw.join(endpoint=server.url)
             await server.socket(0)
             await boot.socket(0)
-            for index in range(1, 4):  # without this peer, only the bootstrap peer is connected
+            for index in range(1, 4):  # each close leaves only the bootstrap peer connected
                 await server.sockets[index - 1].connection.close()
                 await server.socket(index)
             assert len(boot.sockets) == 1

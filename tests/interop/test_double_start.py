@@ -1,4 +1,4 @@
-"""A double remembers its peers across a restart, and gets its identity while it runs."""
+"""The fake legacy node remembers its peers across a restart, and can change its ID as it runs."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -9,7 +9,7 @@ from tests.interop.double.double import Double
 from tests.interop.raw import QUICK_HEARTBEATS, RawServer, about, dialed, settings, until
 
 
-async def test_a_restarted_legacy_node_dials_remembered_peers_and_sends_them_no_state(
+async def test_restarted_legacy_node_connects_to_saved_peers_and_sends_no_sync(
     tmp_path: Path,
 ) -> None:
     remembering = replace(settings(), peers_file=tmp_path / "gossip-peers.json")
@@ -25,7 +25,7 @@ async def test_a_restarted_legacy_node_dials_remembered_peers_and_sends_them_no_
                 assert await raw.came() == []
 
 
-async def test_a_new_id_is_in_the_frames_of_a_legacy_node_but_not_in_its_state() -> None:
+async def test_changed_legacy_id_appears_in_frames_but_not_in_state_endpoint() -> None:
     nameless = replace(settings("unknown-node"), timers=QUICK_HEARTBEATS)
     async with Double(nameless) as peer, dialed(peer) as raw:
         await raw.join()

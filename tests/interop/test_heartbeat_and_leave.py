@@ -1,4 +1,7 @@
-"""Earlier releases accept and relay a record with a heartbeat interval, and see a departure."""
+"""Earlier releases relay a current node's member descriptor, and notice when that node leaves.
+
+The descriptor includes the node's heartbeat interval, which the earlier releases must accept.
+"""
 
 from pathlib import Path
 
@@ -15,7 +18,7 @@ RELEASES = ["FORMAT_2", *(f"RELEASE_0_{minor}" for minor in range(2, 9))]
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_earlier_release_relays_record_and_departure_of_current_node(
+def test_earlier_release_relays_descriptor_and_leave_of_current_node(
     tmp_path: Path, release: str
 ) -> None:
     ports = free_ports(3)
@@ -24,7 +27,8 @@ def test_earlier_release_relays_record_and_departure_of_current_node(
     old.data_dir.mkdir(mode=0o700, exist_ok=True)
     (old.data_dir / "gossip.sqlite3").touch()
     released.run_from(old, released.checkout(tmp_path / "code", getattr(released, release)))
-    # The two current nodes can't connect to each other, so the old node has to relay their rows.
+    # The two current nodes can't connect to each other, so the old node has to relay their
+    # membership entries.
     settings = {
         "GOSSIP_BOOTSTRAP_PEERS": f"ws://localhost:{old.port}/ws",
         "GOSSIP_PUBLIC_URL": "none",

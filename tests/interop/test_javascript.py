@@ -53,16 +53,16 @@ def test_invalid_numbers_become_nan() -> None:
 
 
 @pytest.mark.parametrize("value", [0, "", None, False, math.nan, UNDEFINED])
-def test_javascript_finds_these_values_falsy(value: object) -> None:
+def test_truthy_is_false_for_javascript_falsy_values(value: object) -> None:
     assert not truthy(value)
 
 
 @pytest.mark.parametrize("value", [[], {}, "0", -1, True])
-def test_javascript_finds_these_values_truthy(value: object) -> None:
+def test_truthy_is_true_for_javascript_truthy_values(value: object) -> None:
     assert truthy(value)
 
 
-def test_a_map_distinguishes_keys_by_type_and_identity() -> None:
+def test_map_key_distinguishes_values_by_type_and_identity() -> None:
     array: list[int] = []
     keys = [map_key(key) for key in (1, "1", True, None, UNDEFINED, array, array)]
     assert len(set(keys)) == len(keys)
@@ -92,7 +92,7 @@ def test_integers_beyond_2_to_the_53_are_rounded() -> None:
         (" [ true , null ] ", "[true,null]"),
     ],
 )
-def test_parsed_json_is_written_like_javascript_does(text: str, written: str) -> None:
+def test_parse_and_stringify_round_trip_matches_javascript(text: str, written: str) -> None:
     assert stringify(parse(text)) == written
 
 
@@ -102,6 +102,6 @@ def test_parse_refuses_invalid_json(text: str) -> None:
         parse(text)
 
 
-def test_parse_raises_for_a_value_nested_too_deep() -> None:
+def test_parse_raises_recursion_error_for_deeply_nested_value() -> None:
     with pytest.raises(RecursionError):
         parse("[" * 100_000 + "]" * 100_000)

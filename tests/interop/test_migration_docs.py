@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operating/migration.md in their order, on a cluster like its own."""
+"""Runs the commands in docs/operating/migration.md in order, on a cluster like the one there."""
 
 import re
 import subprocess
@@ -24,7 +24,7 @@ NODES = (*LEGACY, "node4")
 
 
 class Stage:
-    """Maps the hosts of the manual to ports of this machine."""
+    """The cluster that the manual's commands run against, with its hosts mapped to local ports."""
 
     def __init__(self, directory: Path, stack: AsyncExitStack) -> None:
         self._directory = directory
@@ -62,13 +62,14 @@ class Stage:
         await soon(shows, within=60)
 
     async def _start(self, given: dict[str, str]) -> None:
-        """Start the node that the variables describe, in place of a legacy one at its address."""
+        """Start a native node with these variables, first stopping any legacy node on its port."""
         match = re.search(r"//(node\d)\.", given["PUBLIC_URL"])
         assert match is not None
         name = match[1]
         if name in self.legacy:
             await self.legacy.pop(name).end()
-        # The manual opens its nodes to other machines; this one must stay on loopback.
+        # The manual's nodes listen on all interfaces. Drop `HOST` so that this node listens only on
+        # loopback.
         assert given.pop("HOST") == "0.0.0.0"
         assert given["PUBLIC_URL"].endswith(":" + given.pop("PORT", "3001"))
         settings = SETTINGS | {key: self._local(value) for key, value in given.items()}
@@ -91,7 +92,7 @@ async def stage(tmp_path: Path) -> AsyncIterator[Stage]:
         yield stage
 
 
-async def test_every_command_of_the_migration_prints_what_the_manual_shows(stage: Stage) -> None:
+async def test_migration_guide_commands_print_documented_output(stage: Stage) -> None:
     performed = commands(MANUAL)
     assert sum(command.starts_a_node for command in performed) == 2
     for command in performed:
@@ -101,7 +102,7 @@ async def test_every_command_of_the_migration_prints_what_the_manual_shows(stage
     await soon(lambda: data(survivor) == everything | {"moved": 1})
 
 
-async def test_the_manual_forgets_a_replaced_signer(tmp_path: Path) -> None:
+async def test_documented_forget_command_removes_replaced_legacy_node(tmp_path: Path) -> None:
     [line] = re.findall(r"^gossipnode (forget .*)", TEXT, re.MULTILINE)
     old, new = free_ports(2)
     token = "the-token-of-the-operator"

@@ -1,8 +1,8 @@
-"""Three legacy and three native nodes form one cluster.
+"""Tests for a cluster of three legacy nodes and three native nodes.
 
-The tests share the cluster and run in this order. The fewer keys there are, the sooner the random
-draws of a legacy node find one. Tests that restart peers come after the quiet minutes, because a
-returning peer is dialed again.
+The tests share one cluster and must run in this order. Tests with few keys come first, because a
+legacy node gossips random keys and takes longer to pick a given one when there are many. Tests that
+restart peers come after the idle-cluster test, because a returning peer causes new connections.
 """
 
 import asyncio
@@ -38,7 +38,7 @@ pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]
 
 
 class Mixed(NamedTuple):
-    """The cluster; `ours` are the HTTP clients of the native nodes."""
+    """The nodes of the mixed cluster. `ours` holds the HTTP clients of the native nodes."""
 
     legacy: list[Double]
     ours: list[Client]
@@ -80,12 +80,13 @@ async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed
         ids = {peer.settings.node_id for peer in peers}
         ids |= {await asyncio.to_thread(client.node_id) for client in ours.clients}
         whole = Mixed(peers, ours.clients, ids)
-        # A legacy node that restarts earlier may never learn of the others.
+        # Wait for the cluster to form. A legacy node that restarted before then might never
+        # discover the other nodes.
         await soon(whole.is_whole)
         yield whole
 
 
-async def test_native_nodes_settle_equal_versions_with_different_values_for_all(
+async def test_native_nodes_resolve_equal_version_conflicts_for_whole_cluster(
     mixed: Mixed,
 ) -> None:
     peer, client = mixed.legacy[0], mixed.ours[1]
@@ -95,7 +96,8 @@ async def test_native_nodes_settle_equal_versions_with_different_values_for_all(
     entries = [{"key": key, "value": f"ours {key}", "version": 7} for key in keys]
     await asyncio.to_thread(_push, client.port, entries)
     await soon(lambda: agree(mixed.everybody).keys() == set(keys), within=40)
-    # The hash of the value decides. The winner gets the next version, so that legacy nodes take it.
+    # The hash of the value breaks the tie. The winning value is given the next version, because
+    # legacy nodes accept only a greater version.
     assert set(versions(peer).values()) == {8}
 
 
@@ -106,7 +108,7 @@ def _push(port: int, entries: list[dict[str, object]]) -> None:
         eventually(lambda: {entry["key"] for entry in entries} <= Client(port).data().keys())
 
 
-async def test_a_write_at_any_node_reaches_both_kinds_of_nodes(mixed: Mixed) -> None:
+async def test_write_at_any_node_reaches_native_and_legacy_nodes(mixed: Mixed) -> None:
     written = {}
     for number, client in enumerate(mixed.ours):
         written[f"ours/{number}"] = number
@@ -117,7 +119,7 @@ async def test_a_write_at_any_node_reaches_both_kinds_of_nodes(mixed: Mixed) -> 
     await soon(lambda: written.items() <= agree(mixed.everybody).items(), within=40)
 
 
-async def test_a_key_deleted_at_a_native_node_disappears_from_legacy_nodes(mixed: Mixed) -> None:
+async def test_key_deleted_at_native_node_disappears_from_legacy_nodes(mixed: Mixed) -> None:
     await asyncio.to_thread(mixed.ours[1].set, "gone", 1)
     await soon(lambda: "gone" in agree(mixed.everybody))
     deleted = await asyncio.to_thread(mixed.ours[0].delete, "gone")
@@ -128,7 +130,7 @@ async def test_a_key_deleted_at_a_native_node_disappears_from_legacy_nodes(mixed
         assert answer.json == {"success": False, "message": "Key 'gone' not found"}
 
 
-async def test_1_000_keys_written_at_a_native_node_reach_legacy_nodes(mixed: Mixed) -> None:
+async def test_1_000_keys_written_at_native_node_reach_legacy_nodes(mixed: Mixed) -> None:
     written = {f"thousand/{number:03}": number for number in range(1_000)}
 
     def write() -> None:
@@ -139,7 +141,7 @@ async def test_1_000_keys_written_at_a_native_node_reach_legacy_nodes(mixed: Mix
     await soon(lambda: all(written.items() <= data(node).items() for node in mixed.everybody))
 
 
-async def test_1_000_keys_written_at_a_legacy_node_reach_all_nodes(mixed: Mixed) -> None:
+async def test_1_000_keys_written_at_legacy_node_reach_all_nodes(mixed: Mixed) -> None:
     learned = {f"alone/{number:03}": number for number in range(1_000)}
     for key, value in learned.items():
         mixed.legacy[1].set(key, value)
@@ -148,7 +150,7 @@ async def test_1_000_keys_written_at_a_legacy_node_reach_all_nodes(mixed: Mixed)
     await soon(lambda: learned.items() <= agree(mixed.everybody).items(), within=60)
 
 
-async def test_an_idle_mixed_cluster_opens_no_connection_and_repeats_no_repair(
+async def test_idle_mixed_cluster_opens_no_connections_and_changes_no_versions(
     mixed: Mixed,
 ) -> None:
     await soon(mixed.is_whole)
@@ -169,15 +171,16 @@ async def test_an_idle_mixed_cluster_opens_no_connection_and_repeats_no_repair(
         for name in ("dials", "linksOpened", "linksClosed", "links"):
             assert stats[name] == earlier[name], name
     assert [peer.open_sockets for peer in mixed.legacy] == sockets
-    # A repeated repair would change versions.
+    # The versions would change if the nodes kept repairing the same entries.
     for node in mixed.everybody:
         assert await asyncio.to_thread(versions, node) == held
 
 
-async def test_a_joining_legacy_node_brings_the_keys_that_it_has(mixed: Mixed) -> None:
+async def test_existing_keys_of_joining_legacy_node_reach_all_nodes(mixed: Mixed) -> None:
     known = {f"before/{number:03}": number for number in range(1_000)}
     async with legacy("legacy-late", bootstrap=[mixed.bootstrap]) as late:
-        # The double dials at the first `await`, so it has the keys before it joins.
+        # The fake node doesn't connect until the next `await`, so it has these keys before it
+        # joins.
         for key, value in known.items():
             late.set(key, value)
         await soon(lambda: all(known.items() <= data(node).items() for node in mixed.everybody))
@@ -185,7 +188,7 @@ async def test_a_joining_legacy_node_brings_the_keys_that_it_has(mixed: Mixed) -
     await soon(mixed.is_whole)
 
 
-async def test_a_legacy_node_that_restarts_empty_gets_the_whole_state(mixed: Mixed) -> None:
+async def test_legacy_node_restarted_without_data_receives_all_data(mixed: Mixed) -> None:
     lost = mixed.legacy[2]
     everything = data(lost)
     await lost.end()
@@ -196,7 +199,7 @@ async def test_a_legacy_node_that_restarts_empty_gets_the_whole_state(mixed: Mix
         await soon(now.is_whole)
 
 
-async def test_native_nodes_suspect_a_killed_legacy_node_and_then_call_it_lost(
+async def test_killed_legacy_node_is_marked_suspected_and_then_lost(
     mixed: Mixed,
 ) -> None:
     first = mixed.ours[0]
@@ -209,7 +212,7 @@ async def test_native_nodes_suspect_a_killed_legacy_node_and_then_call_it_lost(
         )
 
 
-async def test_false_peer_lists_harm_neither_native_nor_legacy_nodes(mixed: Mixed) -> None:
+async def test_bogus_peer_lists_add_no_members_and_crash_no_legacy_nodes(mixed: Mixed) -> None:
     names = ["legacy-doomed", *(f"name-{number}" for number in range(10_000))]
     bad = [f"http://127.0.0.1:{CLOSED}/ws", "nonsense", 7]
     lists: list[list[dict[str, object]]] = [
@@ -228,8 +231,8 @@ async def test_false_peer_lists_harm_neither_native_nor_legacy_nodes(mixed: Mixe
                 announcement = {"type": "peer_announcement", "peer": name}
                 liar.send("join", announcement, ttl=5)
             liar.send("join", about("legacy-liar", f"http://127.0.0.1:{CLOSED}/ws"), ttl=5)
-            # Of the 10,001 names a node takes a thousand and counts the rest as one refusal. It
-            # counts each invalid endpoint of the list and of the announcements.
+            # The node accepts 1,000 of the 10,001 peers, and counts the rest as one refusal. Each
+            # invalid endpoint counts twice: once in the list and once in an announcement.
             expected = refused + 1 + 2 * len(bad)
             eventually(lambda: client.stats()["refused"].get("peer-record") == expected)
         eventually(lambda: client.stats()["dialsFailed"] > 0)
@@ -237,6 +240,7 @@ async def test_false_peer_lists_harm_neither_native_nor_legacy_nodes(mixed: Mixe
     for client in mixed.ours:
         await asyncio.to_thread(lie, client)
         assert await asyncio.to_thread(listed, client) <= mixed.ids | {"legacy-liar"}
-    # A forwarded invalid endpoint would kill a legacy node two seconds later.
+    # If a native node had forwarded an invalid endpoint, a legacy node would crash when it tried to
+    # connect to it.
     await soon(rest.is_whole)
     assert [peer.died for peer in rest.legacy] == [None, None]

@@ -1,4 +1,4 @@
-"""Native and legacy nodes that nobody can dial are members nevertheless."""
+"""Native and legacy nodes behind NAT, which accept no connections, can still be members."""
 
 import asyncio
 from pathlib import Path
@@ -29,13 +29,14 @@ pytestmark = pytest.mark.full
 LISTS = {
     "public": {"nated-0", "nated-1", "legacy"},
     "legacy": {"nated-0", "nated-1", "public"},
-    # Two nodes that nobody can dial never connect, but the public node vouches for each.
+    # Two nodes behind NAT never connect to each other, but each learns from the public node that
+    # the other is active.
     "nated-0": {"public", "legacy", "nated-1"},
     "nated-1": {"public", "legacy", "nated-0"},
 }
 
 
-async def test_native_nodes_that_nobody_can_dial_are_stable_members(tmp_path: Path) -> None:
+async def test_native_nodes_behind_nat_stay_active_without_reconnecting(tmp_path: Path) -> None:
     own, *others = free_ports(3)
     public = _node(tmp_path, own, "public")
     nated = [
@@ -77,7 +78,7 @@ def _rounds(client: Client) -> int:
     return rounds
 
 
-async def test_a_legacy_node_that_nobody_can_dial_shares_the_state(tmp_path: Path) -> None:
+async def test_legacy_node_behind_nat_sends_and_receives_writes(tmp_path: Path) -> None:
     ports = free_ports(2)
     ours = [_node(tmp_path, port, f"ours-{port}") for port in ports]
     ours[1].settings["GOSSIP_BOOTSTRAP_PEERS"] = ours[0].url

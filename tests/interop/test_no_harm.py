@@ -1,4 +1,7 @@
-"""A native node sends a legacy node nothing that kills it, and does not misjudge a slow signer."""
+"""A native node must not crash a legacy node, or mistake slow signing for clock skew.
+
+A signer is a legacy node of release 1.13, which signs its heartbeats.
+"""
 
 import asyncio
 import json
@@ -29,7 +32,7 @@ def reasons(node: NodeProcess) -> list[str]:
     return node.client.get("/gossip/health").json["health"]["reasons"]
 
 
-async def test_a_signer_hears_of_no_address_that_kills_it(tmp_path: Path) -> None:
+async def test_address_that_would_crash_legacy_node_is_not_forwarded(tmp_path: Path) -> None:
     node = native(tmp_path)
     async with running(node), Double(signer_for(node)) as signer:
         await soon(lambda: "signer" in active(node.client))
@@ -43,7 +46,9 @@ async def test_a_signer_hears_of_no_address_that_kills_it(tmp_path: Path) -> Non
         assert (signer.died, signer.node.peers.get("odd")) == (None, None)
 
 
-async def test_a_signer_survives_beside_a_state_that_it_cannot_hold(tmp_path: Path) -> None:
+async def test_legacy_node_receives_only_updates_to_known_keys_when_data_exceeds_limit(
+    tmp_path: Path,
+) -> None:
     node = native(tmp_path, GOSSIP_LEGACY_MAX_STATE_BYTES="10000")
     async with running(node):
         await asyncio.to_thread(node.client.set, "large", "x" * 50_000)
@@ -56,7 +61,7 @@ async def test_a_signer_survives_beside_a_state_that_it_cannot_hold(tmp_path: Pa
             assert reason.startswith("legacy-state: 'signer': ")
 
 
-async def test_a_slow_signer_does_not_pass_for_a_wrong_clock(tmp_path: Path) -> None:
+async def test_slowly_signed_heartbeats_cause_no_clock_skew_warning(tmp_path: Path) -> None:
     node = native(tmp_path)
     async with running(node), Double(replace(signer_for(node), signing=5.0)) as signer:
         await soon(lambda: "signer" in active(node.client))

@@ -1,4 +1,4 @@
-"""Our rule for addresses, and that of the double, are held to `new URL()` of Node.js."""
+"""Compares the URL validation of gossipnode and of the fake legacy node with that of Node.js."""
 
 import json
 import subprocess
@@ -28,7 +28,7 @@ LIMITS = Limits()
 
 
 def judged(hosts: Iterable[str]) -> dict[str, bool]:
-    """The endpoints with these hosts that a node accepts, and whether Node.js takes each."""
+    """Map each URL that `gossip_url` accepts for these hosts to whether Node.js can parse it."""
     urls = [url for host in hosts if (url := gossip_url(f"ws://{host}/ws", LIMITS))]
     command = [program("node"), "-e", PARSE]
     done = subprocess.run(
@@ -38,7 +38,7 @@ def judged(hosts: Iterable[str]) -> dict[str, bool]:
 
 
 def fatal(hosts: Iterable[str]) -> list[str]:
-    """The endpoints that we would pass on, and that Node.js refuses."""
+    """Return the URLs that we would forward to legacy nodes although Node.js can't parse them."""
     verdicts = judged(hosts)
     assert set(verdicts.values()) == {True, False}
     return [url for url, taken in verdicts.items() if not taken and node_js_takes(url)]
@@ -48,7 +48,7 @@ def international(text: str) -> str:
     return f"xn--{text.encode('punycode').decode()}"
 
 
-def test_names_and_numbers_are_judged_as_node_js_does() -> None:
+def test_validation_of_names_and_numeric_hosts_matches_node_js() -> None:
     short = (each for count in (1, 2, 3) for each in product(LABELS, repeat=count))
     long = (each for count in (4, 5) for each in product(("", "a", "1", "256"), repeat=count))
     verdicts = judged(".".join(labels) + ":3001" for labels in (*short, *long))
@@ -56,7 +56,7 @@ def test_names_and_numbers_are_judged_as_node_js_does() -> None:
     assert [url for url, taken in verdicts.items() if bool(dialable(url)) != taken] == []
 
 
-def test_no_odd_host_passes_that_node_js_refuses() -> None:
+def test_malformed_hosts_that_node_js_rejects_are_also_rejected() -> None:
     rng = Random(1)
     parts = (*"[]:.%-_~!$&'()*+,;=a01", "::", "[::1]", "[v1.a]", "%25", "1.2.3.4", ":80", "xn--")
     hosts = ["".join(rng.choices(parts, k=rng.randint(1, 5))) for _ in range(20_000)]
@@ -65,7 +65,7 @@ def test_no_odd_host_passes_that_node_js_refuses() -> None:
     assert fatal(hosts) == []
 
 
-def test_no_international_name_passes_that_node_js_refuses() -> None:
+def test_international_names_that_node_js_rejects_are_also_rejected() -> None:
     codes = (*range(0x80, 0x3400), *range(0xA000, 0xAC00), *range(0xF900, 0x1F000), 0x2F868)
     known = [chr(code) for code in codes if unicodedata.category(chr(code)) != "Cn"]
     labels = [international(text) for each in known for text in (each, f"a{each}", f"\u05d0{each}")]

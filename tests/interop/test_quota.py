@@ -1,4 +1,4 @@
-"""Release 0.2.0 estimates the size of the state differently, and shares a quota all the same."""
+"""Release 0.2.0 estimates data size differently, but must still replicate fully at the quota."""
 
 from contextlib import suppress
 from itertools import count
@@ -24,7 +24,7 @@ def fill(node: NodeProcess, value: str) -> int:
 @pytest.mark.parametrize(
     ("filled_by", "value"), [("old", "x" * 5_000), ("new", "x")], ids=["large", "small"]
 )
-def test_a_state_that_fills_one_release_is_whole_on_both_and_after_the_upgrade(
+def test_data_at_quota_replicates_fully_between_releases_and_after_upgrade(
     tmp_path: Path, filled_by: str, value: str
 ) -> None:
     cluster = Cluster(tmp_path, 2, settings={"GOSSIP_MAX_STATE_BYTES": "400000"})
@@ -33,7 +33,7 @@ def test_a_state_that_fills_one_release_is_whole_on_both_and_after_the_upgrade(
     with cluster:
         written = fill(old if filled_by == "old" else new, value)
         assert len(cluster.wait_equal()) == written > 0
-        # The other release counts this state as more than the quota.
+        # By the estimate of the release that didn't accept the writes, the data exceeds the quota.
         assert max(client.stats()["stateBytes"] for client in cluster.clients) > 400_000
 
         for node in cluster:

@@ -38,7 +38,7 @@ class Rolling:
         return NodeProcess(port, self._directory / node_id, settings=settings)
 
     def _identity(self, node_id: str) -> dict[str, str]:
-        """The setting of the id: `NODE_ID`, or for the first node a legacy state file."""
+        """Return the setting that gives a node its ID. The first node uses a legacy state file."""
         if node_id != IDS[0]:
             return {"NODE_ID": node_id}
         file = self._directory / f"{node_id}.json"
@@ -58,7 +58,7 @@ class Rolling:
         return process
 
     async def write(self) -> None:
-        """Write a key at the legacy node that goes next, and one at the newest native node."""
+        """Write a key at the next legacy node to be replaced, and at the newest native node."""
         nodes = list(self.nodes.values())
         for double in [node for node in nodes if isinstance(node, Double)][:1]:
             double.set(*self.next_key())
@@ -66,13 +66,13 @@ class Rolling:
             await asyncio.to_thread(client.set, *self.next_key())
 
     def next_key(self) -> tuple[str, int]:
-        """A new key with its value."""
+        """Return a new key and value, and record them in `written`."""
         number = len(self.written)
         self.written[f"key/{number:02}"] = number
         return f"key/{number:02}", number
 
     async def wait_for_scout(self, node_id: str) -> None:
-        """Wait until the scout has all data of a legacy node, so that this one may stop."""
+        """Wait until the `SCOUT` node has all the data of a legacy node that is about to stop."""
         node, scout = self.nodes[node_id], self.nodes[SCOUT]
         await soon(lambda: data(node).items() <= data(scout).items(), within=60)
 
@@ -103,7 +103,7 @@ async def rolling(tmp_path: Path) -> AsyncIterator[Rolling]:
             process.kill()
 
 
-async def test_a_legacy_cluster_is_replaced_node_by_node_and_one_node_goes_back(
+async def test_rolling_replacement_of_legacy_cluster_and_rollback_lose_no_writes(
     rolling: Rolling,
 ) -> None:
     async with AsyncExitStack() as stack:

@@ -1,4 +1,7 @@
-"""Tags and messages beside a node of an earlier release and a legacy node, which know neither."""
+"""Tests for tags and messages in a cluster where two nodes support neither.
+
+One of those nodes runs an earlier release, and the other is a legacy node.
+"""
 
 import asyncio
 import json
@@ -21,25 +24,25 @@ from tests.support.waiting import eventually
 pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]
 
 FAULTS = 20
-"""Bad frames after which the earlier release closes a link."""
+"""The number of invalid frames after which the earlier release closes a connection."""
 
 
 class Mixed(NamedTuple):
-    """Nobody can dial `left` and `right`, so they reach each other only through others."""
+    """The test cluster. `left` and `right` advertise no URL, so they can't connect directly."""
 
     old: NodeProcess
     legacy: Double
     left: NodeProcess
     right: NodeProcess
     bridge: NodeProcess
-    """A node of this release that all can dial. It does not run at first."""
+    """A current node that all the others can connect to. The fixture doesn't start it."""
 
     @property
     def nodes(self) -> list[NodeProcess]:
         return [node for node in (self.old, self.left, self.right, self.bridge) if node.is_running]
 
     def is_whole(self) -> bool:
-        """Whether all know each other, and `left` and `right` are linked to all others."""
+        """Check that all members are active, and that all possible connections are open."""
         others = len(self.nodes)
         for node in self.nodes:
             assert len(active(node.client)) == others
@@ -48,16 +51,24 @@ class Mixed(NamedTuple):
         return len(active(self.legacy)) == others
 
     def harm(self) -> list[object]:
-        """Assert that no node counts a fault; return what else changes if one is harmed."""
+        """Assert that no node has refused a frame, and return a snapshot of signs of trouble.
+
+        The snapshot has the counts of closed connections and refutations, and the legacy node's
+        crash reason and active peers. Tests compare it before and after an action.
+        """
         stats = [node.client.stats() for node in self.nodes]
         for each in stats:
-            # The legacy node names members that have no address, with or without tags.
+            # Allow `peer-record` refusals. The legacy node announces members that have no address,
+            # whether or not tags are in use.
             assert each["refused"].keys() <= {"peer-record"}
         ours = [(each["linksClosed"], each["refutations"]) for each in stats]
         return [*ours, self.legacy.died, active(self.legacy)]
 
     def pass_a_write(self, key: str) -> None:
-        """Wait until all nodes have handled what the new ones sent so far: links keep the order."""
+        """Wait until all nodes have handled everything that `left` and `right` have sent.
+
+        Connections deliver frames in order, so it is enough to wait for a new write from each.
+        """
         for node in (self.left, self.right):
             node.client.set(f"{key}/{node.port}", True)
         eventually(lambda: all(len(node.client.data(key)) == 2 for node in self.nodes))
@@ -68,7 +79,8 @@ class Mixed(NamedTuple):
 async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed]:
     directory = tmp_path_factory.mktemp("mixed")
     old, left, right, bridge = (NodeProcess(at, directory / f"node-{at}") for at in free_ports(4))
-    # The checks of Django 6.1 open the database before that release has made it.
+    # Create the database file, because the system checks of Django 6.1 open it before the earlier
+    # release has created it.
     old.data_dir.mkdir(mode=0o700)
     (old.data_dir / "gossip.sqlite3").touch()
     run_from(old, checkout(directory / "code", FORMAT_2))
@@ -80,7 +92,8 @@ async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed
         running(old, left, right),
         Double(Settings("legacy", bootstrap=(old.url,))) as legacy,
     ):
-        # That release counts an empty state of a legacy node as an invalid entry.
+        # Give the legacy node a key, because the earlier release counts a legacy node's empty state
+        # as an invalid entry.
         legacy.set("first", 1)
         cluster = Mixed(old, legacy, left, right, bridge)
         await soon(cluster.is_whole)
@@ -92,9 +105,10 @@ def tags(at: NodeProcess, of: NodeProcess) -> Any:
     return {peer["nodeId"]: peer.get("tags") for peer in peers}[of.client.node_id()]
 
 
-async def test_tags_pass_through_an_earlier_release_intact(mixed: Mixed) -> None:
+async def test_tags_are_relayed_intact_by_earlier_release(mixed: Mixed) -> None:
     left, right = mixed.left, mixed.right
-    # As large as tags may be, and with characters that are escaped twice in a row.
+    # Use the largest allowed tags, with characters that are JSON-escaped twice in a membership
+    # entry.
     value = "é\u2028😀" + '"\\' * 247
 
     def change_tags() -> None:
@@ -127,7 +141,7 @@ def listening(node: NodeProcess) -> Iterator[Iterator[Any]]:
         yield (event["value"] for event in events if "topic" in event)
 
 
-async def test_messages_go_round_the_nodes_that_do_not_know_them(mixed: Mixed) -> None:
+async def test_messages_are_routed_around_nodes_without_message_support(mixed: Mixed) -> None:
     left, right = mixed.left, mixed.right
 
     def send_messages() -> None:
@@ -135,7 +149,7 @@ async def test_messages_go_round_the_nodes_that_do_not_know_them(mixed: Mixed) -
         for deaf in (mixed.old.client.node_id(), "legacy"):
             assert send(left, topic="sign", value=0, to=deaf) == 404
         with listening(right) as heard:
-            # One by one, so that each has a frame of its own.
+            # Wait for each message before sending the next, so that each uses its own frame.
             for number in range(FAULTS + 1):
                 assert send(left, topic="sign", value=number) == 202
                 assert next(heard) == number

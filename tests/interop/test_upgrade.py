@@ -15,7 +15,7 @@ pytestmark = pytest.mark.full
 
 PUBLIC, HIDDEN = 3, 2
 LISTED = 10.0
-"""Seconds from the start of a node until all nodes list each other."""
+"""The most seconds allowed between a node becoming ready and all nodes listing each other."""
 
 
 @pytest.fixture(scope="module", params=["0.1.0", "0.1.0-format-2", "0.2.0", "0.3.0", "0.8.0"])
@@ -25,7 +25,7 @@ def old(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
 
 @pytest.fixture
 def nodes(tmp_path: Path, old: Path) -> Iterator[list[NodeProcess]]:
-    """Five nodes of the released version; nobody can dial the first two."""
+    """Start five nodes of the earlier release. The first two advertise no URL, as if behind NAT."""
     ports = free_ports(PUBLIC + HIDDEN)
     peers = ",".join(f"ws://localhost:{port}/ws" for port in ports[HIDDEN:])
     nodes = [
@@ -51,7 +51,7 @@ def nodes(tmp_path: Path, old: Path) -> Iterator[list[NodeProcess]]:
 def all_list_all(nodes: list[NodeProcess], *, apart: bool = False) -> bool:
     """Whether all nodes list each other as active.
 
-    With `apart`, the nodes that nobody can dial need not list each other.
+    With `apart`, the nodes that advertise no URL need not list each other.
     """
     ids = [node.client.node_id() for node in nodes]
     for node, own in zip(nodes, ids, strict=True):
@@ -69,8 +69,9 @@ def replace(node: NodeProcess, code: Path | None, nodes: list[NodeProcess]) -> N
     run_from(node, code)
     node.start()
     node.wait_ready(60)
-    # Nodes of different versions tell each other only of members with an address. So two nodes
-    # that nobody can dial list each other once the first public node is upgraded.
+    # Nodes of different releases tell each other only about members that have an address. The two
+    # nodes without a URL therefore needn't list each other until the first public node has been
+    # upgraded.
     apart = nodes[HIDDEN].prefix != ()
     eventually(lambda: all_list_all(nodes, apart=apart), within=LISTED)
 

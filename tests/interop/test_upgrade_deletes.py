@@ -1,4 +1,4 @@
-"""Releases with different rules for old deletes share a cluster, and each other's directories."""
+"""Tests for upgrades and rollbacks between releases that treat old tombstones differently."""
 
 from collections.abc import Iterator, Mapping
 from operator import sub
@@ -30,9 +30,9 @@ pytestmark = [
 DAY = 86_400
 SETTINGS = {"GOSSIP_MAX_STATE_BYTES": "2000000", "GOSSIP_INTERVAL": "200"}
 LEASES = dict.fromkeys(f"lease/{number}" for number in range(1_500))
-"""More deletes than a node with that quota keeps after their grace."""
+"""More deletes than a node with this quota keeps tombstones for after their grace period."""
 ROUNDS = 10
-"""Rounds without a pull that show that a cluster is at rest."""
+"""How many gossip rounds must pass without a download before the cluster counts as idle."""
 CODE = {"0.2.0": RELEASE_0_2, "0.3.0": RELEASE_0_3}
 CONFIG = {f"config/{number}": number for number in range(60)}
 READINGS = {f"reading/{number}": number for number in range(25)}
@@ -42,7 +42,7 @@ Values: TypeAlias = Mapping[str, object]
 
 
 class Site:
-    """Three nodes that share a clock. Each founds a cluster, unless it has a bootstrap peer."""
+    """Three nodes that share a fake clock. A node without a bootstrap peer starts a new cluster."""
 
     def __init__(self, directory: Path, code: dict[str, Path | None]) -> None:
         self._code = code
@@ -53,7 +53,7 @@ class Site:
         ]
 
     def days_ago(self, days: int) -> None:
-        """Stop all nodes, and set their clock."""
+        """Stop all nodes, and set their clock to this many days in the past."""
         self._clock.set_back(f"{days}d")
         for node in self.nodes:
             stop(node)
@@ -65,7 +65,7 @@ class Site:
         run_from(node, self._code[release])
 
     def start(self, release: str, *nodes: NodeProcess, joining: NodeProcess | None = None) -> None:
-        """Start these nodes, or restart them, with the code of a release or the `present` one."""
+        """Start or restart nodes with the code of a release. `"present"` means the current code."""
         for node in nodes:
             self._prepare(release, node)
             if joining is not None:
@@ -75,18 +75,18 @@ class Site:
             node.wait_ready()
 
     def start_with(self, release: str, node: NodeProcess, old: Values, *, days: int) -> None:
-        """Import values or deletes of this age, and start the node."""
+        """Import values or tombstones that are `days` old, and start the node."""
         self._prepare(release, node)
         fill(node, old, age=days * DAY)
         self.start(release, node)
 
     def forget_deletes(self, release: str, node: NodeProcess, *keys: str) -> None:
-        """Give a node so many deletes of three days ago that it drops them, those of `keys` too."""
+        """Import so many old tombstones that the node discards them, including those of `keys`."""
         self.start_with(release, node, LEASES | dict.fromkeys(keys), days=3)
         eventually(lambda: not tombstones(node) & LEASES.keys())
 
     def settle(self, expected: Values) -> None:
-        """Wait until the running nodes list these values and no others, and are at rest."""
+        """Wait until the running nodes have exactly these values and have stopped syncing."""
         running = [node for node in self.nodes if node.is_running]
         for node in running:
             eventually(lambda: assert_lists(node, expected))  # noqa: B023
@@ -149,7 +149,7 @@ def assert_at_rest(nodes: list[NodeProcess]) -> bool:
 
 
 def assert_none_withheld(site: Site) -> None:
-    """Assert that no key was withheld, not even for a while."""
+    """Assert that no node ever logged that it was withholding old keys from its peers."""
     started = [node for node in site.nodes if node.output.exists()]
     assert [logged(node, "keys_withheld") for node in started] == [""] * len(started)
 
@@ -164,7 +164,12 @@ def replace_under(traffic: Traffic, site: Site, release: str, node: NodeProcess)
 
 
 def return_after_a_week(site: Site, *, stayed: str, away: str) -> None:
-    """The edge has keys of its own, and keys whose tombstones the hub has dropped."""
+    """Reconnect the `edge` node to the `hub` node after a week offline.
+
+    The edge has keys that the hub has never seen (`READINGS`), and keys that the hub has deleted
+    and no longer has tombstones for (`REVOKED`). The hub runs the release `stayed`, and the edge
+    runs the release `away`.
+    """
     hub, edge, _ = site.nodes
     site.days_ago(7)
     site.start(away, edge)
@@ -185,11 +190,13 @@ def assert_named(node: NodeProcess, keys: Values) -> None:
 
 
 @pytest.mark.parametrize("first", [True, False], ids=["first", "last"])
-def test_withheld_keys_spread_as_soon_as_their_node_is_upgraded(site: Site, first: bool) -> None:
+def test_keys_withheld_by_0_3_node_replicate_once_that_node_is_upgraded(
+    site: Site, first: bool
+) -> None:
     hub, edge, _ = site.nodes
     return_after_a_week(site, stayed="0.3.0", away="0.3.0")
     wait_withheld(edge)
-    # 0.3.0 has kept no hash of the tombstones that it dropped, so the deleted keys return too.
+    # Release 0.3.0 keeps no hashes of discarded tombstones, so the deleted keys come back too.
     withheld = READINGS | REVOKED
     with Traffic([hub.client, edge.client]) as traffic:
         for node in (edge, hub) if first else (hub, edge):
@@ -202,7 +209,7 @@ def test_withheld_keys_spread_as_soon_as_their_node_is_upgraded(site: Site, firs
 
 
 @pytest.mark.parametrize("old", CODE)
-def test_an_old_node_that_was_away_withholds_until_its_upgrade_and_revives_no_key(
+def test_returning_old_node_withholds_keys_until_upgraded_and_revives_no_deleted_key(
     site: Site, old: str
 ) -> None:
     hub, edge, _ = site.nodes
@@ -213,17 +220,20 @@ def test_an_old_node_that_was_away_withholds_until_its_upgrade_and_revives_no_ke
     assert_named(hub, READINGS)
 
 
-def test_a_new_node_that_was_away_gives_its_keys_to_an_old_cluster(site: Site) -> None:
+def test_returning_current_node_replicates_all_keys_to_0_3_cluster(site: Site) -> None:
     return_after_a_week(site, stayed="0.3.0", away="present")
     site.settle(CONFIG | READINGS | REVOKED)
     assert_none_withheld(site)
 
 
 @pytest.mark.parametrize("old", CODE)
-def test_a_hash_deletes_the_value_that_an_old_node_offers(site: Site, old: str) -> None:
+def test_hash_of_discarded_tombstone_deletes_value_on_old_release_node(
+    site: Site, old: str
+) -> None:
     hub, edge, _ = site.nodes
     site.forget_deletes("present", hub, *REVOKED)
-    # The import is recent, so the old node does not take itself for one that was away.
+    # The values are old, but they were only just imported, so the old node doesn't conclude that it
+    # has been offline.
     site.start_with(old, edge, READINGS | REVOKED, days=7)
     site.start(old, edge, joining=hub)
     site.settle(READINGS)
@@ -231,7 +241,7 @@ def test_a_hash_deletes_the_value_that_an_old_node_offers(site: Site, old: str) 
 
 
 @pytest.mark.parametrize("old", CODE)
-def test_a_mixed_cluster_drops_old_deletes_and_keeps_older_values(site: Site, old: str) -> None:
+def test_mixed_cluster_discards_old_tombstones_and_keeps_older_values(site: Site, old: str) -> None:
     hub, edge, third = site.nodes
     site.start_with(old, hub, CONFIG, days=7)
     site.start(old, edge, third, joining=hub)
@@ -244,7 +254,7 @@ def test_a_mixed_cluster_drops_old_deletes_and_keeps_older_values(site: Site, ol
     assert_none_withheld(site)
 
 
-def test_the_way_back_after_days_loses_no_value_and_no_hash(site: Site) -> None:
+def test_rollback_to_0_3_and_second_upgrade_keep_values_and_tombstone_hashes(site: Site) -> None:
     hub, edge, absent = site.nodes
     site.days_ago(7)
     site.start("present", hub)

@@ -17,20 +17,23 @@ from typing import Any, Protocol
 
 
 class Socket(Protocol):
-    """One WebSocket connection, from either end."""
+    """One end of a WebSocket connection, whichever node opened it."""
 
     dialed: str | None
-    """The URL that was dialed; None for an inbound connection."""
+    """The URL that this node connected to, or None if the peer opened the connection."""
 
     def send(self, text: str) -> None:
-        """Send one text frame, or nothing if the connection is gone. Never waits."""
+        """Send one text frame without blocking. Do nothing if the connection has closed."""
 
     def close(self) -> None:
-        """Begin to close."""
+        """Start closing the connection, without waiting for it to close."""
 
 
 class Connections:
-    """The mapped sockets. A double sends on these only, except for answers."""
+    """Maps each peer's gossip endpoint (its WebSocket URL) to one socket.
+
+    The fake node sends only on sockets in this map, except when it replies to a message.
+    """
 
     def __init__(self) -> None:
         self._mapped: dict[str, Socket] = {}
@@ -45,21 +48,22 @@ class Connections:
         return self._mapped.get(endpoint) if isinstance(endpoint, str) else None
 
     def opened(self, url: str, socket: Socket) -> None:
-        """Map a dialed socket under its URL, in place of any other."""
+        """Store an outbound socket under its URL, replacing any socket that is stored there."""
         self._mapped[url] = socket
 
     def came_in(self, endpoint: str, socket: Socket) -> None:
-        """Map an inbound socket, unless its endpoint is mapped already."""
+        """Store an inbound socket, unless the map already has a socket for this endpoint."""
         self._mapped.setdefault(endpoint, socket)
 
     def never_opened(self, url: str) -> None:
-        """Unmap the URL of a failed dial, even if another socket is mapped there."""
+        """Remove the URL after a failed connection attempt, even if it maps to an open socket."""
         self._mapped.pop(url, None)
 
     def closed(self, socket: Socket) -> None:
-        """Unmap the URL of a closed socket that was dialed, or all endpoints of an inbound one.
+        """Update the map after a socket has closed.
 
-        The URL is unmapped even if another socket is mapped there.
+        For an outbound socket, remove its URL, even if that URL now maps to another socket. For an
+        inbound socket, remove every endpoint that maps to it.
         """
         if socket.dialed is not None:
             self._mapped.pop(socket.dialed, None)
@@ -67,5 +71,5 @@ class Connections:
             self._mapped = {url: held for url, held in self._mapped.items() if held is not socket}
 
     def sockets(self, *, besides: Socket | None = None) -> list[Socket]:
-        """The mapped sockets except one, each as often as it is mapped."""
+        """Return the sockets in the map, once for each of their endpoints, omitting `besides`."""
         return [socket for socket in self._mapped.values() if socket is not besides]

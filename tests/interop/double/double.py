@@ -43,10 +43,11 @@ T = TypeVar("T")
 
 
 class Double:
-    """One legacy node: `async with Double(Settings("0xd9d6")) as peer:`.
+    """A fake legacy node (a test double). Use it as `async with Double(Settings("0xd9d6")):`.
 
-    It runs until the block ends or a message kills it. Then all its sockets break off, as when a
-    process ends. The end of the block raises the errors of its tasks.
+    The node runs until the block ends, or until it receives a message that would crash a real
+    legacy node. All its sockets are then aborted, as when a process exits. Leaving the block raises
+    any exceptions from the node's background tasks.
     """
 
     node: Node
@@ -56,24 +57,24 @@ class Double:
         self.settings = settings
         self.port = settings.port
         self.died: str | None = None
-        """The cause if a message or request killed it."""
+        """Why the node crashed, or None if no message or request has crashed it."""
         self._schedule = Schedule()
         self._listener = Listener(self._answer, self._serve, self._schedule.run)
         self._sockets: set[WebSocket] = set()
 
     @property
     def url(self) -> str:
-        """The URL at which it listens, even if it announces another one."""
+        """The WebSocket URL that the node listens on. It may advertise a different URL."""
         return f"ws://{self.settings.host}:{self.port}/ws"
 
     @property
     def api(self) -> str:
-        """The origin of its HTTP interface."""
+        """The base URL of the node's HTTP API."""
         return f"http://{self.settings.host}:{self.port}"
 
     @property
     def open_sockets(self) -> int:
-        """The number of open WebSockets in both directions, mapped or not."""
+        """The number of open WebSockets, including those that aren't in the `Connections` map."""
         return len(self._sockets)
 
     def get(self, key: str) -> Any:
@@ -81,7 +82,10 @@ class Double:
         return self.node.state.get(key)
 
     def set(self, key: str, value: Any) -> None:
-        """Write a key as a request over HTTP does. Nothing is sent until a round draws the key."""
+        """Write a key, as an HTTP request would.
+
+        Nothing is sent until a gossip round picks this key at random.
+        """
         self.node.state.write(key, value, now_ms())
 
     async def __aenter__(self) -> Self:
@@ -101,7 +105,10 @@ class Double:
         return self
 
     def _remembered(self) -> list[Peer]:
-        """The peers of its last run. Their ids are known, so they get no `sync`."""
+        """Load the peers that the previous run saved, and return those that have an endpoint.
+
+        Their IDs now count as known, so the node won't answer their `join` with a `sync`.
+        """
         file = self.settings.peers_file
         if file is None or not file.exists():
             return []
@@ -115,7 +122,7 @@ class Double:
             self.settings.peers_file.write_text(json.dumps(named))
 
     def identify(self, node_id: str) -> None:
-        """Give it an identity while it runs, as its dashboard does. Its next frames carry it."""
+        """Change the ID of the running node, as the dashboard of a real legacy node can."""
         self.node.settings = replace(self.node.settings, node_id=node_id)
         self.node.me.node_id = node_id
 
@@ -123,7 +130,7 @@ class Double:
         await self.end()
 
     async def end(self) -> None:
-        """End as the process does on SIGTERM. Raises the errors of its tasks since the start."""
+        """Stop the node as SIGTERM would, and raise any exceptions from its background tasks."""
         self._remember()
         if self.settings.recent:
             self.outgoing.leave()
@@ -144,10 +151,11 @@ class Double:
         self.outgoing.heartbeat(now)
 
     def _redial(self) -> None:
-        """Dial inactive peers, then peers without a connection, then, if alone, bootstrap peers.
+        """Reconnect to peers that aren't active, and to peers that have no connection.
 
-        A peer that belongs to several of these groups is dialed several times: three new sockets
-        were measured.
+        If the node has no connections at all, also connect to the bootstrap peers. A peer in
+        several of these groups gets one new connection for each. A real legacy node was observed to
+        open three.
         """
         connections, endpoints = self.node.connections, list[Any]()
         endpoints += [peer.gossip_endpoint for peer in self.node.peers if peer.status != "active"]
@@ -207,10 +215,10 @@ class Double:
         return self._alive(lambda: self._api.answer(request))
 
     def _alive(self, action: Callable[[], T]) -> T | None:
-        """Run the action; a value nested too deep kills the double.
+        """Run the action, and crash the node if it meets a value that is nested too deeply.
 
-        A depth of 100,000 kills the deployed nodes. Their exact limit is unknown; the double has
-        that of Python's parser.
+        Real legacy nodes crash at a depth of 100,000. Their exact limit is unknown, so the fake
+        uses the limit of `jsontext.parse`.
         """
         try:
             return action()

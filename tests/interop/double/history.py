@@ -1,4 +1,4 @@
-"""The ids of seen messages."""
+"""The IDs of the messages that a legacy node has seen, which it uses to drop duplicates."""
 
 import heapq
 import itertools
@@ -27,11 +27,15 @@ class History:
         return len(self._ids)
 
     def add(self, message_id: Any, timestamp: Any, now: int) -> None:
-        """Remember an id: longer if its timestamp is in the future, for ever if it is invalid."""
+        """Remember a message ID. Its age is counted from the sender's `timestamp`.
+
+        An ID with a future timestamp is therefore kept longer, and one with an invalid timestamp is
+        kept forever.
+        """
         key = map_key(message_id)
         self._ids.add(key)
         sent = to_number(timestamp)
-        if not math.isnan(sent):  # an age of NaN exceeds no limit, so such an id never leaves
+        if not math.isnan(sent):  # NaN never exceeds the age limit, so the ID is never removed
             heapq.heappush(self._by_age, (sent, next(self._arrivals), key))
         if len(self._ids) > self._limit:
             self._clean(now)

@@ -1,4 +1,4 @@
-"""HTTP requests to a legacy node, and its answers."""
+"""The HTTP API of the fake legacy node."""
 
 import re
 from dataclasses import dataclass
@@ -33,7 +33,7 @@ class Response:
 
 
 class Api:
-    """Answers requests."""
+    """Routes HTTP requests and builds their responses."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -43,11 +43,11 @@ class Api:
             "/gossip/data": self._data,
             "/gossip/state": self._state,
             "/gossip/health": self._health,
-            "/health": dict,  # Only its status is known.
+            "/health": dict,  # We know only the status of the real response.
         }
 
     def answer(self, request: Request) -> bytes:
-        """The response as bytes. Raises `RecursionError` for a value nested too deep."""
+        """Return the raw HTTP response. Raises `RecursionError` if a value is nested too deeply."""
         return _serialised(self._respond(request), is_head=request.method == "HEAD")
 
     def _respond(self, request: Request) -> Response:

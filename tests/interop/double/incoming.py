@@ -30,11 +30,11 @@ from tests.interop.double.urls import dialable
 from tests.interop.double.wire import Message, now_ms
 
 Dial = Callable[[Any, float], None]
-"""Dial an endpoint, which may be malformed, after so many seconds."""
+"""A callback that connects to an endpoint (possibly malformed) after a delay in seconds."""
 
 
 class Incoming:
-    """Handles the messages of all sockets."""
+    """Handles the messages that the fake node receives on any of its sockets."""
 
     def __init__(self, node: Node, outgoing: Outgoing, dial: Dial) -> None:
         self._node = node
@@ -42,7 +42,7 @@ class Incoming:
         self._dial = dial
 
     def receive(self, text: str, socket: Socket) -> None:
-        """Handle one message. Raises `RecursionError` for a value nested too deep."""
+        """Handle one message. Raises `RecursionError` if a value is nested too deeply."""
         self._node.stats.bytes_received += len(text)
         try:
             message = parse(text)
@@ -107,7 +107,7 @@ class Incoming:
             self._dial_new(peer, self._node.settings.timers.dial_back)
 
     def _learn(self, names: list[Any]) -> None:
-        """Record the new peers of a discovery or an announcement, and dial them."""
+        """Add the unknown peers from a `peer_discovery` or `peer_announcement`, and connect."""
         now = now_ms()
         newcomers = [
             self._node.peers.record(name["id"], name, now)

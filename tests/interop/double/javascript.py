@@ -27,12 +27,12 @@ _RADIX = re.compile(r"0[xX][0-9a-fA-F]+|0[oO][0-7]+|0[bB][01]+")
 
 
 def number(value: float) -> int | float:
-    """The number as JavaScript stores it; an `int` if JavaScript writes it as an integer."""
+    """Round a number as JavaScript would. Return an `int` if JavaScript would print an integer."""
     if isinstance(value, int) and abs(value) <= EXACT:
         return value
     double = _double(value)
     if double.is_integer() and abs(double) < 1e21:
-        return int(Decimal(repr(double)))  # the shortest digits that read as this double
+        return int(Decimal(repr(double)))  # repr() gives the shortest digits that round-trip
     return double
 
 
@@ -44,7 +44,7 @@ def _double(value: float) -> float:
 
 
 def to_number(value: Any) -> int | float:
-    """`Number(value)`; NaN if the value is no number."""
+    """Imitate JavaScript's `Number(value)`. Return NaN if the value isn't numeric."""
     match value:
         case None:
             return 0
@@ -72,7 +72,7 @@ def _number_in(text: str) -> int | float:
 
 
 def to_string(value: Any) -> str:
-    """`String(value)` of an array, an object or an element of them."""
+    """Imitate JavaScript's `String(value)` for arrays, objects and their elements."""
     match value:
         case str():
             return value
@@ -89,7 +89,10 @@ def to_string(value: Any) -> str:
 
 
 def greater(left: Any, right: Any) -> bool:
-    """`left > right`: strings by their UTF-16 units, everything else as numbers."""
+    """Imitate JavaScript's `left > right`.
+
+    Two strings are compared by their UTF-16 code units. Other values are compared as numbers.
+    """
     if isinstance(left, list | dict):
         left = to_string(left)
     if isinstance(right, list | dict):
@@ -104,12 +107,12 @@ def _units(text: str) -> bytes:
 
 
 def one_less(value: Any) -> int | float:
-    """`value - 1`."""
+    """Imitate JavaScript's `value - 1`, which first converts the value to a number."""
     return number(to_number(value) - 1)
 
 
 def truthy(value: Any) -> bool:
-    """`Boolean(value)`: unlike in Python, an empty array or object is true."""
+    """Imitate JavaScript's `Boolean(value)`. Unlike in Python, `[]` and `{}` are true."""
     if isinstance(value, list | dict):
         return True
     return value is not UNDEFINED and value == value and bool(value)  # noqa: PLR0124 NaN

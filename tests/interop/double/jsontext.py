@@ -9,14 +9,17 @@ from tests.interop.double.javascript import number
 _ARRAY_INDEXES = 2**32 - 1
 _DIGITS_OF_AN_EXACT_INTEGER = 15
 _TOO_DEEP = "[" * 30_000
-"""Python 3.14 could read this; earlier ones cannot."""
+"""`parse` rejects this much nesting explicitly, because Python 3.14 could otherwise parse it."""
 
 
 def parse(text: str) -> Any:
-    """Read one value: numbers as doubles, integer-like keys first, `1e999` as infinite.
+    """Parse JSON as JavaScript's `JSON.parse` does.
 
-    Raises `ValueError` for invalid JSON, which includes `NaN`, and `RecursionError` for a value
-    nested deeper than the stack allows.
+    Numbers are rounded to double precision, `1e999` becomes infinity, and an object's integer-like
+    keys are moved to the front.
+
+    Raises `ValueError` for invalid JSON, which includes `NaN`, and `RecursionError` if a value is
+    nested too deeply.
     """
     if _TOO_DEEP in text:
         raise RecursionError
@@ -51,10 +54,10 @@ def _is_index(name: str) -> bool:
 
 
 def stringify(value: Any) -> str:
-    """Write a value without blanks; infinite numbers become `null`.
+    """Serialize a value as `JSON.stringify` does: no spaces, and infinity becomes `null`.
 
-    Small floats keep Python's notation, `1e-05` for `0.00001`, which reads as the same number.
-    Raises `RecursionError` for a value nested deeper than the stack allows.
+    Small floats keep Python's notation (`1e-05` instead of `0.00001`), which parses to the same
+    number. Raises `RecursionError` if a value is nested too deeply.
     """
     try:
         return _dump(value)

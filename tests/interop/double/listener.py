@@ -1,4 +1,4 @@
-"""The port of a legacy node, which serves HTTP and WebSockets."""
+"""The TCP server of the fake legacy node, which serves HTTP and WebSockets on one port."""
 
 import asyncio
 import contextlib
@@ -10,7 +10,7 @@ from tests.interop.double.http import MAX_BODY, Request
 from tests.interop.double.sockets import WebSocket, accept
 
 Answer = Callable[[Request], bytes | None]
-"""The response to a request; None closes the connection without an answer."""
+"""A callback that returns the raw response to a request, or None to close without responding."""
 Serve = Callable[[WebSocket], Coroutine[Any, Any, None]]
 Run = Callable[[Coroutine[Any, Any, None]], None]
 
@@ -65,10 +65,11 @@ class Listener:
         if self._server is not None:
             for listening in self._server.sockets:
                 loop.remove_reader(listening.fileno())
-            # After callbacks for connections that were just accepted: if the server closed before
-            # them, Python 3.13 would leave these connections open for ever.
+            # Close the server only after the pending callbacks for newly accepted connections have
+            # run. Otherwise, Python 3.13 would leave those connections open forever.
             loop.call_soon(loop.call_soon, self._server.close)
-        # A task that is cancelled before its first step does not close its connection.
+        # Abort the connections here, because a task that is cancelled before it starts never closes
+        # its connection.
         for writer in self._open:
             writer.transport.abort()
 
@@ -109,9 +110,10 @@ class Listener:
 
 
 class closing(contextlib.AbstractAsyncContextManager[None]):  # noqa: N801 like contextlib's
-    """Close a connection at the end of the block; abort it on a cancellation, as a kill does.
+    """Closes a connection when the block ends.
 
-    Ignores errors that mean that the other end closed the connection.
+    If the task is cancelled, the connection is aborted instead, as if the process had been killed.
+    Errors that only mean that the other end has disconnected are suppressed.
     """
 
     def __init__(self, writer: asyncio.StreamWriter) -> None:
@@ -128,7 +130,7 @@ class closing(contextlib.AbstractAsyncContextManager[None]):  # noqa: N801 like 
 
 
 async def _read_head(reader: asyncio.StreamReader) -> Head:
-    """The head of the next request. Raises `ValueError` for an invalid request line."""
+    """Read the next request line and headers. Raises `ValueError` if the line is invalid."""
     raw = await reader.readuntil(b"\r\n\r\n")
     request_line, *lines = raw.decode("latin-1").split("\r\n")
     method, target, _ = request_line.split(" ")
@@ -138,7 +140,7 @@ async def _read_head(reader: asyncio.StreamReader) -> Head:
 
 
 async def _read_body(head: Head, reader: asyncio.StreamReader) -> bytes | None:
-    """The body, read to its end; None if it is too large."""
+    """Read the whole request body. If it exceeds `MAX_BODY`, discard it and return None."""
     if head.length <= MAX_BODY:
         return await reader.readexactly(head.length)
     left = head.length

@@ -27,15 +27,15 @@ class Stats:
 
 
 class Node:
-    """One legacy node without its network."""
+    """All the in-memory state of one fake legacy node. This class does no I/O."""
 
     def __init__(self, settings: Settings, me: Peer) -> None:
         self.settings = settings
         self.me = me
         self.first_id = settings.node_id
-        """Its id at the start, which its state keeps."""
+        """The ID that the node started with. `GET /gossip/state` reports it even after a change."""
         self.auth: dict[str, Any] = {}
-        """`data.auth` of the last heartbeat in each name."""
+        """The signature (`data.auth`) of the last signed heartbeat from each sender ID."""
         self.rng = random.Random(settings.seed)
         self.state = State()
         self.peers = Peers()
@@ -45,11 +45,11 @@ class Node:
         self.stats = Stats()
 
     def check_liveness(self, now: int) -> None:
-        """Suspect silent peers; part of each heartbeat tick."""
+        """Mark silent peers as suspected. This runs at every heartbeat interval."""
         self.peers.suspect(now, self.settings.timers.suspicion * 1_000)
 
     def clean(self, now: int) -> None:
-        """Remove old peers; due at each cleanup interval."""
+        """Remove peers that aren't active and have long been silent. Runs at each cleanup."""
         self.peers.clean(now, self.settings.timers.cleanup * 1_000)
 
 

@@ -13,17 +13,17 @@ from tests.interop.double.wire import Message, envelope, now_ms, passed_on, sign
 
 
 class Outgoing:
-    """Builds frames, chooses their receivers and counts them."""
+    """Builds the fake node's messages, chooses their recipients, and counts them."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
 
     def join(self, socket: Socket) -> None:
-        """Send the first frame on a dialed connection."""
+        """Send a `join`, which is the first message on every connection that this node opens."""
         self._send(self._message("join", self._node.me.as_join(), 0), [socket])
 
     def introduce(self) -> None:
-        """Send the `join` at the end of the start to all open connections."""
+        """Send a `join` on all connections, as a legacy node does when it finishes starting."""
         self._broadcast(self._message("join", self._node.me.as_join(), self._max_ttl))
 
     def sync(self, socket: Socket) -> None:
@@ -39,15 +39,15 @@ class Outgoing:
             self._send(self._message("join", data, 0), [socket])
 
     def announce(self, newcomer: Peer, *, besides: Socket) -> None:
-        """Tell all other connections of a newcomer."""
+        """Announce a new peer on all connections except the one that the peer joined on."""
         data = {"type": "peer_announcement", "peer": newcomer.as_mentioned()}
         self._broadcast(self._message("join", data, 1), besides=besides)
 
     def round(self, now: int) -> None:
-        """Send one random key to each of up to fanout connections; due at each interval."""
+        """Run one gossip round: send a random key on each of up to `fanout` connections."""
         node = self._node
         if not node.stats.rounds and not list(node.peers):
-            # It never had a peer.
+            # A legacy node doesn't start its rounds until it has had a peer.
             return
         node.stats.rounds += 1
         node.stats.last_gossip = now
@@ -65,17 +65,18 @@ class Outgoing:
         self._broadcast(self._message("heartbeat", data, 1) | {"timestamp": now})
 
     def leave(self) -> None:
-        """Say on all connections that this node stops."""
+        """Send `leave` on all connections, to announce that this node is shutting down."""
         self._broadcast(self._message("leave", {"reason": "shutdown"}, self._max_ttl))
 
     def cosign(self, kind: Literal["cosign-request", "cosign-response"]) -> None:
-        """Send a message of the signers on all connections. Its `data` is made up."""
+        """Send a joint-signature message on all connections. Its `data` is only a placeholder."""
         self._broadcast(self._message(kind, {}, 0))
 
     def forward(self, message: Message, source: Socket) -> None:
-        """Forward a message while its `ttl` is positive.
+        """Forward a message on up to `fanout` connections if its `ttl` is positive.
 
-        Its sender can get it back on another socket.
+        Only the socket that it arrived on is excluded, so a sender with a second connection may
+        receive its own message back.
         """
         ttl = message.get("ttl", UNDEFINED)
         if greater(ttl, 0):
@@ -90,7 +91,7 @@ class Outgoing:
         return self._message("gossip", entry.as_gossip(), self._max_ttl)
 
     def _message(self, kind: str, data: Any, ttl: int) -> Message:
-        """A new message, whose id enters the own history."""
+        """Build a message, and add its ID to the history so that we ignore it if it comes back."""
         node = self._node
         message = envelope(kind, node.settings.node_id, data, ttl, node.state.applied)
         node.history.add(message["messageId"], message["timestamp"], now_ms())

@@ -1,4 +1,4 @@
-"""The peers that a double knows."""
+"""The fake legacy node's table of known peers."""
 
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, replace
@@ -12,7 +12,7 @@ Status: TypeAlias = Literal["active", "suspected", "inactive"]
 
 @dataclass
 class Peer:
-    """The record of a peer, from itself or from others. Missing fields are undefined."""
+    """What the node knows about one peer. Fields that it hasn't received are `UNDEFINED`."""
 
     node_id: Any
     public_key: Any = UNDEFINED
@@ -40,12 +40,12 @@ class Peer:
         return present(nodeId=self.node_id, **self._given(), status=self.status)
 
     def as_mentioned(self) -> dict[str, Any]:
-        """The seven fields of a discovery or an announcement."""
+        """Return the fields that describe this peer in `peer_discovery` or `peer_announcement`."""
         return present(id=self.node_id, **self._given())
 
 
 def oneself(node_id: str, public_key: str, api_endpoint: str, gossip_endpoint: str) -> Peer:
-    """The record of the double itself."""
+    """Return the `Peer` that describes the fake node itself."""
     return Peer(
         node_id, public_key, api_endpoint, gossip_endpoint, REGION, [*CAPABILITIES], VERSION
     )
@@ -62,7 +62,7 @@ _FIELDS = {
 
 
 class Peers:
-    """The records by node id; ids are compared like keys of a JavaScript `Map`."""
+    """The known peers by node ID. IDs are compared like the keys of a JavaScript `Map`."""
 
     def __init__(self) -> None:
         self._peers: dict[Hashable, Peer] = {}
@@ -74,7 +74,7 @@ class Peers:
         return self._peers.get(map_key(node_id))
 
     def record(self, node_id: Any, given: dict[str, Any], now: int) -> Peer:
-        """Create a record or update the fields that are not empty; the peer becomes active."""
+        """Add or update a peer, and mark it as active. Empty fields don't replace known values."""
         known = self.get(node_id)
         changes = {
             ours: given[theirs]

@@ -6,7 +6,7 @@ from typing import Any
 
 
 class Schedule:
-    """All tasks of one double."""
+    """Runs all the background tasks of one fake node, so that they can be cancelled together."""
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[None]] = set()
@@ -36,7 +36,7 @@ class Schedule:
             self._failures.append(failure)
 
     def cancel(self) -> None:
-        """Cancel all tasks; the one that calls this ends at its next `await`."""
+        """Cancel all tasks. If the caller is one of them, it stops at its next `await`."""
         self._over = True
         for task in self._tasks:
             task.cancel()

@@ -16,7 +16,7 @@ from pathlib import Path
 
 @dataclass(frozen=True)
 class Timers:
-    """Seconds. The defaults are those of the deployed nodes."""
+    """Intervals and timeouts, in seconds. The defaults are those of real legacy nodes."""
 
     interval: float = 5.0
     heartbeat: float = 10.0
@@ -34,7 +34,7 @@ class Timers:
 
 @dataclass(frozen=True)
 class Settings:
-    """The settings of one double; port 0 stands for a free one."""
+    """The settings of one fake legacy node. If `port` is 0, the node picks a free port."""
 
     node_id: str
     host: str = "127.0.0.1"
@@ -42,16 +42,21 @@ class Settings:
     bootstrap: tuple[str, ...] = ()
     public_key: str = "0xpub"
     gossip_endpoint: str | None = None
-    """The endpoint that it announces; None: the address at which it listens. Another address
-    simulates a NAT."""
+    """The URL that the node advertises, by default the one that it listens on.
+
+    Set an unreachable URL to simulate a node behind NAT.
+    """
     peers_file: Path | None = None
-    """The file of known peers, like `data/gossip-peers-<id>.json` of a legacy node; None: none."""
+    """Where to save known peers, like a real node's `data/gossip-peers-<id>.json`. Optional."""
     recent: bool = False
-    """It is release 1.13, which signs its heartbeats and sends a `leave`."""
+    """Whether to imitate release 1.13, which signs its heartbeats and sends `leave` at shutdown."""
     signing: float = 0.0
-    """Seconds between the time stamp of a signed heartbeat and its sending."""
+    """Simulated time to sign a heartbeat, in seconds. Its timestamp is this old when it is sent."""
     fatal_state: int | None = None
-    """Bytes of state that kill it: 110 MB on a small board. None: memory is no concern."""
+    """The data size in bytes at which the node runs out of memory, or None for no limit.
+
+    A real node on a single-board computer crashes at 110 MB.
+    """
     fanout: int = 3
     max_ttl: int = 5
     max_message_history: int = 1_000

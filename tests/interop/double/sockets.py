@@ -1,7 +1,7 @@
 """WebSocket connections over asyncio streams, for clients and servers.
 
-They use the protocol of `websockets` without its keep-alive, because a legacy node never pings and
-never waits for a slow reader.
+This uses the sans-I/O layer of `websockets`, with no keepalive, because a legacy node never pings
+and never waits for a slow reader.
 """
 
 import asyncio
@@ -41,7 +41,7 @@ class WebSocket:
         self._parts: list[bytes] = []
 
     async def messages(self) -> AsyncIterator[str]:
-        """All messages as text, even binary ones, until the connection ends."""
+        """Yield each message until the connection closes. Binary messages are decoded as text."""
         while True:
             for event in self._protocol.events_received():
                 text = self._message(event) if isinstance(event, Frame) else None
@@ -84,7 +84,7 @@ class WebSocket:
             return None
 
     def send(self, text: str) -> None:
-        """Send one text frame, or nothing if the connection is gone. Never waits."""
+        """Send one text frame without blocking. Do nothing if the connection has closed."""
         if self._protocol.state is State.OPEN:
             self._protocol.send_text(text.encode())
             self.flush()
@@ -131,7 +131,7 @@ async def upgrade(
 def accept(
     request: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> WebSocket | None:
-    """Answer a raw upgrade request; None if the answer is a refusal with HTTP 400."""
+    """Respond to a WebSocket upgrade request. Return the socket, or None if it was rejected."""
     protocol = ServerProtocol(max_size=MAX_FRAME)
     protocol.receive_data(request)
     for event in protocol.events_received():

@@ -33,9 +33,9 @@ class State:
     def __init__(self) -> None:
         self.entries: dict[str, Entry] = {}
         self.applied = 0
-        """Updates applied, local and remote: the `version` of the envelope."""
+        """The number of local and remote updates applied. Messages carry it as their `version`."""
         self.last_updated = now_ms()
-        """Its start, until the first update."""
+        """When the last update was applied, or when the node started if there has been none."""
 
     def get(self, key: str) -> Any:
         """The value, or `UNDEFINED`."""
@@ -43,17 +43,17 @@ class State:
         return UNDEFINED if entry is None else entry.value
 
     def size(self) -> int:
-        """The characters of all entries as JSON."""
+        """Return the length of all entries when serialized as JSON, in characters."""
         return len(stringify([entry.as_sync() for entry in self.entries.values()]))
 
     def write(self, key: str, value: Any, now: int) -> None:
-        """Write a key locally; the version is the time, even if the stored one is later."""
+        """Write a key with the current time as its version, even if the stored one is greater."""
         self._store(Entry(key, value, now, now), now)
 
     def merge(self, item: Any, sent: Any, now: int) -> bool:
-        """Store an entry of a `gossip` or a `sync` if it is newer; return whether it was.
+        """Store an entry from a `gossip` or `sync` message if it is newer. Return True if stored.
 
-        An entry without a time stamp gets that of its envelope, `sent`.
+        An entry without a timestamp is given `sent`, the timestamp of the message.
         """
         if not isinstance(item, dict) or not isinstance(item.get("key"), str):
             return False

@@ -1,4 +1,4 @@
-"""The check of endpoints before a dial."""
+"""Validates a peer's URL in the way that a legacy node does before it connects."""
 
 import re
 from typing import Any

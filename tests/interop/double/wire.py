@@ -45,7 +45,7 @@ def now_ms() -> int:
 
 
 def present(**fields: Any) -> dict[str, Any]:
-    """These fields without the undefined ones, as `JSON.stringify` leaves them out."""
+    """Return the fields as a dict, omitting `UNDEFINED` values as `JSON.stringify` does."""
     return {name: value for name, value in fields.items() if value is not UNDEFINED}
 
 
@@ -63,10 +63,10 @@ def envelope(kind: str, sender: str, data: Any, ttl: int, applied: int) -> Messa
 
 
 def passed_on(message: Message, ttl: float) -> Message:
-    """A forwarded message: only `ttl` changes, and unknown fields stay."""
+    """Return a copy of the message for forwarding, with a new `ttl`. Unknown fields are kept."""
     return {**message, "ttl": ttl}
 
 
 def signature(node_id: str, timestamp: int) -> dict[str, Any]:
-    """Stands for `data.auth` of a heartbeat. Its form is made up."""
+    """Return a fake signature for a heartbeat's `data.auth`. This isn't the real format."""
     return {"signed": timestamp, "by": node_id}

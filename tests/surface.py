@@ -1,10 +1,11 @@
-"""The public surface: what programs, scripts and monitors of a release may rely on.
+"""Lists the public surface: everything that users' programs, scripts and monitoring rely on.
 
-`vectors/surface.json` has the surface of the last release. `python -m tests.surface` writes it
-anew: run that when you change the version, or after a removal that the changelog names.
+`vectors/surface.json` holds the surface of the last release. Regenerate it with
+`python -m tests.surface` when you change the version, or after a removal that is in the changelog.
 
-A surface maps each name to its parts: the parameters of a function, the flags of a command, the
-fields of a body. A part has its default or its type, or `None` if a caller must give it.
+A surface maps each public name to its parts, such as the parameters of a function, the flags of a
+command or the fields of a response. Each part maps to its default or its type, or to `None` if the
+caller must provide it.
 """
 
 import argparse
@@ -44,12 +45,13 @@ MODULES = (
 
 
 def present() -> Surface:
-    """Return the surface of this source. Django must be set up."""
+    """Return the public surface of the current code. Django must already be set up."""
     kinds = (_python(), _settings(), _commands(), _http(), _metrics(), _make_targets())
     surface: Surface = {}
     for kind in kinds:
         for name, parts in kind:
-            # A request may be described twice, with and without its final slash.
+            # Merge the parts, because an endpoint may appear both with and without a trailing
+            # slash.
             surface[name] = parts | surface.get(name, {})
     return surface
 
@@ -61,7 +63,7 @@ def released() -> tuple[str, Surface]:
 
 
 def breaks(old: Surface, new: Surface) -> Iterator[str]:
-    """Say what worked with the old surface, and does not with the new one."""
+    """Yield a description of each backward-incompatible change from `old` to `new`."""
     for name, before in old.items():
         if (now := new.get(name)) is None:
             yield f"{name} is gone"
@@ -77,10 +79,10 @@ def breaks(old: Surface, new: Surface) -> Iterator[str]:
 
 
 def parameters(function: Any) -> Parts:
-    """Return the parameters of a function or class; a positional one has its place in its name."""
+    """Return the parameters of a function or class. Positional ones are named like `0:key`."""
     parts: Parts = {"async": "yes"} if inspect.iscoroutinefunction(function) else {}
     if isinstance(function, EnumType):
-        # Its signature varies with the version of Python.
+        # Skip enums, because their signature depends on the Python version.
         return parts
     with suppress(ValueError):  # built-in constructors have no signature
         for place, one in enumerate(inspect.signature(function).parameters.values()):
@@ -113,7 +115,7 @@ def _is_ours(thing: object) -> bool:
 
 
 def _members(kind: Any, seen: set[type]) -> Names:
-    """Name the members of a class, and of the classes of its fields."""
+    """Yield the public members of a class, and recursively those of its fields' types."""
     for argument in typing.get_args(kind):
         yield from _members(argument, seen)
     if not (inspect.isclass(kind) and _is_ours(kind)) or kind in seen:
@@ -154,7 +156,7 @@ def _argparse(name: str, parser: argparse.ArgumentParser) -> Names:
         else:
             default = None if action.required and action.nargs != "*" else _shown(action.default)
             parts |= dict.fromkeys(action.option_strings or [action.dest], default)
-    # These are Django's, and vary with its version.
+    # Leave out Django's standard flags, which depend on the Django version.
     for flag in parts.keys() & _flags_of_django():
         del parts[flag]
     yield name, parts
@@ -181,7 +183,7 @@ def _http() -> Names:
             yield name, {one["name"]: None if one.get("required") else "" for one in given}
             bodies = {"request": operation.get("requestBody", {})} | operation["responses"]
             for status, body in bodies.items():
-                # All errors have one form.
+                # Skip error responses other than 404, because they all share one format.
                 if status < "400" or status in {"404", "request"}:
                     for media_type, content in body.get("content", {}).items():
                         fields = _fields(content.get("schema", {}), schemas)
@@ -189,7 +191,7 @@ def _http() -> Names:
 
 
 def _fields(schema: Any, schemas: dict[str, Any]) -> Iterator[str]:
-    """Return the paths of the fields; the names of components do not matter to a client."""
+    """Yield the dotted path of each field. Schema names are omitted, as clients never see them."""
     if "$ref" in schema:
         schema = schemas[schema["$ref"].rpartition("/")[2]]
     for name, inner in schema.get("properties", {}).items():

@@ -1,4 +1,4 @@
-"""A browser without scripts for the admin of a real node or site."""
+"""A minimal HTTP client, without JavaScript, for the Django admin of a running node or site."""
 
 import re
 import sys
@@ -34,7 +34,7 @@ class Browser:
         return self._http.get(path).status_code
 
     def post(self, path: str, *, to: str | None = None, **fields: str) -> httpx.Response:
-        """Send the form of this page, which may lead `to` another path."""
+        """Submit the form on the page at `path`. Pass `to` if the form posts to another path."""
         token = TOKEN.search(self.get(path))
         assert token is not None
         origin = {"Origin": str(self._http.base_url)}
@@ -46,7 +46,7 @@ class Browser:
 
 
 def make_user(node: NodeProcess) -> str:
-    """Run `createsuperuser` beside the node; return its errors."""
+    """Run `createsuperuser` with the node's settings, and return what it wrote to stderr."""
     done = run(
         [sys.executable, "manage.py", "createsuperuser", "--noinput", "--email", "a@example.org"],
         cwd=ROOT,

@@ -1,4 +1,4 @@
-"""Requests in the form of an ASGI server, for paths and headers that HTTP clients would clean."""
+"""Calls an ASGI application directly, to send paths and headers that clients would normalize."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -56,9 +56,9 @@ async def ask(
     *,
     meanwhile: Callable[[], None] = lambda: None,
 ) -> Answer:
-    """Send one request and return the answer. The client stays connected until its end.
+    """Send one request and return the response. The client stays connected throughout.
 
-    `meanwhile` is called after each part of the answer.
+    `meanwhile` is called each time the application sends a part of the response.
     """
     events: list[Message] = []
     incoming = [{"type": "http.request", "body": body, "more_body": False}]

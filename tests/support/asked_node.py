@@ -10,7 +10,7 @@ from tests.support.process import NodeProcess
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    """One node for the tests of a module. Its data stays, so each test uses keys of its own."""
+    """One node shared by a module's tests. It isn't reset, so each test must use its own keys."""
     with NodeProcess(free_port(), tmp_path_factory.mktemp("asked") / "node") as node:
         yield node
 

@@ -1,4 +1,4 @@
-"""Chromium for the pages of a node; it records errors and requests to other hosts."""
+"""Opens a node's pages in Chromium, and records errors and requests to other hosts."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -24,17 +24,17 @@ OPTIONS = (
 DESKTOP = {"width": 1280, "height": 900}
 PHONE = {"width": 375, "height": 812}
 SILENT_NODE = "Failed to load resource"
-"""The browser's own console message when a node does not answer."""
+"""The message that Chromium logs to its console when a request to the node fails."""
 
 
 @contextmanager
 def chromium() -> Iterator[Browser]:
-    """A browser with an empty profile.
+    """Launch Chromium with an empty profile.
 
-    Close it before a test of coroutines begins, because Playwright keeps an event loop running.
+    Close it before any async test starts, because Playwright keeps an event loop running.
     """
     system.needs(str(CHROMIUM), CHROMIUM.exists())
-    # The page asks the node every two seconds, and a busy machine is slow.
+    # Allow plenty of time: the page polls only every two seconds, and the machine may be busy.
     expect.set_options(timeout=20_000)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=OPTIONS)
@@ -43,7 +43,10 @@ def chromium() -> Iterator[Browser]:
 
 
 class Visit:
-    """One page in its own context. `close` fails if there was an error or a foreign request."""
+    """One page in a fresh browser context.
+
+    `close` fails the test if the page had an error or sent a request to another host.
+    """
 
     def __init__(self, browser: Browser, port: int, **options: Any) -> None:
         self.port = port
@@ -55,7 +58,7 @@ class Visit:
         self.complaints: list[str] = []
         self.silence_expected = False
         self.confirms = ""
-        """The text of the confirmation dialog that the user accepts."""
+        """The text of a confirmation dialog to accept. Any other dialog fails the test."""
         self.page.on("request", self._asked)
         self.page.on("console", self._said)
         self.page.on("pageerror", lambda error: self.complaints.append(str(error)))
@@ -66,7 +69,7 @@ class Visit:
         self.page.goto(f"http://localhost:{self.port}/{query}")
         if live:
             self.page.wait_for_selector("#live[data-state=live]")
-            # A reload would lose this variable.
+            # Set a variable that a reload would clear, so that `stayed` can detect one.
             self.page.evaluate("window.opened = true")
         return self.page
 
@@ -82,9 +85,9 @@ class Visit:
 
     def _asked(self, request: Request) -> None:
         if request.url.startswith("data:"):
-            # Part of the page itself.
+            # A `data:` URL is embedded in the page, and doesn't use the network.
             return
-        # The URL of the page may contain a login before the host.
+        # Ignore any `user:password@` in front of the host.
         if urlsplit(request.url).netloc.rpartition("@")[2] != f"localhost:{self.port}":
             self.foreign.append(request.url)
 

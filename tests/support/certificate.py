@@ -12,7 +12,7 @@ from cryptography.x509.oid import NameOID
 def certified(name: str, folder: Path, *, age: float = 1, left: float = 1) -> Path:
     """Create a file with a key and a self-signed certificate for this host name.
 
-    It has been valid for `age` hours, and stays so for `left` more.
+    The certificate became valid `age` hours ago, and expires in `left` hours.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])

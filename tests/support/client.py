@@ -17,7 +17,7 @@ from gossip.core.members.record import NATIVE, PeerRecord
 from tests.support.frames import key_of, row, wire
 
 TIMEOUT = 15.0
-"""Seconds for one answer: longer than the node's own time-outs."""
+"""How many seconds to wait for a response. This is longer than the node's own timeouts."""
 
 _message_ids = itertools.count(1)
 _encode = msgspec.json.Encoder().encode
@@ -37,9 +37,9 @@ class Answer(NamedTuple):
 
 
 class Client:
-    """The HTTP interface of the node on this port of the loopback address.
+    """An HTTP client for the node on a loopback port.
 
-    Each request uses a new connection, so that a restart of the node does not matter.
+    Each request uses a new connection, so the client keeps working after the node restarts.
     """
 
     def __init__(self, port: int, *, timeout: float = TIMEOUT) -> None:
@@ -141,9 +141,10 @@ def frame(kind: str, data: object, sender: str, **envelope: object) -> str:
 
 @contextmanager
 def dialed(port: int, node_id: str = "test-peer", *, reads: bool = True) -> Iterator["Peer"]:
-    """Connect to the `/ws` of the node on this port of the loopback address.
+    """Open a WebSocket connection to the node on this loopback port, and yield a `Peer`.
 
-    A peer that does not read keeps one frame; the rest fills the buffers of the kernel.
+    Pass `reads=False` to simulate a peer that has stopped reading. It buffers only one frame, so
+    further frames pile up in the kernel's socket buffers.
     """
     url = f"ws://127.0.0.1:{port}/ws"
     queue = 16 if reads else 1
@@ -167,22 +168,23 @@ class Peer:
         self._connection = connection
 
     def send(self, kind: str, data: object, **envelope: object) -> None:
-        """Send one message from this peer's id. Does nothing once the node closed."""
+        """Send one message from this peer. Do nothing if the node has closed the connection."""
         self.send_raw(frame(kind, data, self.node_id, **envelope))
 
     def join(self, **fields: object) -> None:
-        """Introduce this peer as a native node that nobody can dial."""
+        """Send a `join` as a native node. By default, it advertises no URL."""
         data = {"nodeId": self.node_id, "capabilities": [NATIVE], **fields}
         signed = {"nodeKey": key_of(self.node_id).public, "incarnation": time.time_ns() // 10**6}
         self.row = row(msgspec.convert(data | signed, PeerRecord))
         self.send("join", data | {"row": wire(self.row)})
 
     def send_raw(self, message: str | bytes) -> None:
-        """Send this text or, as a binary frame, these bytes. Does nothing once the node closed."""
+        """Send a string as a text frame, or bytes as a binary frame. Do nothing if closed."""
         try:
             self._connection.send(message)
         except ConnectionClosed:
-            # The test sees in the node's counters how it judged the message.
+            # The node may close the connection on bad input. Tests check its counters to see how it
+            # handled the message.
             return
 
     def receive(self) -> Any:

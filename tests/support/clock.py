@@ -1,4 +1,4 @@
-"""Wrong clocks for processes that a test starts."""
+"""Uses libfaketime to shift the clock of a process that a test starts."""
 
 from pathlib import Path
 
@@ -7,7 +7,7 @@ LIBRARY = next(Path("/usr/lib").glob("**/faketime/libfaketime.so.1"), None)
 
 
 class Clock:
-    """The wall clock of a process; `settings` go into its environment."""
+    """A fake wall clock for a process. Add `settings` to the process's environment to use it."""
 
     def __init__(self, file: Path) -> None:
         self._file = file

@@ -1,4 +1,4 @@
-"""Several nodes as one cluster."""
+"""Starts several node processes as one cluster."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
@@ -31,7 +31,7 @@ class Cluster(Startable):
         settings: Mapping[str, str] | None = None,
     ) -> None:
         ports = free_ports(size)
-        # All nodes get the same list, as operators do it: a node skips its own address.
+        # Give every node the same list, as operators usually do. Each node skips its own address.
         peers = {"GOSSIP_BOOTSTRAP_PEERS": ",".join(f"ws://localhost:{port}/ws" for port in ports)}
         self.nodes = [
             NodeProcess(
@@ -51,7 +51,7 @@ class Cluster(Startable):
         return cluster
 
     def bring_up(self) -> None:
-        """Start all nodes, and wait until all are linked."""
+        """Start all nodes, and wait until they have formed a cluster."""
         for node in self.nodes:
             node.start()
         self.wait_whole()
@@ -73,11 +73,12 @@ class Cluster(Startable):
             node.kill()
 
     def revive(self) -> None:
-        """Start the nodes that do not run, and wait until all are linked again."""
+        """Restart any stopped nodes, and wait until the cluster has formed again."""
         for node in self.nodes:
             if not node.is_running:
                 node.start()
-        # A peer that an earlier test played may be suspected for a minute.
+        # Wait longer than usual, because a fake peer from an earlier test may stay listed as
+        # suspected for a minute.
         self.wait_whole(90.0)
 
     def wait_whole(self, within: float | None = None) -> None:
@@ -85,7 +86,8 @@ class Cluster(Startable):
 
         In a small cluster, also wait until each node has exactly one link to every other.
         """
-        # A slow machine starts a few nodes a second.
+        # Scale the timeout with the cluster's size, because a slow machine starts only a few nodes
+        # per second.
         within = within or 30.0 + 3.0 * len(self.nodes)
         for node in self.nodes:
             node.wait_ready(within)
@@ -123,7 +125,7 @@ def comparable(state: dict[str, Any]) -> dict[str, Any]:
 
 
 def with_key(directory: Path) -> dict[str, str]:
-    """Put a new cluster key into this directory; return the setting that names its file."""
+    """Write a new cluster key to a file in this directory, and return the setting for it."""
     (file := directory / "cluster.keys").touch(0o600)
     file.write_text(write_key(new_key()))
     return {"GOSSIP_CLUSTER_KEYS_FILE": str(file)}

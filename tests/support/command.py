@@ -1,4 +1,4 @@
-"""The command `gossipnode` as a process, with pipes or on its own terminal."""
+"""Runs the `gossipnode` command in a separate process, with pipes or on a pseudo-terminal."""
 
 import os
 import pty
@@ -24,7 +24,7 @@ class Ended(NamedTuple):
 
 
 def environment(**variables: str) -> dict[str, str]:
-    """The environment of the command, which works in any directory."""
+    """Return an environment in which the command can be run from any directory."""
     return clean_environment() | {"PYTHONPATH": str(ROOT)} | variables
 
 
@@ -70,7 +70,7 @@ def on_terminal(variables: Mapping[str, str], *arguments: str) -> Ended:
         while more := os.read(screen, 65_536):
             shown += more
     except OSError:
-        # Linux reports the end of the terminal's last process as an error.
+        # On Linux, reading raises an error once the last process has closed the terminal.
         pass
     finally:
         os.close(screen)

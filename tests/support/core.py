@@ -1,4 +1,8 @@
-"""The real core of a node with the test's clock, store and peers, and helpers for its effects."""
+"""Runs a node's real core without I/O. The test supplies the clock, the store and the peers.
+
+The core receives events and returns effects, such as `Send` or `Commit`. The functions at the end
+of this module extract information from a list of effects.
+"""
 
 import json
 from collections import Counter
@@ -61,21 +65,25 @@ def config(**changes: Any) -> Config:
         "public_key": "0xpub",
         "gossip_endpoint": "ws://me.example:3001/ws",
         "api_endpoint": "http://me.example:3001",
-        # No probes: the peers of these tests do not answer them.
+        # Effectively disable pings, because the fake peers in these tests don't answer them.
         "probe_interval": 1e6,
     }
     return Config(**(fields | changes))
 
 
 class Subject:
-    """A node under test. It checks every effect for rules that hold whatever peers send."""
+    """The node under test, with a fake clock.
+
+    Every effect is checked against rules that must hold whatever the peers send. For example, the
+    node must never send a frame on a closed connection.
+    """
 
     def __init__(self, *, started: bool = True, seed: int = 1, **changes: Any) -> None:
         self.config = config(**changes)
         self.node = Node(self.config, Random(seed))
         self.monotonic = 1_000.0
         self.skew = 0
-        """Milliseconds by which the wall clock was moved."""
+        """An offset in milliseconds that is added to the wall clock. Set it to simulate a jump."""
         self.timers: dict[str, SetTimer] = {}
         self.open: set[LinkId] = set()
         self._requests = count(1)
@@ -102,7 +110,7 @@ class Subject:
         return effects
 
     def handle(self, event: Event) -> list[Effect]:
-        """Handle an event, and resume until no work is left."""
+        """Handle an event, and any work that the node defers with `ScheduleResume`."""
         latest = self.step(event)
         effects = list(latest)
         while any(isinstance(effect, ScheduleResume) for effect in latest):
@@ -152,7 +160,7 @@ class Subject:
         return self.handle(LinkOpened(LinkId(link), remote_is_loopback=loopback))
 
     def reach(self, link: int, url: str, *, loopback: bool = False) -> list[Effect]:
-        """Open a link that this node dialed."""
+        """Open an outbound connection to `url`."""
         return self.handle(LinkOpened(LinkId(link), url, loopback))
 
     def lose(self, link: int, code: int | None = None) -> list[Effect]:
@@ -160,25 +168,29 @@ class Subject:
         return self.handle(LinkClosed(LinkId(link), code))
 
     def receive(self, link: int, frame: Frame | str | bytes) -> list[Effect]:
-        """Deliver a frame. Text and bytes arrive as they are, others as the peer would send."""
+        """Deliver a frame to the node.
+
+        A string or bytes is delivered unchanged. A dict is encoded as JSON, and encrypted if the
+        connection uses encryption.
+        """
         if isinstance(frame, dict):
             frame = self.as_from_peer(link, msgspec.json.encode(frame))
         return self.handle(FrameReceived(LinkId(link), frame))
 
     def as_from_peer(self, link: int, frame: bytes) -> bytes:
-        """Encrypt a frame as the next one of the peer on this link, if that is encrypted."""
+        """Encrypt a frame as the peer would, or return it unchanged if the link is unencrypted."""
         found = self.node._context.links.get(LinkId(link))
         return (
             copy(found.receive_cipher).encrypt(frame) if found and found.receive_cipher else frame
         )
 
     def joined(self, link: int, node_id: str, **changes: Any) -> list[Effect]:
-        """Accept a native peer that introduces itself."""
+        """Open an inbound connection, and deliver a native peer's `join` on it."""
         frame = join(node_id, **changes) | {"timestamp": self.wall}
         return [*self.accept(link), *self.receive(link, frame)]
 
     def legacy(self, link: int, node_id: str, **changes: Any) -> list[Effect]:
-        """Accept a legacy node that introduces itself."""
+        """Open an inbound connection, and deliver a legacy node's `join` on it."""
         return [*self.accept(link), *self.receive(link, legacy_join(node_id, **changes))]
 
     # Writes
@@ -222,11 +234,11 @@ class Subject:
         return None if entry is None else entry.value
 
     def own(self) -> PeerRecord:
-        """The node's record of itself."""
+        """Return the node's own member descriptor."""
         return self.node.overview(self.now).me
 
     def record(self, node_id: str) -> PeerRecord:
-        """The node's record of this member."""
+        """Return the descriptor that the node has for this member."""
         [found] = [view.record for view in self.node.members() if view.record.node_id == node_id]
         return found
 
@@ -244,16 +256,16 @@ class Subject:
 
 
 def bootstrapped(**changes: Any) -> Subject:
-    """A node with one bootstrap peer, which it dials."""
+    """Return a node that is trying to connect to its one bootstrap peer, `BOOTSTRAP`."""
     return Subject(bootstrap=(BOOTSTRAP,), **changes)
 
 
 def mesh(size: int = 2, **changes: Any) -> Subject:
-    """A node linked to native peers a, b … on links 1, 2 …"""
+    """Return a node that is connected to `size` native peers: "a" on link 1, "b" on link 2, etc."""
     subject = Subject(**changes)
     for link, peer in enumerate("abcdef"[:size], 1):
         subject.joined(link, peer)
-    # By now it has sent its greetings.
+    # Let the node send its initial frames to the new peers.
     subject.wait(0.1)
     return subject
 
@@ -281,7 +293,7 @@ def sent(effects: Iterable[Effect], link: int | None = None) -> list[Frame]:
 
 
 def kinds(effects: Iterable[Effect], link: int | None = None) -> list[str]:
-    """The kind of each sent frame: the name of its exchange or list, or else its type."""
+    """Return the kind of each sent frame: `data.x` or `data.type` if set, otherwise `type`."""
     return [_kind(frame) for frame in sent(effects, link)]
 
 
@@ -292,7 +304,7 @@ def _kind(frame: Frame) -> str:
 
 
 def pushes(effects: Iterable[Effect], link: int | None = None) -> list[Frame]:
-    """The sent frames that push entries."""
+    """Return the sent frames that carry data entries as a `gossip` or a `sync` array."""
     return [frame for frame in sent(effects, link) if pushed_in(frame)]
 
 
@@ -329,12 +341,12 @@ def stored(effects: Iterable[Effect]) -> list[Entry]:
 
 
 def remembered(effects: Iterable[Effect]) -> list[str]:
-    """The members that the store is to remember."""
+    """Return the IDs of the members that the node asked the store to save."""
     return [effect.peer.node_id for effect in effects if isinstance(effect, StorePeer)]
 
 
 def forgotten(effects: Iterable[Effect]) -> list[str]:
-    """The members that the store is to forget."""
+    """Return the IDs of the members that the node asked the store to delete."""
     return [effect.node_id for effect in effects if isinstance(effect, ForgetPeer)]
 
 

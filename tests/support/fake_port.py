@@ -1,6 +1,6 @@
-"""A fake node whose answers, failures and clock the test sets.
+"""A fake node whose responses, failures and clock are controlled by the test.
 
-The fake of `gossip.testing` behaves like a healthy node instead.
+For a fake that behaves like a healthy node, use `gossip.testing` instead.
 """
 
 import asyncio
@@ -54,24 +54,24 @@ class FakePort:
         self.stale: str | None = None
         self.partial = False
         self.unavailable: Unavailable | None = None
-        """If set, every read and every step of a read raises it."""
+        """If set, reads raise this exception, including listings that are already in progress."""
         self.catching_up = False
-        """Whether absent keys, listings and watches raise `Unsure`; see `fall_behind`."""
+        """If True, listings, watches and reads of missing keys raise `Unsure`."""
         self.refused_as_behind = 0
         self.refusal: GossipError | None = None
-        """If set, every write raises it."""
+        """If set, every write raises this exception."""
         self.gate = asyncio.Event()
-        """Writes wait for this event as for a commit; it is set unless a test clears it."""
+        """Writes wait for this event. Clear it to simulate a slow commit."""
         self.gate.set()
         self.waiting = 0
-        """The number of writes that wait for the gate."""
+        """The number of writes that are waiting for `gate`."""
         self._arrival = asyncio.Event()
         self.feed = Feed()
         self.listeners = Listeners()
-        """`listeners.deliver` adds messages and gaps as if peers had sent them."""
+        """Call `listeners.deliver` to simulate messages, or gaps in them, arriving from peers."""
         self.sent: list[Outgoing] = []
         self.send_refusal: SendRefused | None = None
-        """If set, every send raises it."""
+        """If set, every `send` raises this exception."""
         self.past = History(lambda _: None)
 
     @property
@@ -91,7 +91,8 @@ class FakePort:
         return [await self.get(key) for key in keys]
 
     def peek(self, key: str) -> tuple[bool, Entry | None]:
-        # Only a listing asks for the empty key.
+        # A listing passes the empty key to ask whether the node can answer. Report every real key
+        # as unknown, so that the caller falls back to `get`.
         return not (key or self.catching_up or self.unavailable), None
 
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
@@ -253,10 +254,10 @@ class FakePort:
     def listener_counts(self) -> WatchCounts:
         return self.listeners.counts
 
-    # For tests
+    # Helpers for tests, which aren't part of `NodePort`
 
     async def held(self) -> list[Entry]:
-        """All entries, by key."""
+        """Return all entries, sorted by key."""
         return [entry async for step in self.entries() for entry in step]
 
     async def until_waiting(self, count: int) -> None:

@@ -1,4 +1,4 @@
-"""A write load for a scaled node, and checks that faults neither lose nor repeat a write."""
+"""Writes to a multi-process node during faults, and checks that no write is lost or repeated."""
 
 import sqlite3
 import threading
@@ -15,7 +15,10 @@ _numbers = count(1)
 
 
 class Load:
-    """Threads that write new keys, one at each web process unless `choose` selects another."""
+    """Writes new keys continuously, with one thread for each web process.
+
+    Pass `choose` to change which client a thread uses. It receives the thread's number.
+    """
 
     def __init__(self, mixed: Mixed, choose: Callable[[int], Client] | None = None) -> None:
         self.ledger = Ledger()
@@ -76,9 +79,10 @@ def journal(mixed: Mixed) -> sqlite3.Connection:
 
 @contextmanager
 def audited(mixed: Mixed) -> Iterator[None]:
-    """Record every transaction during the block; assert that no old epoch writes again.
+    """Record all database writes in the block, and assert that no replaced worker wrote again.
 
-    Each transaction of a journal first updates the node's row with its epoch.
+    Each takeover starts a new epoch, and every transaction begins by updating the node's row with
+    its worker's epoch. The recorded epochs must therefore never decrease.
     """
     with closing(journal(mixed)) as database, database:
         database.executescript(
@@ -109,7 +113,7 @@ def audited(mixed: Mixed) -> Iterator[None]:
 
 @contextmanager
 def standing_by(mixed: Mixed, worker: Worker) -> Iterator[None]:
-    """Replace the standby by this worker, which is then ready to take over."""
+    """Replace the standby worker with `worker` for the duration of the block."""
     workers = mixed.scaled.workers
     active = mixed.scaled.active
     usual = next(each for each in workers if each is not active)

@@ -1,4 +1,4 @@
-"""Gives a node a state before its first start."""
+"""Imports data into a node's database before the node starts."""
 
 import json
 import subprocess
@@ -24,7 +24,8 @@ def fill(node: NodeProcess, values: Mapping[str, object], *, age: float = 60.0) 
     command = [*node.prefix, sys.executable, "manage.py", "gossip", "import", str(file)]
     env = node.environment()
     if node.prefix:
-        # It may name the code of a release, which a fork of the warm process would not run.
+        # The prefix may select the code of an earlier release. Start a new process, because a
+        # preloaded fork would run the current code.
         ended = subprocess.run(
             command, cwd=ROOT, env=env, capture_output=True, timeout=120, check=False
         )

@@ -1,4 +1,4 @@
-"""Frames of native and of legacy nodes."""
+"""Builds the frames that native and legacy nodes send, for delivery to a node under test."""
 
 import json
 from base64 import b64encode
@@ -22,7 +22,7 @@ _message_numbers = count(1)
 
 
 def message(kind: str, sender: str, data: object, ttl: object = 0, **extra: Any) -> Frame:
-    """An envelope with a new message id."""
+    """Build a message with all the standard fields and a new message ID."""
     fields = {
         "type": kind,
         "from": sender,
@@ -45,12 +45,12 @@ MOVED = "ws://elsewhere.example:3001/ws"
 
 
 def key_of(node_id: str) -> NodeKey:
-    """The key of the node with this id."""
+    """Return a signing key that is derived from the node ID, so it is the same every time."""
     return NodeKey(sha256(node_id.encode()).digest())
 
 
 def record(node_id: str, **changes: Any) -> PeerRecord:
-    """The record of a native node."""
+    """Return the member descriptor of a native node. `changes` override its fields."""
     fields = {
         "node_id": node_id,
         "node_key": key_of(node_id).public,
@@ -68,19 +68,19 @@ def record(node_id: str, **changes: Any) -> PeerRecord:
 def row(
     said: PeerRecord | str, verdict: int = 0, until: int | None = None, key: NodeKey | None = None
 ) -> Entry:
-    """The row of a member: its signed record and a verdict."""
+    """Build a membership entry: a signed descriptor, with `verdict` as the member's status."""
     said = record(said) if isinstance(said, str) else said
     sealed = to_json((key or key_of(said.node_id)).seal(said))
     return Entry(said.node_id, 4 * said.incarnation + verdict, sealed, until or said.left, WALL)
 
 
 def rows(*members: Entry, hops: int = 0) -> Frame:
-    """A frame with rows of members."""
+    """Build a frame that pushes these membership entries."""
     return exchange("", "rows", entries=[wire(member) for member in members]) | {"hops": hops}
 
 
 def join(node_id: str, *, ttl: object = 0, anew: bool = False, **changes: Any) -> Frame:
-    """The `join` of a native node; `changes` are fields of its record."""
+    """Build the `join` of a native node. `changes` override fields of its descriptor."""
     said = record(node_id, **changes)
     data = {
         "nodeId": node_id,
@@ -123,7 +123,7 @@ def heartbeat(sender: str, *, timestamp: int = WALL, ttl: int = 0, **roots: Any)
 
 
 def entry(key: str = "k", version: int = 1, value: bytes | None = b"1", **fields: Any) -> Entry:
-    """An entry of the state; without a value it deletes its key."""
+    """Build a data entry. If `value` is None, the entry is a tombstone."""
     return Entry(key, version, value, **fields)
 
 
@@ -133,17 +133,17 @@ def sync(sender: str, *entries: Entry, **extra: Any) -> Frame:
 
 
 def exchange(sender: str, x: str, **fields: Any) -> Frame:
-    """A message between two native nodes, which does not contain the sender's id."""
+    """Build a message of kind `x` between native nodes. It has no field for the `sender`."""
     return {"type": "sync", "data": {"x": x} | fields, "ttl": 0}
 
 
 def packed(numbers: Iterable[int]) -> str:
-    """Elements or cells of a sketch, encoded for a frame."""
+    """Encode the elements or cells of a set digest (a sketch) as base64, as frames carry them."""
     return b64encode(pack(numbers)).decode()
 
 
 def parts(*numbers: int) -> str:
-    """Whole parts of a set, encoded as ranges; all parts by default."""
+    """Encode the `ranges` field of a sync request for these hash partitions, by default all."""
     return b64encode(pack([part << 8 for part in numbers or range(PARTS)], RANGE)).decode()
 
 

@@ -1,4 +1,4 @@
-"""The files that the guides show, for tests that run them."""
+"""Extracts example files from the guides, so that tests can run them."""
 
 import re
 
@@ -6,6 +6,6 @@ from tests.support.manual import ROOT
 
 
 def python_files(guide: str, name: str) -> list[str]:
-    """The blocks of Python in a guide whose first line is a comment with this name."""
+    """Return the guide's Python code blocks that start with the comment `# <name>`."""
     pattern = rf"^```python\n(# {re.escape(name)}\n.*?)^```$"
     return re.findall(pattern, (ROOT / guide).read_text(), re.MULTILINE | re.DOTALL)

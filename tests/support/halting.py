@@ -8,7 +8,7 @@ the NUMBERth time:
     committed   the write is in the database, and not acknowledged
     writing     a transaction is open
 
-Only in the last step the worker keeps the database locked.
+The worker holds the database lock at `writing`, but not at `committed`.
 """
 
 import os
@@ -39,8 +39,8 @@ def main(step: str, number: signal.Signals, count: int) -> None:
         nonlocal left
         left -= 1
         if left == 0:
-            # Signal this thread. Another thread may handle a signal to the process, and until it
-            # does this one would go on.
+            # Signal this thread rather than the process. Another thread could handle a signal sent
+            # to the process, and this thread would keep running until it did.
             signal.pthread_kill(threading.get_ident(), number)
 
     durable, upsert = DatabaseJournal._durable, rows.upsert_entries

@@ -13,11 +13,12 @@ from tests.support.process import suspend
 @contextmanager
 def hanging(server: Postgres) -> Iterator[None]:
     """Pause all processes of the server during the block (SIGSTOP)."""
-    # Ask for a background process, because that of this connection may end before the next line.
+    # Find the main server process as the parent of the checkpointer. The process that serves this
+    # connection is no use, because it may exit before we can inspect it.
     ((writer,),) = server.execute(
         "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"
     )
-    # The first process starts all others. Once it is paused, no new ones appear.
+    # Pause the main process first, so that it can't start any new children.
     first = int(_stat(str(writer))[1])
     stopped = [first]
     try:
@@ -42,5 +43,5 @@ def _children(parent: int) -> Iterator[int]:
 
 
 def _stat(pid: str) -> list[str]:
-    """The fields of proc(5) after the name of a process: its state, its parent and more."""
+    """Return the fields of `/proc/<pid>/stat` after the name: state, parent PID and so on."""
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()

@@ -63,13 +63,13 @@ async def http_peer(
 def answer(
     body: bytes, *headers: str, status: str = "200 OK", media_type: str = "application/json"
 ) -> bytes:
-    """An answer; its body ends as these headers say, or else with the connection."""
+    """Build a raw HTTP response. Without a length header, the body ends when the socket closes."""
     lines = [f"HTTP/1.1 {status}", f"Content-Type: {media_type}", *headers, "", ""]
     return "\r\n".join(lines).encode() + body
 
 
 def sized(body: bytes) -> bytes:
-    """An answer with `Content-Length`."""
+    """Build a raw HTTP response with a `Content-Length` header."""
     return answer(body, f"Content-Length: {len(body)}")
 
 
@@ -79,5 +79,5 @@ def chunks(*parts: bytes) -> bytes:
 
 
 def chunked(*parts: bytes) -> bytes:
-    """An answer in chunked encoding."""
+    """Build a raw HTTP response with chunked encoding."""
     return answer(chunks(*parts) + b"0\r\n\r\n", "Transfer-Encoding: chunked")

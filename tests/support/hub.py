@@ -1,10 +1,10 @@
-"""A hub that records its links."""
+"""A fake hub, the object that transports report new connections to. It only records them."""
 
 from gossip.runtime.ports import OpenLink, Wire
 
 
 class Link:
-    """The frames of one connection, and its close codes."""
+    """Records the frames and close codes received on one connection."""
 
     def __init__(self, wire: Wire, dialed: str | None, remote_is_loopback: bool) -> None:
         self.wire = wire
@@ -26,7 +26,7 @@ class Link:
 
 
 class Listening:
-    """A hub that keeps every link in a list."""
+    """A fake hub that appends each opened connection to `links`."""
 
     link_type = Link
 

@@ -1,7 +1,7 @@
-"""A plugin that ends pytest with one line if the suite's own packages are missing.
+"""A pytest plugin that exits with a one-line message if test dependencies are missing.
 
-It loads before `conftest.py`, whose imports would end in a traceback. It also loads our public
-plugin for the tests of an app in the checkout, where the package is seldom installed.
+It loads before `conftest.py`, whose imports would otherwise fail with a traceback. It also loads
+`gossip.testing_plugin`, which pytest finds by itself only if gossipnode is installed as a package.
 """
 
 import sys
@@ -17,6 +17,7 @@ if missing := [name for name in _NEEDED if find_spec(name) is None]:
 
 
 def pytest_configure(config):
-    # An installed package has registered it under this name, and pytest refuses a second one.
+    # If gossipnode is installed, the plugin is already registered as "gossip", and pytest would
+    # refuse to register it twice.
     if not config.pluginmanager.has_plugin("gossip"):
         config.pluginmanager.import_plugin("gossip.testing_plugin")

@@ -1,7 +1,8 @@
-"""Does with processes what Kubernetes documents for docs/deployment/kubernetes.yaml.
+"""Simulates Kubernetes with local processes, to test docs/deployment/kubernetes.yaml.
 
-A pod is a process with its own network, root directory and user. The Dockerfile stands for the
-image. Use this as root, within `in_own_network`.
+The simulation follows the Kubernetes documentation. Each pod is a process with its own network,
+root directory and user. No image is built: the settings are read from the Dockerfile. Use this
+module as root, inside `in_own_network`.
 """
 
 import itertools
@@ -27,7 +28,7 @@ from tests.support.waiting import eventually
 NAMESPACE = "shop"
 DOMAIN = f"{NAMESPACE}.svc.cluster.local"
 DNS_CACHE = 30
-"""Seconds for which CoreDNS repeats an answer, as Kubernetes configures it."""
+"""How many seconds CoreDNS caches an answer for, with the default Kubernetes configuration."""
 
 _FILES = ROOT / "docs" / "deployment"
 _DOCKERFILE = (_FILES / "Dockerfile").read_text()
@@ -46,14 +47,14 @@ _SYSTEM = ("/bin", "/dev", "/lib", "/lib64", "/proc", "/usr", "/etc/ld.so.cache"
 
 
 def instruction(name: str) -> str:
-    """The arguments of the one instruction of the Dockerfile that has this name."""
+    """Return the arguments of a Dockerfile instruction, which must occur exactly once."""
     found: list[str] = re.findall(rf"^{name} (.*)$", _DOCKERFILE, re.MULTILINE)
     (arguments,) = found
     return arguments
 
 
 def environment(pod: str, secret: Mapping[str, str]) -> dict[str, str]:
-    """The variables of a container: those of the image, of the Services, and of the manifest."""
+    """Return a container's environment variables, from the image, Services and manifest."""
     found = dict(each.split("=") for each in instruction("ENV").split())
     for name, service in SERVICES.items():
         if POD.get("enableServiceLinks", True) and service.get("clusterIP") != "None":
@@ -73,7 +74,7 @@ def environment(pod: str, secret: Mapping[str, str]) -> dict[str, str]:
 
 
 class Pod:
-    """One ordinal of the StatefulSet. A restart keeps its volumes, but not its address."""
+    """One pod of the StatefulSet. After a restart, it has the same volumes but a new address."""
 
     def __init__(self, name: str, directory: Path, secret: Mapping[str, str]) -> None:
         self.name = name
@@ -92,7 +93,7 @@ class Pod:
         self.mount_volumes()
         command = self._in_container(*yaml.safe_load(instruction("CMD")))
         outside = f"pod{address.rpartition('.')[2]}"
-        # The command waits for a line, which says that its network is ready.
+        # The shell waits for a line on stdin, which we send once its network is set up.
         waiting = ["unshare", "--net", "sh", "-c", 'echo; read _; exec "$@" >&2', "sh", *command]
         with self.log.open("ab") as log:
             process = self._process = subprocess.Popen(
@@ -109,7 +110,7 @@ class Pod:
             process.stdin.write(b"\n")
 
     def execute(self, *arguments: str) -> str:
-        """Run the image's entry point beside the node, and return its output."""
+        """Run the image's entry point with the pod's volumes, and return its output."""
         command = ["unshare", "--net", *self._in_container(*arguments)]
         done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
         assert done.returncode == 0, done.stderr
@@ -140,7 +141,7 @@ class Pod:
         self._process.terminate()
 
     def wait_ended(self) -> int:
-        """Return the exit code. Raises `TimeoutExpired` where Kubernetes would kill the node."""
+        """Wait for the exit code. Raises `TimeoutExpired` after the termination grace period."""
         assert self._process is not None
         return self._process.wait(POD["terminationGracePeriodSeconds"])
 
@@ -162,13 +163,13 @@ class Pod:
                 volume.chmod(0o777 if "emptyDir" in source else 0o755)
             if "secret" in source:
                 self._project(volume, source["secret"])
-            # The policy holds only for claims.
+            # `fsGroupChangePolicy` applies only to persistent volume claims.
             spared = not source and security.get("fsGroupChangePolicy") == "OnRootMismatch"
             if "fsGroup" in security and (is_new or not spared):
                 _give_to_group(volume, security["fsGroup"], 0o440 if "secret" in source else 0o660)
 
     def _project(self, volume: Path, source: Mapping[str, Any]) -> None:
-        """Write a Secret as the kubelet does: it replaces the link `..data`, and no file."""
+        """Write a Secret's files as the kubelet does, by swapping the `..data` symlink."""
         version = volume / f"..{len(list(volume.iterdir()))}"
         version.mkdir()
         version.chmod(0o755)
@@ -223,20 +224,21 @@ class Pod:
 
 
 class Kubernetes:
-    """The pods of the StatefulSet, their names, and the endpoints of the clients' Service."""
+    """The simulated cluster: the pods, their DNS names, and the endpoints of the client Service."""
 
     def __init__(self, directory: Path, secret: Mapping[str, str]) -> None:
         names = (f"gossip-{ordinal}" for ordinal in range(STATEFUL_SET["replicas"]))
         self.pods = [Pod(name, directory / name, secret) for name in names]
         self.endpoints: list[Pod] = []
         self.names: dict[str, str] = {}
-        """What DNS answers. It lags behind the pods until `expire_dns_cache`."""
+        """The DNS records, from name to address. Only `expire_dns_cache` updates them."""
         self._addresses = (f"10.244.0.{number}" for number in itertools.count(2))
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Provide the network and DNS. A failure shows the logs of the pods."""
-        # Without an address of its own, a bridge takes that of a port, which leaves with its pod.
+        """Set up the network and DNS for the block. If it fails, show the logs of the pods."""
+        # Give the bridge a fixed MAC address. Otherwise, it would borrow the address of one pod's
+        # interface, and lose it when that pod stops.
         _run("ip link add pods address 02:00:00:00:00:01 type bridge")
         _run(f"ip address add {_GATEWAY}/24 dev pods")
         _run("ip link set pods up")
@@ -262,7 +264,7 @@ class Kubernetes:
         self.endpoints = [*self.endpoints, pod]
 
     def expire_dns_cache(self) -> None:
-        """Let DNS answer with the present addresses."""
+        """Update the DNS records to the pods' current addresses."""
         all_pods = SERVICES[STATEFUL_SET["serviceName"]].get("publishNotReadyAddresses")
         listed = self.pods if all_pods else self.endpoints
         self.names |= {pod.dns_name: pod.address for pod in listed}

@@ -1,4 +1,4 @@
-"""A ledger of acknowledged writes, which finds those that a state has lost."""
+"""Records which writes were acknowledged, so that a test can check that none was lost."""
 
 import threading
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ class Promise(msgspec.Struct):
 
 
 class Ledger:
-    """Records the answers to writes. Safe for threads."""
+    """Records the outcome of each write: acknowledged, refused or unknown. Thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -42,13 +42,13 @@ class Ledger:
                 held.values.append(value)
 
     def uncertain(self, key: str, value: object) -> None:
-        """Record a write without an answer, which may have happened."""
+        """Record a write whose outcome is unknown. It may or may not have been stored."""
         with self._lock:
             self.unanswered += 1
             self._unknown.setdefault(key, []).append(value)
 
     def turned_down(self, key: str, value: object) -> None:
-        """Record a refused write, which must never happen."""
+        """Record a refused write. Its value must never appear in the data."""
         with self._lock:
             self.refused += 1
             if value is not None:
@@ -60,7 +60,10 @@ class Ledger:
             return {key: promise.version for key, promise in self._promises.items()}
 
     def lost(self, state: Mapping[str, Mapping[str, Any]]) -> list[str]:
-        """Describe the lost and the refused writes in this state from `GET /gossip/state`."""
+        """Describe each lost write, and each refused write that was stored anyway.
+
+        `state` is the data from `GET /gossip/state`.
+        """
         with self._lock:
             found = [self._broken(key, state.get(key)) for key in self._promises]
             found += [

@@ -35,7 +35,7 @@ def answer(subject: Subject, body: bytes | None, *, url: str = STATE) -> list[Ef
 
 
 def counting(count: int, sender: str = "p") -> Frame:
-    """A heartbeat of a legacy node with this number of applied updates."""
+    """Return a legacy node's heartbeat, reporting that it has applied `count` updates."""
     return heartbeat(sender, ttl=1) | {"version": count}
 
 
@@ -53,7 +53,7 @@ def alive(subject: Subject, seconds: int, count: int, link: int = 1) -> list[Eff
 
 
 def known(count: int = 1, *entries: Entry, **changes: Any) -> Subject:
-    """A node that has fetched the state of the legacy node "p" on link 1, with at least one key."""
+    """Return a node that has downloaded the data of its legacy peer "p", which is on link 1."""
     subject = Subject(**changes)
     subject.legacy(1, "p")
     subject.receive(1, counting(count))

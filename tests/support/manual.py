@@ -1,4 +1,4 @@
-"""The console commands of the manuals, for tests that run them."""
+"""Extracts the console commands from the documentation, so that tests can run them."""
 
 import re
 from pathlib import Path

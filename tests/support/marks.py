@@ -18,7 +18,7 @@ def quick_subjects() -> list[Path]:
 
 
 def mostly_full(cases: Iterable[object], quick: int = 1) -> list[object]:
-    """The cases for one parameter, with the mark `full` on all but the first `quick`."""
+    """Return `parametrize` cases in which all but the first `quick` have the `full` marker."""
     return [
         case if number < quick else pytest.param(case, marks=pytest.mark.full)
         for number, case in enumerate(cases)

@@ -1,4 +1,7 @@
-"""Two real cores that meet, and all frames between them as bytes."""
+"""Connects two real node cores in memory, to test the handshake and encryption between them.
+
+The node that opens the connection is called the dialer, and the other one the acceptor.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -28,7 +31,7 @@ def key_of(node_id: str) -> NodeKey:
 
 
 def rules(mode: Admission = Admission.REQUIRE, *keys: ClusterKey, **others: object) -> Rules:
-    """Rules of admission, by default with one cluster key."""
+    """Return admission rules. By default, they require peers to have the cluster key `KEY`."""
     return Rules(mode=mode, keys=keys or (KEY,), **others)
 
 
@@ -45,7 +48,10 @@ def node(node_id: str, wanted: Rules, seed: int = 0, **changes: Any) -> Subject:
 
 
 class EarlierDialer:
-    """Dials a node as release 0.3.0 does under `accept`: one full `join`, then its proof."""
+    """Connects to a node as release 0.3.0 does in `accept` admission mode.
+
+    It sends one complete `join`, and then answers the node's challenge to authenticate.
+    """
 
     def __init__(
         self,
@@ -54,16 +60,16 @@ class EarlierDialer:
         hello: frames.Frame,
         between: Callable[[bytes], bytes] = lambda frame: frame,
     ) -> None:
-        """`between` gets the `join`, and returns what arrives."""
+        """Run the handshake. `between` can alter the encoded `join` before it is delivered."""
         name, ours = hello["from"], KeyPair(b"e" * 32)
         key = frames.key_of(name)
         greeting = Greeting("", key.public, "1" * 64)
         hello = hello | {"data": hello["data"] | {"nodeKey": key.public, "nonce": greeting.nonce}}
         subject.accept(link)
         self.effects = subject.receive(link, between(msgspec.json.encode(hello)))
-        """The effects of the node."""
+        """The effects that the node returned during the handshake."""
         self.answers: list[frames.Frame] = []
-        """The encrypted frames of the node, decrypted."""
+        """The frames that the node sent encrypted, after decryption."""
         frame = next((each.frame for each in self.effects if isinstance(each, Send)), None)
         challenge = frame and decode(frame, subject.config.limits).body
         if not isinstance(challenge, Challenge):
@@ -78,7 +84,10 @@ class EarlierDialer:
 
 
 class Meeting:
-    """The dialer connects to the acceptor; `url` can be another address than the acceptor's."""
+    """Two nodes and the connection between them.
+
+    Pass `url` to make the dialer connect to an address that isn't the acceptor's own.
+    """
 
     def __init__(
         self,
@@ -89,13 +98,17 @@ class Meeting:
         between: Callable[[int, bytes], Iterable[bytes]] = lambda _, frame: [frame],
         seed: int = 0,
     ) -> None:
-        """`between` gets the number and the content of each frame, and returns what arrives."""
+        """Connect the nodes, and deliver frames until neither has any more to send.
+
+        `between` simulates tampering. It receives each frame's index and bytes, and returns the
+        frames to deliver in its place.
+        """
         self.dialer, self.acceptor = node(DIALER, dialing, seed), node(ACCEPTOR, accepting, seed)
         self._between = between
         self.frames: list[tuple[str, bytes]] = []
         """Sender and content of each frame, in order."""
         self.codes: dict[str, int] = {}
-        """The close code by the node that closed the link."""
+        """The close code that each node sent, by node name, if it closed the connection."""
         self.effects: dict[str, list[Effect]] = {DIALER: [], ACCEPTOR: []}
         """The effects of each node."""
         self.acceptor.accept(LINK)
@@ -112,7 +125,7 @@ class Meeting:
                 self.carry(self.node(name).wait(0.1), name)
 
     def carry(self, effects: Iterable[Effect], sender: str) -> None:
-        """Deliver the sent frames, and all frames that follow from them."""
+        """Deliver the frames in `effects`, and then all the replies, until none are left."""
         waiting = list(self._sent(effects, sender))
         while waiting:
             source, frame = waiting.pop(0)

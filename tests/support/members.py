@@ -1,4 +1,7 @@
-"""Helpers for the member table of a node, which peers read and change by rows."""
+"""Helpers for testing a node's member table.
+
+A row is one member's entry in that table. A verdict is the member status that a row records.
+"""
 
 from collections.abc import Iterable
 from typing import Any
@@ -11,23 +14,23 @@ from tests.support.core import ME, Subject, sent
 from tests.support.frames import WALL, Frame, exchange, parts, record, row, rows
 
 SUSPECTED, DEAD, FORGOTTEN = 1, 2, 3
-"""Verdicts, encoded as in the version of a row."""
+"""Member statuses, as the numbers that are added to a membership entry's version."""
 MINUTE = 60_000
-"""Milliseconds: `cleanup_timeout`, the duration of a suspicion."""
+"""One minute in milliseconds. This is the default time that a member stays suspected."""
 DAY = 24 * 60 * MINUTE
 GONE = MINUTE + 3 * DAY
-"""Milliseconds for which a node keeps the row of a member that left."""
+"""How many milliseconds a node keeps the entry of a member that has left."""
 SENDER_LINK = 1
-"""The link of the peer that sends rows about others."""
+"""The connection on which a fake peer sends entries about other members."""
 
 
 def quiet(**changes: Any) -> Subject:
-    """A node that never suspects its peers for their silence."""
+    """Return a node whose suspicion timeout is so long that silent peers aren't suspected."""
     return Subject(**({"suspicion_timeout": 1e6} | changes))
 
 
 def listening(**changes: Any) -> Subject:
-    """A node with one peer, "teller", which sends it rows on `SENDER_LINK`."""
+    """Return a node with one peer, "teller", that can send it entries on `SENDER_LINK`."""
     subject = quiet(**changes)
     subject.joined(SENDER_LINK, "teller")
     return subject
@@ -36,34 +39,34 @@ def listening(**changes: Any) -> Subject:
 def deliver_rows(
     subject: Subject, *members: Entry, link: int = SENDER_LINK, hops: int = 0
 ) -> list[Effect]:
-    """Deliver these rows from a peer."""
+    """Deliver these membership entries to the node, as if a peer had pushed them."""
     return subject.receive(link, rows(*members, hops=hops))
 
 
 def suspicion(said: PeerRecord | str, until: int = WALL + MINUTE) -> Entry:
-    """The row of a suspected member."""
+    """Build a membership entry that marks a member as suspected."""
     return row(said, SUSPECTED, until)
 
 
 def death(said: PeerRecord | str, until: int = WALL + 1_000 * MINUTE) -> Entry:
-    """The row of a dead member, which did not refute the suspicion."""
+    """Build a membership entry that marks a member as dead, as after an unrefuted suspicion."""
     return row(said, DEAD, until)
 
 
 def later(node_id: str, by: int = 1, **changes: Any) -> PeerRecord:
-    """The record of a node, with an incarnation `by` higher than the default."""
+    """Return a node's descriptor with its incarnation number increased by `by`."""
     return record(node_id, incarnation=WALL + by, **changes)
 
 
 def table(subject: Subject, link: int = SENDER_LINK) -> dict[str, Frame]:
-    """All rows that a node serves, by id."""
+    """Request the node's whole member table as a peer would, and return the entries by ID."""
     asked = exchange("", "page-req", set="members", ranges=parts())
     [page] = sent(subject.receive(link, asked), link)
     return {entry["key"]: entry for entry in page["data"]["entries"]}
 
 
 def pushed_rows(effects: Iterable[Effect], link: int | None = None) -> dict[str, Frame]:
-    """The last row of each member that the node pushed, by id."""
+    """Return the last membership entry that the node pushed for each member, by ID."""
     return {
         entry["key"]: entry
         for frame in sent(effects, link)
@@ -73,17 +76,17 @@ def pushed_rows(effects: Iterable[Effect], link: int | None = None) -> dict[str,
 
 
 def verdict(entry: Frame) -> tuple[int, int]:
-    """The incarnation and the verdict of a row."""
+    """Split a membership entry's version into the incarnation number and the status."""
     return divmod(entry["version"], 4)
 
 
 def accuse(subject: Subject, verdict: int = SUSPECTED) -> list[Effect]:
-    """Deliver a suspicion of this node itself, in its present incarnation."""
+    """Tell the node that a peer suspects its current incarnation, or has given it `verdict`."""
     ours = own_row(subject)
     version, until = ours["version"] + verdict, subject.wall + MINUTE
     return deliver_rows(subject, Entry(ME, version, to_json(ours["value"]), until, subject.wall))
 
 
 def own_row(subject: Subject) -> Frame:
-    """The node's row about itself."""
+    """Return the node's own entry in its member table."""
     return table(subject)[ME]

@@ -1,4 +1,4 @@
-"""Name servers and files in `/etc` that only one process sees."""
+"""Fake DNS servers, and replacement `/etc` files that are visible to only one process."""
 
 import os
 import shutil
@@ -28,9 +28,9 @@ def available() -> bool:
 
 
 def reading(directory: Path, **files: str) -> tuple[str, ...]:
-    """A prefix for a command, which then sees these files in `/etc`.
+    """Return a command prefix that runs the command with these files mounted over `/etc`.
 
-    `hosts` is `/etc/hosts`, `resolv_conf` is `/etc/resolv.conf`.
+    Pass `hosts` for the content of `/etc/hosts`, and `resolv_conf` for `/etc/resolv.conf`.
     """
     mounts = []
     for name, text in files.items():

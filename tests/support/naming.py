@@ -1,4 +1,4 @@
-"""A resolver with the addresses of a test, and an address that never answers."""
+"""A fake DNS resolver, and an address at which connection attempts hang."""
 
 import asyncio
 import socket
@@ -20,10 +20,9 @@ def leading_to(*addresses: str, after: float = 0.0) -> Resolver:
 
 @contextmanager
 def silent(address: str, port: int) -> Iterator[None]:
-    """Drop all connection attempts to this address during the block, without a refusal.
+    """Make connection attempts to this address hang, as if a firewall dropped the packets.
 
-    It looks like a firewall that drops packets. The queue of a listener is full, so the kernel
-    drops further ones.
+    This fills the accept queue of a listening socket, so the kernel ignores further attempts.
     """
     with ExitStack() as held:
         listener = held.enter_context(socket.socket())

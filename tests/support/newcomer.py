@@ -1,4 +1,4 @@
-"""Keeps a new node catching up for as long as a test needs, up to a minute."""
+"""Holds a new node in its initial sync for as long as a test needs, up to a minute."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -11,10 +11,11 @@ from tests.support.waiting import eventually
 
 @contextmanager
 def catching_up(newcomer: NodeProcess, source: NodeProcess) -> Iterator[None]:
-    """Start a node that gets the state of `source` only after the block. The caller stops it.
+    """Start a node that can't finish its initial sync from `source` until the block ends.
 
-    The source is paused, so the newcomer would soon give up and found its own cluster. To prevent
-    that, a legacy node joins it, and the newcomer cannot fetch that node's state.
+    The source is paused, so the new node would normally give up and start its own cluster. To
+    prevent that, a fake legacy node joins it, and advertises an HTTP API from which no data can be
+    downloaded. The caller must stop the new node.
     """
     newcomer.settings["GOSSIP_BOOTSTRAP_PEERS"] = source.url
     with ExitStack() as stack:

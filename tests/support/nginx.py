@@ -1,4 +1,4 @@
-"""nginx with the configuration of the manual, whose names and ports are changed for a test."""
+"""Runs nginx with the configuration from the manual, adapted to a test's ports and files."""
 
 import os
 import re
@@ -36,14 +36,14 @@ http {{
 
 
 def below_a_path(text: str) -> str:
-    """The configuration with `/node1` before every `location`, for a node below this path."""
+    """Prefix every `location` in the configuration with `/node1`, to serve a node at that path."""
     return re.sub(r"location ((?:= |\^~ )?)/", r"location \1/node1/", text)
 
 
 class Nginx:
-    """A server on loopback that balances over web processes on these ports.
+    """An nginx server on loopback that load-balances across the `upstream` ports.
 
-    `edit` changes the configuration as an operator would.
+    `edit` receives the text of the configuration, and returns the text to use.
     """
 
     def __init__(

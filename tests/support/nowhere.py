@@ -3,4 +3,4 @@
 from tests.support.ports import free_port
 
 CLOSED = free_port()
-"""A port on which nobody listens; no other process takes it while this one runs."""
+"""A port that nothing listens on. It is reserved, so other test processes won't use it."""

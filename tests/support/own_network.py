@@ -1,4 +1,4 @@
-"""A network namespace for a test, in which an address can vanish like a machine."""
+"""Runs a test in its own network namespace, where it can simulate machines that disappear."""
 
 import ctypes
 import os
@@ -18,16 +18,17 @@ T = TypeVar("T")
 
 
 def in_own_network(work: Callable[[], T]) -> T:
-    """Run this in a thread whose network, like that of its processes, has only loopback.
+    """Call `work` in a thread with a new network namespace, which has only loopback.
 
-    Call `skip_without_own_network` first, because only root can create a network.
+    Processes that the thread starts share that namespace. Call `skip_without_own_network` first,
+    because only root can create one.
     """
     with ThreadPoolExecutor(1, initializer=_leave) as thread:
         return thread.submit(work).result()
 
 
 class Machine(ThreadPoolExecutor):
-    """A thread in its own network namespace, connected to the caller's switch."""
+    """A simulated machine: a thread in its own network namespace, connected to the switch."""
 
     def __init__(self, address: str) -> None:
         super().__init__(1, initializer=_leave)
@@ -39,12 +40,12 @@ class Machine(ThreadPoolExecutor):
         self.run(lambda: _configure("eth0", address))
 
     def run(self, work: Callable[[], T]) -> T:
-        """Call this on the machine; processes that it starts stay there."""
+        """Call `work` in the machine's thread. Processes that it starts share its network."""
         return self.submit(work).result()
 
 
 def add_switch(address: str) -> None:
-    """Give this network a switch for `Machine`s, and an address on it. Only in `in_own_network`."""
+    """Create the bridge that `Machine`s connect to. Call this only inside `in_own_network`."""
     _ip("link", "add", _SWITCH, "type", "bridge")
     _configure(_SWITCH, address)
 

@@ -1,4 +1,4 @@
-"""Two real cores, and all frames between them in order and without loss."""
+"""Connects two real node cores in memory, and delivers their frames in order without loss."""
 
 from collections.abc import Iterable
 
@@ -11,10 +11,10 @@ LINK = 1
 
 
 class Pair:
-    """Two linked nodes with the same entries; `theirs` dialed `ours`."""
+    """Two connected nodes that start with the same entries. `theirs` opened the connection."""
 
     def __init__(self, *common: Entry, **theirs: object) -> None:
-        """`common` are the entries of both; `theirs` configures the second node."""
+        """Give both nodes the `common` entries. Keyword arguments configure the second node."""
         self.ours = Subject()
         self.theirs = Subject(node_id="0xpeer", seed=2, **theirs)
         self.frames: list[Frame] = []
@@ -25,7 +25,7 @@ class Pair:
         self.deliver(self.theirs.reach(LINK, "ws://me.example:3001/ws"), self.theirs)
 
     def deliver(self, effects: Iterable[Effect], sender: Subject) -> None:
-        """Deliver these frames, and all frames that follow from them."""
+        """Deliver the frames in `effects`, and then all the replies, until none are left."""
         waiting = [(sender, frame) for frame in sent(effects, LINK)]
         while waiting:
             source, frame = waiting.pop(0)
@@ -34,13 +34,13 @@ class Pair:
             waiting += [(receiver, answer) for answer in sent(receiver.receive(LINK, frame), LINK)]
 
     def differ(self, ours: Iterable[Entry], theirs: Iterable[Entry]) -> None:
-        """Add entries to one node each, as if their pushes had been lost."""
+        """Give each node entries that the other doesn't have, as if the pushes had been lost."""
         self.ours.hold(*ours)
         self.theirs.hold(*theirs)
         self.frames.clear()
 
     def round(self, *nodes: Subject) -> None:
-        """Advance the clocks until these nodes begin a round; by default both, in turn."""
+        """Run one gossip round on each of these nodes in turn, by default on both."""
         for node in nodes or (self.ours, self.theirs):
             self.deliver(node.wait(5.0), node)
 

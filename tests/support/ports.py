@@ -12,15 +12,16 @@ from itertools import cycle, islice
 from pathlib import Path
 
 BLOCK = 1_000
-"""The number of ports in a block. A port is reused only after all the others."""
+"""The number of ports in a block. They are handed out in rotation, to delay reuse."""
 LOWEST = 10_000
 """The start of the first block, above the ports of usual servers."""
 
 
 class Block:
-    """A block of ports. It belongs to the process that binds the first one, as a guard.
+    """A range of ports that is reserved for one test process.
 
-    The kernel frees the guard when the process ends, even after a crash.
+    A process reserves the block by binding its first port. The kernel releases that port when the
+    process exits, even after a crash.
     """
 
     def __init__(self, end: int | None = None) -> None:

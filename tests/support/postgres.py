@@ -18,7 +18,7 @@ from tests.support.waiting import eventually
 
 ROLE: Final = "gossip"
 PASSWORD: Final = "p@ss/word"
-"""A password that needs % codes in a URL."""
+"""A password with characters that must be percent-encoded in a URL."""
 _STARTING = 30.0
 
 
@@ -120,7 +120,7 @@ def postgres() -> Iterator[Postgres]:
     """Run a server during the block. Skips the test if PostgreSQL is missing."""
     programs = _programs()
     system.needs("PostgreSQL", programs)
-    # Not below pytest's directory, which the server's user may not read.
+    # Don't use pytest's temporary directory, which the server's user may be unable to read.
     with tempfile.TemporaryDirectory(prefix="gossip-postgres-") as directory:
         server = Postgres(Path(directory), programs)
         server.start()

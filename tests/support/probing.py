@@ -1,4 +1,8 @@
-"""Helpers for probes: a node pings a silent member, then asks other members to ping it."""
+"""Helpers for testing failure detection.
+
+A node pings a silent member. If there is no reply, it asks other members, its helpers, to ping that
+member too.
+"""
 
 from typing import Any
 
@@ -11,7 +15,7 @@ SUSPECTED = NoticeKind.PEER_SUSPECTED
 NAMES = "abcde"
 """The peers of the node that `helped` returns, on links 1 to 5."""
 OTHERS = {name: link for link, name in enumerate(NAMES, 1) if name != "a"}
-"""The links of all members but the silent one, `a`."""
+"""The link number of each peer except `a`, which is the silent one."""
 
 
 def probing(*names: str, **changes: Any) -> Subject:
@@ -34,13 +38,16 @@ def idle(*names: str) -> Subject:
     """A node with these peers that starts no probe by itself."""
     subject = probing(*names)
     del subject.timers[PERIOD_TIMER]
-    # Let it send each peer the rows of the others.
+    # Let the node send each peer the membership entries of the others.
     subject.wait(0.05)
     return subject
 
 
 def until(subject: Subject, kind: str, link: int, within: float = 30.0) -> dict[str, Any]:
-    """Advance the clock until the node sends such a message on a link; return its data."""
+    """Advance the clock until the node sends a `kind` message on `link`, and return its data.
+
+    Messages with a `target`, which belong to indirect pings, are skipped.
+    """
     end = subject.monotonic + within
     while subject.monotonic < end:
         for frame in sent(subject.wait(0.01), link):
@@ -76,7 +83,7 @@ def helpers(effects: list[Effect]) -> set[int]:
 
 
 def helped(**changes: Any) -> Subject:
-    """A node that has just asked helpers to ping `a`."""
+    """Return a node that has just asked other members to ping the silent peer `a` for it."""
     subject = probing(*NAMES, **changes)
     for _ in range(400):
         if helpers(spoken(subject, 0.1, **OTHERS)):

@@ -1,4 +1,4 @@
-"""A node as a real process, under any of the documented launches."""
+"""Runs a node as a real process, with `rungossip`, Daphne or Uvicorn."""
 
 import os
 import signal
@@ -46,9 +46,9 @@ class Launch(Enum):
 
 
 def sockets() -> dict[tuple[int, int], str]:
-    """The IPv4 TCP sockets of this machine by their local and their remote port.
+    """Return this machine's IPv4 TCP sockets, keyed by local and remote port.
 
-    The names are those of `NodeProcess.open_files`.
+    The values have the form `socket:[inode]`, as in `NodeProcess.open_files`.
     """
     found: dict[tuple[int, int], str] = {}
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
@@ -91,9 +91,10 @@ def _thread_states(pid: int) -> list[str]:
 
 
 def clean_environment() -> dict[str, str]:
-    """The environment of this process without the settings of a node.
+    """Return a copy of this process's environment without any node settings.
 
-    Nodes may keep compiled modules, or each of the hundreds would compile them again.
+    `PYTHONDONTWRITEBYTECODE` is removed too. Otherwise, each of the hundreds of nodes that the
+    tests start would compile every module again.
     """
     ours = {variable.name for variable in VARIABLES} | {"PYTHONDONTWRITEBYTECODE"}
     return {
@@ -105,7 +106,7 @@ def clean_environment() -> dict[str, str]:
 
 @cache
 def migrated() -> bytes:
-    """The content of a database file that has its tables and nothing else."""
+    """Return the bytes of a SQLite database that has been migrated but contains no data."""
     with TemporaryDirectory() as directory:
         run(
             [sys.executable, "manage.py", "migrate", "--verbosity", "0"],
@@ -120,17 +121,18 @@ class Startable(ABC):
 
     @abstractmethod
     def bring_up(self) -> None:
-        """Start, and wait until every node serves."""
+        """Start the processes, and wait until every node is ready."""
 
     @abstractmethod
     def kill(self) -> None:
-        """Kill whatever runs."""
+        """Kill any processes that are still running."""
 
     def __enter__(self) -> Self:
         try:
             self.bring_up()
         except BaseException as error:
-            # The report of a failed test shows only nodes that still run.
+            # Attach the logs now, because a failed test's report includes only the nodes that are
+            # still running, and we are about to kill them.
             for node in NodeProcess.running.values():
                 error.add_note(f"{node.output}:\n{node.tail()}")
             self.kill()
@@ -151,16 +153,16 @@ class NodeProcess(Startable):
     """All running nodes by process id; the report of a failed test shows their output."""
 
     python = sys.executable
-    """The interpreter of the node. The benchmarks choose that of a plain installation."""
+    """The Python interpreter that runs the node. Benchmarks override it with a clean install's."""
 
     cwd = ROOT
     """The checkout in which the node runs."""
 
     migrates = True
-    """Whether a new node creates its tables itself. Otherwise it gets a copy, which is cheaper."""
+    """If True, a new node runs its migrations. If False, it starts faster from a migrated copy."""
 
     warm = False
-    """Whether nodes start from a process that has imported most modules, which is cheaper."""
+    """If True, nodes are forked from a process that has preloaded most modules, which is faster."""
 
     def __init__(
         self,
@@ -175,7 +177,7 @@ class NodeProcess(Startable):
         self.launch = launch
         self.settings = dict(settings or {})
         self.prefix: tuple[str, ...] = ()
-        """A command that runs the node's command, such as `env`."""
+        """Words to put in front of the node's command line, such as `env` and its arguments."""
         self.output = data_dir.with_name(f"{data_dir.name}.log")
         self.client = Client(port)
         self.url = f"ws://localhost:{port}/ws"
@@ -225,7 +227,7 @@ class NodeProcess(Startable):
         return ended.returncode, ended.stderr.decode()
 
     def run(self, program: str) -> list[str]:
-        """Run a program of a site that has this node's settings; return the lines it prints."""
+        """Run Python code in a new process with this node's settings. Return its output lines."""
         ended = run(
             [sys.executable, "-c", program],
             cwd=ROOT,
@@ -278,7 +280,7 @@ class NodeProcess(Startable):
         return self._end(signal.SIGTERM, within)
 
     def forget(self) -> None:
-        """Empty the disk of a node that does not run."""
+        """Delete the files in the data directory. The node must be stopped."""
         assert not self.is_running, "it runs"
         for file in self.data_dir.iterdir():
             file.unlink()

@@ -1,4 +1,4 @@
-"""A new Django project with the app, an edited checkout, and the programs that run in them."""
+"""Temporary projects for tests: a Django site with the app, or an editable copy of this one."""
 
 import shutil
 import subprocess
@@ -24,7 +24,7 @@ TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP
 
 
 class Project(NodeProcess):
-    """The project `shop`. As a `NodeProcess` it is that project's `rungossip`."""
+    """A minimal Django project called `shop`. Starting it runs that project's `rungossip`."""
 
     migrates = True
     warm = False
@@ -62,12 +62,12 @@ class Project(NodeProcess):
         return ended.returncode, without_lag(ended.stdout)
 
     def shell(self, *, green: bool = False) -> AbstractContextManager[Shell]:
-        """Run a program of the project that evaluates what the test sends it."""
+        """Start a process with the project's settings that evaluates code sent by the test."""
         return shell(self, "shop.settings", green=green)
 
 
 class Checkout(NodeProcess):
-    """The node of a copy of this project, which its owner edits."""
+    """A node that runs from a temporary copy of the standalone project, which tests can edit."""
 
     def __init__(self, directory, edits=None, *, launch=Launch.RUNGOSSIP, source=ROOT, **variables):
         settings = {"PYTHONPATH": str(source), **variables}

@@ -29,7 +29,7 @@ scrape_configs:
 
 
 class Prometheus:
-    """A client for the alerts, which fire one second after their condition holds."""
+    """A client for the Prometheus API. The test server's alerts fire after only one second."""
 
     def __init__(self, port: int) -> None:
         self._url = f"http://127.0.0.1:{port}/api/v1"
@@ -39,7 +39,8 @@ class Prometheus:
             with urllib.request.urlopen(f"{self._url}/{path}", timeout=5) as answer:
                 return json.load(answer)["data"]
         except urllib.error.HTTPError as error:
-            # Prometheus answers 503 while it starts, and the error holds that connection.
+            # Prometheus responds with 503 while it starts. Close the error, because it keeps the
+            # connection open.
             error.close()
             raise
 

@@ -1,4 +1,7 @@
-"""Proofs: long runs with many seeds, which print each outcome and resume after an interruption."""
+"""Runs proofs: long randomized checks that are repeated with many seeds.
+
+Each seed's outcome is printed and saved, so an interrupted proof can resume where it stopped.
+"""
 
 import argparse
 from collections.abc import Iterable, Iterator
@@ -13,7 +16,7 @@ from tests.support.record import keep, read
 from tests.support.revision import ROOT, revision
 
 PROOFS = ROOT / ".proofs"
-"""The directory of the records; Git ignores it."""
+"""The directory in which results are saved. Git ignores it."""
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True):
@@ -37,9 +40,11 @@ class Proof:
     def __init__(
         self, name: str, prove: Prove, *paths: str, holds: str, seeds: int, short: bool = False
     ) -> None:
-        """`paths` is the code that the proof tests; `holds` is the outcome of a successful run.
+        """Define a proof.
 
-        `short`: a seed takes less time than the start of a process, so seeds share processes.
+        `paths` are the source paths that it tests. Saved results are reused only while those are
+        unchanged. `holds` is the `outcome` of a successful run. Set `short` if a seed takes less
+        time than starting a process, so that seeds share processes.
         """
         self._short = short
         self._name = name
@@ -93,15 +98,15 @@ class Proof:
             pool.shutdown(cancel_futures=True)
 
     def _run(self, seed: int, at: str, /) -> Run:
-        """Run one seed in a new process, so that the peak of memory belongs to this seed."""
+        """Run one seed in a new process, so that its peak memory use is measured separately."""
         with ProcessPoolExecutor(1, mp_context=get_context("spawn")) as alone:
             return alone.submit(self._prove, seed, at).result()
 
 
 def peak_mb() -> float:
-    """The peak of this process's memory in MB.
+    """Return this process's peak memory use, in MB.
 
-    `ru_maxrss` does not show it, because it starts with the value of the parent process.
+    This doesn't use `ru_maxrss`, because that value is inherited from the parent process.
     """
     status = Path("/proc/self/status").read_text()
     [held] = [line.split()[1] for line in status.splitlines() if line.startswith("VmHWM:")]

@@ -21,14 +21,14 @@ from typing import Any, Protocol, Self, TypeVar
 from tests.support.process import sockets
 
 CHUNK = 16_384
-"""Bytes per read. A stalled link buffers this many here; the rest waits at the sender."""
+"""Bytes per read. A stalled connection buffers about this much, and then blocks the sender."""
 _RESET = struct.pack("ii", 1, 0)
 
 T = TypeVar("T")
 
 
 class Trouble(Enum):
-    """Faults of a connection."""
+    """The network faults that the proxy can simulate on a connection."""
 
     DELAY = "delay"
     """Every chunk is delayed."""
@@ -42,7 +42,7 @@ class Trouble(Enum):
 
 
 class Node(Protocol):
-    """The parts of `NodeProcess` that a split needs."""
+    """The parts of `NodeProcess` that are needed to simulate a network partition."""
 
     port: int
 
@@ -55,7 +55,7 @@ class Link:
 
     def __init__(self, ports: tuple[int, int]) -> None:
         self.ports = ports
-        """The local port of the dialer, and the port that it dialed."""
+        """The source and destination ports of the connection from the client to the proxy."""
         self.delay = 0.0
         self.lost = False
         self.flowing = asyncio.Event()
@@ -64,7 +64,7 @@ class Link:
         self.writers: list[asyncio.StreamWriter] = []
 
     def suffer(self, trouble: Trouble, delay: float) -> None:
-        """Begin a fault."""
+        """Start simulating a fault on this connection."""
         match trouble:
             case Trouble.DELAY:
                 self.delay = delay
@@ -97,7 +97,7 @@ class Link:
         """Whether one of these nodes dialed the connection."""
         end = sockets().get(self.ports)
         for node in nodes:
-            # A node may have ended while another still dials.
+            # The node's process may have exited, and then it has no open files to inspect.
             with suppress(FileNotFoundError):
                 if end in node.open_files():
                     return True
@@ -113,7 +113,8 @@ class Link:
                 sink.write(data)
                 await sink.drain()
         if self.lost:
-            # The other end must not notice the close.
+            # The connection is half-open, so hide the close from the other end until the fault is
+            # over.
             await self.ended.wait()
         sink.write_eof()
 
@@ -134,13 +135,13 @@ class Proxy:
         return await asyncio.start_server(self._accept, "127.0.0.1", self.port, limit=CHUNK)
 
     def suffer(self, trouble: Trouble, delay: float) -> None:
-        """Begin a fault for all present and future connections."""
+        """Start simulating a fault on all current and future connections."""
         self._trouble = trouble, delay
         for link in list(self.links):
             link.suffer(trouble, delay)
 
     def cut_off(self, dialers: Collection[Node]) -> None:
-        """Make the connections of these dialers half-open, and let their new dials hang."""
+        """Make connections from these nodes half-open, and make their new attempts hang."""
         self._cut_off = dialers
         for link in list(self.links):
             if link.is_dialed_by(dialers):
@@ -156,14 +157,15 @@ class Proxy:
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         link = Link((writer.get_extra_info("peername")[1], self.port))
         link.writers.append(writer)
-        # Find the dialer before the link is counted. A test that sees the link counted may close
-        # it, and then the dialer is unknown.
+        # Identify the connecting node before adding the connection to `links`. A test may close the
+        # connection as soon as it appears there, and then its owner can't be found.
         link.lost = bool(self._cut_off) and link.is_dialed_by(self._cut_off)
         self.links[link] = None
         try:
             await self._join(link, reader, writer)
         except* OSError:
-            # One end reset its connection, or the node does not listen. Do the same to the other.
+            # One end reset its connection, or the node isn't listening. Reset the other end too,
+            # but wait for the fault to end if the connection is half-open.
             if link.lost:
                 await link.ended.wait()
         finally:
@@ -188,9 +190,9 @@ class Proxy:
 
 
 class Network:
-    """All proxies, in a thread with its own event loop; call these methods from other threads.
+    """Runs all the proxies in a background thread. Call its methods from other threads.
 
-    As a context manager it listens, and closes all connections at the end.
+    Use it as a context manager, which starts listening on entry and closes everything on exit.
     """
 
     def __init__(self, ports: Iterable[tuple[int, int]]) -> None:
@@ -230,7 +232,7 @@ class Network:
         return Disturbance(self, self._call(begin))
 
     def disturb_node(self, trouble: Trouble, index: int, delay: float) -> "Disturbance":
-        """Begin a fault on all connections that others dial to one node."""
+        """Start a fault on all inbound connections of the node behind proxy number `index`."""
         proxy = self._proxies[index]
         self._call(lambda: proxy.suffer(trouble, delay))
         return Disturbance(self, [proxy])
@@ -279,7 +281,7 @@ class Network:
 
 
 class Disturbance:
-    """A fault that has begun."""
+    """A network fault in progress. Call `end` to stop it."""
 
     def __init__(self, network: Network, sufferers: Iterable[Link | Proxy]) -> None:
         self._network = network

@@ -1,4 +1,4 @@
-"""Records: files of JSON lines, to which each finished run appends one."""
+"""Reads and appends to JSON Lines files that hold one result for each finished run."""
 
 from pathlib import Path
 from typing import TypeVar
@@ -9,9 +9,10 @@ L = TypeVar("L", bound=msgspec.Struct)
 
 
 def read(record: Path, line: type[L]) -> list[L]:
-    """All lines of a record, the oldest first; an empty list if the file does not exist.
+    """Return all results in the file, oldest first, or an empty list if it doesn't exist.
 
-    Raises `msgspec.DecodeError` for a damaged line, because a person must decide what still counts.
+    A damaged line raises `msgspec.DecodeError` instead of being skipped, so that a person decides
+    which results are still valid.
     """
     if not record.exists():
         return []

@@ -1,4 +1,4 @@
-"""Nodes that run the released version, taken from this repository's history."""
+"""Runs nodes with the code of earlier releases, extracted from this repository's history."""
 
 import subprocess
 from pathlib import Path
@@ -12,17 +12,17 @@ REVISION = "f57af44"
 FORMAT_2 = "50b48b6"
 """The last commit whose stores do not record whether their state is complete."""
 RELEASE_0_2 = "d9bb923b"
-"""Version 0.2.0, which has cluster keys and encrypts no link."""
+"""Version 0.2.0, which supports cluster keys but doesn't encrypt connections."""
 RELEASE_0_3 = "5e61b347"
-"""Version 0.3.0, which withholds the old keys of a node that was away."""
+"""Version 0.3.0, in which a node that was offline for long doesn't replicate its old keys."""
 RELEASE_0_4 = "1c074e5d"
 """Version 0.4.0, which does not store the name of its cluster."""
 RELEASE_0_5 = "e87d26e2"
-"""Version 0.5.0, which cannot choose the links for forwarded entries."""
+"""Version 0.5.0, which can't choose eager links, the connections used to forward entries."""
 RELEASE_0_6 = "ac0d5f89"
-"""Version 0.6.0, whose bootstrap peers send no node on to other members."""
+"""Version 0.6.0, whose bootstrap peers never refer a joining node to other members."""
 RELEASE_0_7 = "3c807c46"
-"""Version 0.7.0, which keeps the tables of its owner in the node's database."""
+"""Version 0.7.0, which stores the tables of the user's own apps in the node's database."""
 RELEASE_0_8 = "9ef602de"
 """Version 0.8.0, which ignores the delete of a missing key, and by default sends neither
 `heartbeat` nor `leave` to other native nodes."""
@@ -65,6 +65,6 @@ def create_database_file(node: NodeProcess) -> None:
 
 
 def run_from(node: NodeProcess, code: Path | None) -> None:
-    """Let the next start of a node run the code in this directory; None: the present code."""
+    """Make the node run the code in `code` from its next start. None selects the current code."""
     node.prefix = () if code is None else ("env", "-C", str(code))
     node.migrates = True

@@ -1,4 +1,4 @@
-"""The revision of the code that was measured."""
+"""Finds the Git revision of the code, to label the results of proofs and measurements."""
 
 import subprocess
 from pathlib import Path
@@ -7,7 +7,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def revision(*paths: str) -> str:
-    """The last commit that changed these paths; `+changes` marks uncommitted ones."""
+    """Return the last commit that changed these paths, plus `+changes` if they are dirty."""
     commit = _git("log", "-1", "--format=%h", "--", *paths)
     return f"{commit}+changes" if _git("status", "--porcelain", "--", *paths) else commit
 

@@ -1,4 +1,4 @@
-"""In-memory fakes around the runtime: a scripted core, wires and a journal."""
+"""In-memory fakes for testing the runtime: a scripted core, a socket and a journal."""
 
 import asyncio
 from collections import deque
@@ -42,7 +42,7 @@ async def no_fetcher(fetch: Fetch) -> bytes:
 
 
 def overview(me: PeerRecord, **figures: Any) -> Overview:
-    """The overview of a new, idle node; `figures` override its fields."""
+    """Return the `Overview` of a new, idle node. `figures` override its fields."""
     fields: dict[str, Any] = {
         "version": 0,
         "last_updated": 0,
@@ -57,7 +57,7 @@ def overview(me: PeerRecord, **figures: Any) -> Overview:
 
 
 def vitals(commits: Histogram | None = None) -> Vitals:
-    """The vitals of an idle node with these commits."""
+    """Return the `Vitals` of an idle node, optionally with a histogram of commit times."""
     return Vitals(
         loop_lag=Histogram().read(),
         commits=(commits or Histogram()).read(),
@@ -70,7 +70,7 @@ def vitals(commits: Histogram | None = None) -> Vitals:
 
 
 class ScriptedNode:
-    """A core that records its events and returns the effects of its script."""
+    """A fake core that records each event, and returns the effects that `script` gives for it."""
 
     def __init__(self, script: Script = lambda _: []) -> None:
         self.script = script
@@ -117,7 +117,7 @@ class ScriptedNode:
 
 
 def writing(event: Event) -> list[Effect]:
-    """The script of a node that commits every write as version 1 and then answers it."""
+    """A script for `ScriptedNode` that commits every write as version 1, and then replies."""
     match event:
         case WriteRequested(request=request, writes=writes):
             return [Commit(request, tuple(Entry(each.key, 1, each.value) for each in writes))]
@@ -127,7 +127,7 @@ def writing(event: Event) -> list[Effect]:
 
 
 class EmptyPast:
-    """The empty store of a node's first start."""
+    """A fake store with no saved data, as on a node's first start."""
 
     def load(self) -> Iterator[Loaded]:
         yield Loaded(Started(instant().wall, self.peers(), SyncStatus(), ()))
@@ -137,7 +137,7 @@ class EmptyPast:
 
 
 class MemoryWire:
-    """A socket; with `stuck`, its peer reads only after the test sets `reads`."""
+    """A fake socket. With `stuck=True`, `send` blocks until the test sets the `reads` event."""
 
     def __init__(self, *, stuck: bool = False) -> None:
         self.sent: list[str] = []
@@ -230,7 +230,7 @@ class MemoryJournal:
             raise self.bug
 
     def fail(self, bug: Exception) -> None:
-        """End with an unexpected exception."""
+        """Simulate a crash of the journal, so that `wait_ended` raises this exception."""
         self.bug = bug
         self.ended.set()
 

@@ -1,4 +1,4 @@
-"""A node in several processes: Redis, web processes and workers; alone or in a cluster."""
+"""Runs a multi-process node (Redis, web processes and workers), alone or in a cluster."""
 
 import sys
 from collections.abc import Mapping
@@ -14,7 +14,7 @@ from tests.support.waiting import eventually
 
 
 class Worker(NodeProcess):
-    """A worker. Its port is that of a web process, which answers whether the node is ready."""
+    """A worker process. It serves no HTTP, so its `port` is that of one of the web processes."""
 
     _logged_before = 0
 
@@ -26,18 +26,18 @@ class Worker(NodeProcess):
         super().start()
 
     def has_its_part(self) -> bool:
-        """Whether the worker is active or standing by since its last start."""
+        """Return True if the worker has become active or a standby since it last started."""
         return "event=standing_by" in self._said or "event=taking_over" in self._said
 
     @property
     def epoch(self) -> int:
-        """The epoch of its take-over since its last start; 0 if there was none."""
+        """The epoch in which this worker took over, or 0 if it hasn't since it last started."""
         _, taken, said = self._said.rpartition("event=taking_over epoch=")
         return int(said.split()[0]) if taken else 0
 
     @property
     def _said(self) -> str:
-        """Its log since its last start."""
+        """The worker's log output since it last started."""
         return self.output.read_text()[self._logged_before :]
 
 
@@ -120,7 +120,7 @@ class ScaledNode(Startable):
 
 
 class Mixed:
-    """A scaled node and two embedded ones, whose bootstrap peer it is."""
+    """A cluster of one multi-process node and two single-process nodes that join through it."""
 
     def __init__(self, directory: Path, settings: Mapping[str, str]) -> None:
         self.scaled = ScaledNode(directory / "scaled", web=3, workers=2, settings=settings)

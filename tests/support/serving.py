@@ -1,4 +1,4 @@
-"""Server processes and raw connections to them."""
+"""Helpers to start server processes, and to talk to them over raw sockets."""
 
 import http.client
 import os
@@ -23,7 +23,7 @@ ROOT = Path(__file__).parents[2]
 SERVERS = (Launch.RUNGOSSIP, Launch.DAPHNE)
 """The two servers on which a standalone node enforces its limits."""
 DEADLINE = 20.0
-"""Seconds that a test waits for anything; more than a busy machine needs."""
+"""The timeout for waits, in seconds. It is generous so that tests pass on a busy machine."""
 
 HANDSHAKE = (
     b"GET /ws HTTP/1.1\r\nHost: test\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
@@ -62,7 +62,7 @@ class Process:
 
     def wait_for(self, text: str) -> str:
         """Wait for a line that contains this text; return the first one."""
-        # The line may follow a whole start, with its imports and migrations.
+        # Allow extra time, because the process may first have to import modules and run migrations.
         until = time.monotonic() + 3 * DEADLINE
         with self._news:
             while True:
@@ -133,7 +133,7 @@ def opened(port: int, first: bytes = b"") -> socket.socket:
 
 
 def upgraded(port: int) -> socket.socket:
-    """Open a link without a WebSocket library."""
+    """Perform the WebSocket handshake by hand, and return the raw socket."""
     sock = opened(port, HANDSHAKE)
     with sock.makefile("rb", buffering=0) as reading:
         assert reading.readline().startswith(b"HTTP/1.1 101 ")
@@ -143,7 +143,7 @@ def upgraded(port: int) -> socket.socket:
 
 
 def header_of_frame(size: int) -> bytes:
-    """The start of a client's text frame, masked with zeros."""
+    """Return the header of a client's text frame of `size` bytes, with an all-zero mask."""
     if size < 126:
         length = bytes([0x80 | size])
     else:
@@ -163,7 +163,7 @@ def ask(port: int, sent: bytes) -> Answer:
 
 
 def read_answer(reading: BinaryIO, *, has_body: bool = True) -> Answer:
-    """Read one answer that is not chunked, and no more. Header names are in title case."""
+    """Read exactly one HTTP response, which must not be chunked. Title-case the header names."""
     status = int(reading.readline().split()[1])
     headers = {name.title(): value for name, value in http.client.parse_headers(reading).items()}
     length = int(headers.get("Content-Length", 0)) if has_body else 0
@@ -180,7 +180,10 @@ def read_to_end(sock: socket.socket) -> bytes:
 
 
 def push(sock: socket.socket, data: bytes, most: int) -> int:
-    """Send `data` again and again, until the node stops reading or closes; return the bytes."""
+    """Send `data` repeatedly, and return the number of bytes sent.
+
+    Stop after `most` bytes, or when the node stops reading or closes the connection.
+    """
     sent = 0
     with suppress(ConnectionError):
         while sent < most and select.select([], [sock], [], 0.5)[1]:

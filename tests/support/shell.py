@@ -1,4 +1,4 @@
-"""A program beside a node, as a WSGI worker is one, that evaluates what a test sends it."""
+"""A separate process that uses a node as a WSGI worker would, and runs code sent by a test."""
 
 import json
 import subprocess
@@ -73,9 +73,9 @@ class Shell:
 def shell(
     node: NodeProcess, settings: str = "gossipnode.settings", *, green: bool | str = False
 ) -> Iterator[Shell]:
-    """Run a program with the settings of this node during the block.
+    """Run a `Shell` process with this node's settings for the duration of the block.
 
-    `green`: under gevent; a text has the arguments of `patch_all`.
+    Pass `green=True` to apply gevent's monkey patching, or a string of arguments for `patch_all`.
     """
     arguments = "" if green is True else green
     patch = f"import gevent.monkey; gevent.monkey.patch_all({arguments})" if green else ""

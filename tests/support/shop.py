@@ -1,4 +1,4 @@
-"""A checkout whose owner has added an app with a model."""
+"""A copy of the standalone project to which a user has added a `shop` app with a model."""
 
 import httpx
 
@@ -42,7 +42,7 @@ ORDER = (
 
 
 class Shop(Checkout):
-    """One process of the shop. With `options` it is `rungossip` with these."""
+    """One process of the project with the `shop` app. `options` are passed to `rungossip`."""
 
     migrates = True
 

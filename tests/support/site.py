@@ -1,4 +1,4 @@
-"""The example project of docs/django/serve.md as a real process, under any server for Django."""
+"""Runs the example project from docs/django/serve.md under each of the documented servers."""
 
 import sys
 from collections.abc import Mapping

@@ -46,7 +46,7 @@ class Stage:
         text = text.replace("/var/backups", f"{directory}/backups")
         text = text.replace(" state.jsonl", f" {directory}/state.jsonl")
         text = text.replace(".venv/bin/daphne", ".venv/bin/python -m daphne")
-        # Nobody is here to answer its questions.
+        # Skip the prompts, because the test can't answer them.
         text = text.replace("createsuperuser", "createsuperuser --noinput")
         return text.replace(".venv/bin/python", shlex.quote(sys.executable))
 
@@ -82,7 +82,7 @@ class Stage:
         return True
 
     def _serve(self, command: Command) -> None:
-        """Leave the command running, as in a terminal of its own."""
+        """Start a server command in the background, and kill it when the test ends."""
         process = subprocess.Popen(
             ["bash", "-c", f"exec env {self.local(command.text)}"],
             cwd=ROOT,
@@ -92,7 +92,10 @@ class Stage:
         self._stack.callback(process.kill)
 
     def _environment(self, command: Command) -> dict[str, str]:
-        """The defaults of the reader, who has port 3001 and the data directory of a port."""
+        """Return the environment for a command, with the manual's defaults mapped to this test.
+
+        The default node is the one on port 3001, and each port has its own data directory.
+        """
         named = re.search(r"(?:PORT=|-p )(\d+)", command.text)
         return environment(
             GOSSIP_URL=self.local("http://localhost:3001"),

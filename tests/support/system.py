@@ -1,4 +1,4 @@
-"""What a test needs beyond Python: a program of the system, or root."""
+"""Skips tests that need something this machine lacks, such as a system program or root access."""
 
 import shutil
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 FETCHED = Path(__file__).parent.parent.parent / ".programs"
-"""Where `make test-full` puts the programs that Debian lacks."""
+"""The directory in which `make test-full` installs the programs that Debian doesn't package."""
 
 needs_proc = pytest.mark.skipif(
     not Path("/proc/self").exists(), reason="NOT TESTED: measuring memory needs Linux's /proc"
@@ -14,13 +14,14 @@ needs_proc = pytest.mark.skipif(
 """A marker that skips a test on systems without `/proc`, such as macOS."""
 
 allowed = True
-"""False while a test without the mark `full` runs; see tests/conftest.py."""
+"""Whether the current test has the `full` marker, and so may call `needs`. Set by conftest.py."""
 
 
 def needs(what: str, present: object) -> None:
     """Skip the test unless `present` is true.
 
-    A test without the mark `full` fails instead, even if the machine has what it needs.
+    A test that calls this without the `full` marker always fails, because `make test` must need
+    nothing but Python.
     """
     assert allowed, f"this test needs {what}: mark it with `pytest.mark.full`"
     if not present:

@@ -1,4 +1,4 @@
-"""A client and a peer that reach a node by its name, through a proxy with TLS."""
+"""An HTTPS client and a WebSocket peer that reach a node by host name through nginx."""
 
 import asyncio
 import socket
@@ -50,10 +50,10 @@ class TlsClient(Client):
 
 @contextmanager
 def dialed_by_tls(proxy: Nginx, path: str, node_id: str) -> Iterator[Peer]:
-    """Connect to a node behind this proxy.
+    """Open a WebSocket connection to a node through this TLS proxy, and yield a `Peer`.
 
-    The connection runs in an event loop. The threaded client of `websockets` reads and writes in
-    different threads, which OpenSSL does not allow: now and then an answer is lost.
+    This uses the asyncio client of `websockets`. The threaded client reads and writes from
+    different threads, which OpenSSL doesn't allow, and so it occasionally loses a response.
     """
 
     async def opened() -> ClientConnection:

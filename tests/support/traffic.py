@@ -1,4 +1,4 @@
-"""Writes that go on while a test changes the cluster."""
+"""Sends writes in the background while a test changes the cluster."""
 
 import random
 import threading
@@ -14,12 +14,12 @@ class Traffic:
     """Sends writes, deletes and writes with a `ttl`, each to a random client of the list."""
 
     def __init__(self, clients: list[Client], pause: float = 0.03) -> None:
-        """`pause`: seconds between two writes."""
+        """`pause` is the delay between writes, in seconds."""
         self._pause = pause
         self.clients = clients
         """The clients of running nodes. Replace this list, never change it in place."""
         self.expected: dict[str, Any] = {}
-        """The acknowledged keys that must last, with their values."""
+        """The keys and values that were acknowledged, and haven't been deleted or given a `ttl`."""
         self.deleted: set[str] = set()
         self.expiring: set[str] = set()
         self._over = threading.Event()

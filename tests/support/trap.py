@@ -1,4 +1,4 @@
-"""An internal service to which no peer may make a node connect."""
+"""A stand-in for an internal service, to test that a peer can't make a node connect to it."""
 
 import socket
 import threading

@@ -12,13 +12,14 @@ _SHORTEST, _LONGEST = 0.02, 0.1
 def eventually(
     condition: Callable[[], T], *, within: float = 30.0, pause: float | None = None
 ) -> T:
-    """Call the condition again and again until it is true; return its value.
+    """Call `condition` repeatedly until it returns a true value, and return that value.
 
-    A failed assertion in the condition counts as false. After `within` seconds this raises the
-    last such failure, or else `AssertionError`. A generous deadline costs nothing if all is well.
+    A failed assertion in the condition counts as false. After `within` seconds, this re-raises the
+    last attempt's failure, or raises a new `AssertionError`. A generous timeout doesn't slow down a
+    passing test.
 
-    Without `pause`, the pauses are a tenth of the time so far, up to 0.1 seconds: most conditions
-    ask a node, and many questions would slow down what the test waits for.
+    By default, the pause between calls grows from 0.02 to 0.1 seconds. Most conditions send a
+    request to a node, and polling too often would slow that node down.
     """
     began = time.monotonic()
     while True:

@@ -20,7 +20,7 @@ from typing import IO, Any
 
 _MEASURED = "COVERAGE_PROCESS_CONFIG" in os.environ
 _SAVE_AND_DIE = signal.SIGUSR2
-"""Most tests kill their nodes, which would lose what `make coverage` has measured there."""
+"""Sent before SIGKILL under `make coverage`, so that the process saves its coverage data first."""
 
 _context = get_context("forkserver")
 _context.set_forkserver_preload(["tests.support.warm_modules"])
@@ -28,11 +28,11 @@ _context.set_forkserver_preload(["tests.support.warm_modules"])
 
 @atexit.register
 def _close() -> None:
-    """End all forks and their parent, so that their processor time counts as that of the suite."""
+    """Stop all forks and the fork server, so that their CPU time counts toward the suite's."""
     for process in active_children():
         process.kill()
         process.join()
-    # Outside of pytest, multiprocessing has removed the server's socket by now.
+    # When not running under pytest, multiprocessing has already removed the fork server's socket.
     with suppress(FileNotFoundError):
         forkserver._forkserver._stop()
 
@@ -115,7 +115,7 @@ def run(
 
 
 class _File:
-    """An open file that goes to the fork with its arguments."""
+    """Wraps a file descriptor so that it can be pickled and passed to the forked process."""
 
     def __init__(self, number: int) -> None:
         self._number = number
@@ -143,7 +143,7 @@ def _run(arguments: list[str], cwd: str, env: dict[str, str], files: list[int]) 
     for number, file in enumerate(files):
         os.dup2(file, number)
         os.close(file)
-    # multiprocessing has closed the one of the interpreter.
+    # Reopen stdin, because multiprocessing closes `sys.stdin` in a child process.
     sys.stdin = open(0, encoding="utf-8", closefd=False)  # noqa: SIM115
     os.chdir(cwd)
     os.environ.clear()
@@ -162,5 +162,5 @@ def _run(arguments: list[str], cwd: str, env: dict[str, str], files: list[int]) 
             case _:
                 runpy.run_path(named, run_name="__main__")
     finally:
-        # multiprocessing ends its processes without these.
+        # Run the `atexit` handlers, because multiprocessing exits without calling them.
         atexit._run_exitfuncs()

@@ -1,13 +1,14 @@
-"""What `tests.support.warm` imports before it forks, once for each process that runs tests.
+"""Preloads the modules that the fork server of `tests.support.warm` shares with its forks.
 
-No module here needs Django's settings, starts a thread or chooses Twisted's reactor.
+A module listed here must not need Django's settings, start a thread or install a Twisted reactor.
 """
 
 import gc
 import sys
 from importlib import import_module
 
-# multiprocessing hands on what the shell has set; see tests/conftest.py.
+# Always cache bytecode, as tests/conftest.py does. Otherwise, multiprocessing would pass on the
+# shell's `PYTHONDONTWRITEBYTECODE` setting.
 sys.dont_write_bytecode = False
 
 for name in (
@@ -41,6 +42,7 @@ for name in (
 ):
     import_module(name)
 
-# Forks share the memory of what the garbage collector leaves alone.
+# Freeze the loaded objects. The garbage collector then never writes to them, so the forks can keep
+# sharing their memory pages.
 gc.collect()
 gc.freeze()

@@ -1,4 +1,4 @@
-"""Many event streams at one node, on plain sockets that cost their client next to nothing."""
+"""Opens many event streams to one node, using plain sockets to keep the client's cost low."""
 
 import socket
 from collections.abc import Iterator, Sequence
@@ -26,7 +26,7 @@ def watchers(port: int, queries: Sequence[str]) -> Iterator[list[socket.socket]]
 
 
 def read_until(stream: socket.socket, text: bytes) -> None:
-    """Read until this text has come. Fails at a refusal, and at the end of the stream."""
+    """Read until `text` arrives. Fail if the node refuses the request or ends the stream."""
     seen = b""
     while text not in seen:
         more = stream.recv(1_048_576)

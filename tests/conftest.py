@@ -1,4 +1,4 @@
-"""Rules of the whole suite."""
+"""Settings, hooks and fixtures that apply to the whole test suite."""
 
 import gc
 import os
@@ -24,39 +24,47 @@ from tests.support.postgres import Postgres, postgres
 from tests.support.process import NodeProcess
 from tests.support.valkey import PROGRAM, Valkey, valkey
 
-# Every run has the same examples, so a failure can be repeated. How long an example takes says more
-# of the machine than of the code.
+# Make Hypothesis generate the same examples on every run, so that failures can be reproduced.
+# Disable its time limits, because they measure the machine's load more than the code.
 settings.register_profile(
     "suite", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
 settings.load_profile("suite")
 
-# The tests of migrations and of first starts let their nodes migrate.
+# Start nodes from a copy of a migrated database, which is faster. Tests of migrations and of a
+# node's first start set `migrates` back to True.
 NodeProcess.migrates = False
-# tests/integration/test_launches.py starts them as users do.
+# Fork nodes from a process with preloaded modules, which is faster.
+# tests/integration/test_launches.py covers starting them the way users do.
 NodeProcess.warm = True
 
-# A busy machine holds up any loop, and many tests compare the whole log of a node in this process.
+# Disable the warning about a blocked event loop. A busy machine can trigger it at any time, and
+# many tests compare the whole log of a node that runs in this process.
 timers.HELD_UP = inf
 
-# Otherwise each of the processes of the suite would compile all modules again.
+# Always cache bytecode. Otherwise, every process that the tests start would recompile all modules.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
-# Otherwise gunicorn opens a socket in the home directory.
+# Stop gunicorn from creating a control socket in the home directory.
 os.environ["GUNICORN_CMD_ARGS"] = "--no-control-socket"
 
-# Many shells allow 1,024 open files, and a node then takes fewer watchers than tests open.
+# Raise the limit on open files. With the common default of 1,024, a node would accept fewer
+# watchers than some tests open.
 _, _MOST_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
 resource.setrlimit(resource.RLIMIT_NOFILE, (min(_MOST_FILES, 65_536), _MOST_FILES))
 
-# nohup and background jobs of scripts ignore these signals, and child processes inherit that.
+# Restore the default signal handlers. Under nohup or as a script's background job, these signals
+# are ignored, and the processes that tests start would inherit that.
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Let a plain `pytest` run what `make test` runs. A named file or directory runs whole."""
+    """Make a plain `pytest` run the same tests as `make test`, which excludes `full` tests.
+
+    If a file or directory is given on the command line, all of its tests run.
+    """
     unnamed = config.args_source is config.ArgsSource.TESTPATHS
     if unnamed and config.getini("testpaths") != ["tests"]:
         config.option.markexpr = config.option.markexpr or "not full"
@@ -68,7 +76,7 @@ def pytest_report_header() -> str:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the tests of `make test`, so that `make test-rest` runs all others."""
+    """Add the `quick` marker to the tests of `make test`, so `make test-rest` can skip them."""
     if _is_quick(item.path) and item.get_closest_marker("full") is None:
         item.add_marker("quick")
 
@@ -79,12 +87,12 @@ def _is_quick(file: Path) -> bool:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run the longest test first: otherwise one worker still runs it when the others are done."""
+    """Run the slow soak test first, so that it isn't still running when all others are done."""
     items.sort(key=lambda item: item.path.name != "test_soak.py")
 
 
 def pytest_collection_finish() -> None:
-    """Spare the garbage collector the thousands of tests, which stay in memory anyway."""
+    """Make garbage collection cheaper by freezing the collected tests, which are never freed."""
     gc.collect()
     gc.freeze()
     gc.set_threshold(50_000)
@@ -92,7 +100,7 @@ def pytest_collection_finish() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Only a test with the mark `full` may need more than Python."""
+    """Allow only tests with the `full` marker to require system programs or root access."""
     system.allowed = item.get_closest_marker("full") is not None
 
 
@@ -105,47 +113,48 @@ class _NoNodeInMemory(Lookup):
 
 @pytest.fixture(autouse=True)
 def _no_node_in_memory() -> None:
-    """The tests of a site get a node without asking. Ours want to see that it is missing.
+    """Disable the in-memory node that the testing plugin provides automatically.
 
-    tests/testing/test_runners.py runs those of a site.
+    That node is meant for users' tests, which tests/testing/test_runners.py covers. Our own tests
+    need to see what happens when no node is running.
     """
     registry.set_fallback(_NoNodeInMemory())
 
 
 @pytest.fixture(scope="session")
 def redis_server() -> Iterator[Valkey]:
-    """A Redis of this process's own. A test that stops it must start it again."""
+    """A Redis server for this test process. A test that stops it must start it again."""
     with valkey() as running:
         yield running
 
 
 @pytest.fixture
 def server(redis_server: Valkey) -> Valkey:
-    """That Redis, emptied: a node would take the address that another test left for its worker."""
+    """The shared Redis server, emptied so that a node can't find an earlier test's worker."""
     redis_server.flush()
     return redis_server
 
 
 @pytest.fixture
 async def redis(server: Valkey) -> AsyncIterator[Redis]:
-    """A client of that Redis."""
+    """An async client for the `server` fixture."""
     async with open_redis(server.url) as client:
         yield client
 
 
 @pytest.fixture(scope="session")
 def postgres_server() -> Iterator[Postgres]:
-    """A server of this process's own. A test that stops it must start it again."""
+    """A PostgreSQL server for this test process. A test that stops it must start it again."""
     with postgres() as server:
         yield server
 
 
 @pytest.fixture(scope="session")
 def postgres_url(postgres_server: Postgres, django_db_blocker: DjangoDbBlocker) -> str:
-    """A database with its tables, which one test after the other uses."""
+    """The URL of a migrated PostgreSQL database, shared by all tests in this process."""
     from django.core.management import call_command
 
-    # This imports models, for which Django must be set up.
+    # Import this here, because it imports models and so needs Django to be set up.
     from tests.stores.databases import database_on
 
     url = postgres_server.url(postgres_server.new_database())
@@ -166,7 +175,7 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 
 @pytest.hookimpl(trylast=True)
 def pytest_sessionfinish(session: pytest.Session) -> None:
-    """In CI a skipped test is a failure: nobody reads that a requirement was not tested."""
+    """Fail the run in CI if any test was skipped, because nobody would notice the skip."""
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
     if os.environ.get("CI") != "true" or reporter is None:
         return

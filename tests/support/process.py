@@ -153,7 +153,7 @@ class NodeProcess(Startable):
     """All running nodes by process id; the report of a failed test shows their output."""
 
     python = sys.executable
-    """The Python interpreter that runs the node. Benchmarks override it with a clean install's."""
+    """The Python interpreter that runs the node. The benchmarks' `--python` option sets it."""
 
     cwd = ROOT
     """The checkout in which the node runs."""

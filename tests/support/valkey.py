@@ -25,7 +25,7 @@ from tests.support.waiting import eventually
 
 # Choose the program once, because some tests change `PATH`.
 PROGRAM = _program()
-# Options for a fast replication.
+# Options that make a replica sync without delay.
 _PROMPT = ("--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1")
 
 
@@ -122,13 +122,13 @@ class Server(ABC):
 
 
 class Valkey(Server):
-    """A server that also listens on a socket file."""
+    """A Redis-compatible server that listens on both a TCP port and a Unix socket."""
 
     def __init__(
         self, directory: Path, *, password: str | None = None, options: tuple[str, ...] = ()
     ) -> None:
         super().__init__(directory)
-        # The path of a socket file has at most 107 bytes, and `directory` may be longer.
+        # Use a separate short directory, because a Unix socket's path is limited to 107 bytes.
         short = mkdtemp(prefix="valkey-")
         weakref.finalize(self, shutil.rmtree, short, ignore_errors=True)
         self.path = Path(short, "valkey.sock")

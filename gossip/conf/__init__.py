@@ -12,6 +12,7 @@ Start with `settings`, and then `loading`.
 | `followed_files` | files that are reloaded when they change |
 | `tokens`, `admission_files` | the reloadable files of API tokens, cluster keys and members |
 | `cluster_key`, `redis_url` | the text formats of a cluster key and of a Redis URL |
+| `redis_connections` | the channel layer's connections, which detect an unresponsive Redis |
 | `memory_limit` | the memory limit of the process, for the default quota |
 """
 

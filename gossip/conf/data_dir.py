@@ -6,9 +6,9 @@ its port. So a `runserver` that isn't a separate node, and a standalone `daphne`
 the same directory as the other `manage.py` commands.
 
 The default directory is inside the project, so a deployment may copy it to production. A
-developer's test values would then replace the cluster's values. To prevent that, a default
-directory that is created in development gets a marker file, which stops its node from joining a
-cluster.
+developer's test values would then replace the cluster's values. To prevent that, a site's default
+directory gets a marker file if it is created in development. The marker stops its node from joining
+a cluster. A standalone node never creates one.
 """
 # ruff: noqa: PTH110  # `Path.exists` would raise for the directory of another user
 
@@ -128,7 +128,7 @@ def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
 
 
 def prepare(node: NodeSettings) -> None:
-    """Create the data directory, and add the marker file if it is a new one in development.
+    """Create the data directory. In development, add the marker file to a site's new default one.
 
     Raises `ConfigurationError` if the directory can't be written.
     """

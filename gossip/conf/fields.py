@@ -51,7 +51,7 @@ class Variable(Generic[T_co]):
         return f"`{self.default}` {unit}".strip() if self.default else self.unset
 
     def is_set(self, environ: Mapping[str, str]) -> bool:
-        """Return whether the variable has a value. A default of `auto` doesn't count as one."""
+        """Return whether the variable is set. `auto` counts as unset if it is the default."""
         text = text_of(environ, self.name)
         return bool(text) and not (self.default == AUTO and text == AUTO)
 

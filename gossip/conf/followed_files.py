@@ -12,7 +12,9 @@ from gossip.utils.texts import Undecodable, utf8
 T = TypeVar("T")
 
 POLL_INTERVAL: Final = 2.0
-"""Seconds between polls of a file. A change is applied once two consecutive polls see it."""
+"""Seconds between polls of the tokens file and the TLS files. A change is applied once two
+consecutive polls see it.
+"""
 LONGEST: Final = 16 * 1024 * 1024
 """The maximum file size in bytes. It fits a full members file with long IDs and short comments."""
 

@@ -40,7 +40,7 @@ _SERVICE_LINK: Final = re.compile(
 _ASSIGNMENT: Final = re.compile(
     r"^[ \t]*(?:export[ \t]+)?(GOSSIP_\w{1,60}|PORT)[ \t]*=[ \t]*([^\s#]+)", re.MULTILINE
 )
-"""Matches a line of `.env` that gives one of our variables a value."""
+"""Matches a line of `.env` that gives `PORT` or a `GOSSIP_` variable a value."""
 _DOTENV_BYTES: Final = 1_048_576
 
 
@@ -48,7 +48,7 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
     """Read and validate every variable, without accessing the disk or the network.
 
     Raises `ConfigurationError` with a one-line message that includes the variable's name, its value
-    and the allowed values.
+    (unless that is secret) and what is wrong with it.
     """
     environ = _without_service_links(environ)
     port = FIELDS["port"].read(environ)
@@ -255,7 +255,7 @@ def fixed_limits(node: NodeSettings) -> Iterator[str]:
 
 
 def dotenv_assignments(cwd: Path) -> dict[str, str]:
-    """Return the variables of ours that a `.env` file sets, with the first word of each value.
+    """Return `PORT` and the `GOSSIP_` variables in `.env`, with the first word of each value.
 
     This is only accurate enough for warnings. The node never takes its settings from that file.
     """
@@ -274,7 +274,7 @@ def dotenv_assignments(cwd: Path) -> dict[str, str]:
 
 
 def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
-    """Return a warning if a `.env` file sets variables of ours that are missing from `environ`."""
+    """Return a warning if `.env` sets `GOSSIP_` variables that are missing from `environ`."""
     # `PORT` has no prefix, so it may be meant for another program.
     names = sorted(dotenv_assignments(cwd).keys() - environ.keys() - _CLIENT_VARIABLES - {"PORT"})
     if not names:

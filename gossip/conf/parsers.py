@@ -43,8 +43,8 @@ _LABEL = re.compile(r"[A-Za-z0-9._-]{1,64}", re.ASCII)
 # proxy would resolve.
 _BASE_PATH = re.compile(r"(/(?!\.{1,2}(/|$))[A-Za-z0-9._~-]+)*/?", re.ASCII)
 _OWN_PATHS = ("/admin/", "/static/", "/gossip/data/", "/gossip/aside/")
-"""The node's own URL prefixes that can be followed by any path. `PUBLIC_URL` can't start with one
-of them, because request paths would be ambiguous.
+"""The prefixes that the path of `PUBLIC_URL` can't start with. In the node's own URLs, any path can
+follow them, so request paths would be ambiguous.
 """
 _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no": False}
 _EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound

@@ -19,7 +19,7 @@ variable if they have at least one hash in common.
 """
 
 FIELDS: Final = variables_of(NodeSettings)
-"""The variable of each field of `NodeSettings`."""
+"""Maps each field of `NodeSettings` that is read from the environment to its `Variable`."""
 OLD_BOOTSTRAP_PEERS: Final = Variable(
     "P2P_BOOTSTRAP_PEERS",
     FIELDS["bootstrap_peers"].parser,

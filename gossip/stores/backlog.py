@@ -42,7 +42,7 @@ class BacklogBatch(NamedTuple):
 
 
 class Backlog:
-    """A queue of changes that the journal saves in the background, while no client waits for them.
+    """A queue of the changes that no client waits for, which the journal saves in the background.
 
     Entries and members are ordered by when their key or ID was first queued. The queue has no limit
     for them, so the caller must apply backpressure. It isn't thread-safe.

@@ -34,9 +34,9 @@ from gossip.utils.log import get_logger
 log = get_logger()
 
 BATCH = 1_000
-"""Most entries loaded at a time, so that the caller can pause in between."""
+"""The default maximum number of entries in a batch. The caller can pause between batches."""
 AT_START = 5_000
-"""The number of entries to load at a time during startup.
+"""The maximum number of entries to load at a time during startup.
 
 It is larger than `BATCH` because no client is waiting yet, and each batch opens a connection.
 """

@@ -1,7 +1,8 @@
 """The lock that allows one engine per data directory.
 
 Without Redis, the process that holds the lock runs the engine. With Redis, the workers share the
-lock, because the lease and the epoch decide which of them is active.
+lock, because the lease and the epoch decide which of them is active. An import that writes directly
+to the database also holds the lock, to keep the node from starting.
 
 This is an advisory lock (`flock`), so the kernel releases it when a process is killed. The lock
 file describes the process that holds the lock. Commands that can run while the node is running
@@ -21,11 +22,16 @@ import msgspec
 from gossip.core.errors import ConfigurationError
 
 NO_PORT = 0
-"""The port number that `rungossip --no-web` writes to the lock file, since it serves no HTTP."""
+"""The port number in the lock file of a development node, or of `rungossip --no-web` without Redis.
+Neither serves HTTP.
+"""
 
 
 class LockHolder(msgspec.Struct, frozen=True):
-    """The process that runs the node, as it describes itself in the lock file."""
+    """The process that holds the lock, as it describes itself in the lock file.
+
+    An import or a worker that uses Redis leaves the fields after `shared` at their defaults.
+    """
 
     pid: int
     port: int

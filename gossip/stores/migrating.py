@@ -1,7 +1,8 @@
 """Prepares the database for the start of a node.
 
 At startup, call `files.prepare_directory`, then `EngineLock.acquire`, and then `prepare_database`.
-The lock prevents two processes from migrating at the same time.
+The lock prevents two processes from migrating at the same time. Workers that use Redis share the
+lock, so they must win the lease first.
 
 If the database already has tables, the node applies only the migrations of `SHIPPED_APPS`. Any
 other migration on disk could be an unfinished one that would delete the user's data.

@@ -55,7 +55,7 @@ class Connection(sqlite3.Connection):
     """A SQLite connection that has automatic checkpoints off, and closes itself if its setup fails.
 
     It also makes the database file inaccessible to other users. Databases that the host project
-    defines itself don't use this class.
+    defines itself use this class only if their `factory` option selects it.
 
     Django runs some setup statements when it opens a connection. If one fails, for example on a
     full disk, Django drops the connection without closing it. Because of a reference cycle with its

@@ -7,8 +7,8 @@
 | `incarnation` | the incarnation of the last start that wrote this table |
 | `cluster` | the cluster name at the last start. Releases up to 0.4.0 ignore this row |
 
-Earlier releases don't write this table, so an outdated `incarnation` shows that one of them has
-run.
+Releases that predate this table don't update it, so an outdated `incarnation` shows that one of
+them has run.
 
 Call the functions that write inside a transaction.
 """

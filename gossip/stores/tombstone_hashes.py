@@ -30,7 +30,7 @@ _LIMITS: Final = Limits()
 _RECORDS: Final = 1_000
 """The number of hashes in a full block. New hashes are added to the last block until it is full."""
 BLOCKS: Final = _LIMITS.tombstone_hashes // _RECORDS + 1
-"""The number of blocks to keep, including a partial one, for hashes and for signed tombstones."""
+"""The number of blocks to keep of each kind (hashes or signed tombstones), with a partial one."""
 _AT_ONCE: Final = 50
 """The maximum number of blocks to fetch in one query."""
 

@@ -10,7 +10,7 @@ Start with `runner`, which describes the steps of startup and shutdown.
 | `election` | elects the process that runs the engine |
 | `same_node` | checks that the elected process belongs to the same node as this process |
 | `connect` | connects the other processes to the elected process, through `gossip.rpc` |
-| `redis` | everything that only a node with Redis needs |
+| `redis` | what a node with Redis needs, and the cached snapshot of the cluster |
 | `application` | the ASGI application of a standalone node |
 | `embedded`, `wsgi` | `gossip.embed` for the ASGI or WSGI application of a host project |
 | `development` | starts a node automatically at the first write during development |

@@ -35,8 +35,8 @@ def _failed(loading: asyncio.Task[Application]) -> bool:
 def is_refused_as_remote(scope: Scope) -> bool:
     """Return True if `GOSSIP_HTTP_ACCESS=local` applies and the request is from another machine.
 
-    The caller should pass such a request to the API, which serves the health probes and rejects
-    everything else.
+    A request that a proxy has forwarded counts as remote too. The caller should pass a remote HTTP
+    request to the API, which serves the health probes and rejects everything else.
     """
     if not settings.GOSSIP.local_http:
         return False

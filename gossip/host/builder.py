@@ -38,7 +38,7 @@ from gossip.transport.tls import PeerTls
 from gossip.utils.log import get_logger
 
 TAKEOVER_TIMEOUT: Final = 60.0
-"""Seconds that a worker waits during a takeover if another worker has locked the database."""
+"""Seconds that a worker with Redis waits during a takeover if the database is locked."""
 _RETRY_INTERVAL: Final = 0.25
 
 _log = get_logger()

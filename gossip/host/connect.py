@@ -1,8 +1,8 @@
 """Connects this process to a node that runs in another process.
 
-A web process connects in its event loop. A program that serves nothing, such as a shell, a command
-or a WSGI process, connects in a thread when it first uses `gossip.services`. `gossip.lookup`
-decides whether to use that connection, or to read the node's database instead.
+A process with a `Runner`, such as an ASGI web process, connects in its event loop. Any other, such
+as a shell, a command or a WSGI process, connects in a thread when it first uses `gossip.services`.
+`gossip.lookup` decides whether to use that connection, or to read the node's database instead.
 """
 
 import asyncio

@@ -60,8 +60,7 @@ def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]
     from twisted.internet import reactor
     from twisted.internet.defer import Deferred
 
-    # Imported here, because `process` loads the node's RPC server, and every management command
-    # imports this module.
+    # Imported here, so that importing this module doesn't load the node's RPC server.
     from gossip.host.process import force_exit_soon
 
     ending = asyncio.Event()

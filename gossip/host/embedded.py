@@ -180,8 +180,8 @@ async def _detect_stop_once_tagged(runner: Runner) -> None:
     """Watch for stop signals once this process holds tags that were set at run time.
 
     A process that is being recycled must first hand its tags to another process, but one whose
-    whole server is stopping must not wait for that. Only a stop comes with a signal. A process
-    without tags leaves the signal handlers alone.
+    whole server is stopping must not wait for that. Only a stop comes with a signal. In a
+    process without tags, this function leaves the signal handlers alone.
 
     A signal that arrives before the tags is missed, so that stop may wait for `REPLACED_WITHIN`.
     """

@@ -46,7 +46,7 @@ class Role(Enum):
     DEVELOPMENT = auto()
     """A process in which a write has started a node. See `gossip.host.development`.
 
-    The node has no port and no peers, and stops when any other process wants to run it.
+    The node has no port and no peers, and stops when a server or `rungossip` wants to run it.
     """
 
     @property

@@ -1,8 +1,8 @@
 """Prepares the databases and the data directory before the engine is built.
 
 This module migrates the node's tables, restricts the permissions of its files and creates the first
-admin user. If the project has a separate database, it also checks that one for unapplied migrations
-and for rows that belong in the node's database.
+admin user. If a standalone project has a separate database, it also checks that one for unapplied
+migrations and for rows that belong in the node's database.
 """
 
 import threading

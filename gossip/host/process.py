@@ -52,7 +52,8 @@ def on_stop(stop: Callable[[signal.Signals], None]) -> Callable[[], None]:
     After the first signal, SIGINT kills the process. SIGTERM and SIGHUP are ignored, because tools
     that stop a process group may send them twice.
 
-    Returns a function that restores the previous signal handlers.
+    Returns a function that restores the previous signal handlers. Outside the main thread, no
+    handlers are installed, so `stop` is never called.
     """
     if threading.current_thread() is not threading.main_thread():
         return lambda: None
@@ -81,7 +82,8 @@ def on_stop(stop: Callable[[signal.Signals], None]) -> Callable[[], None]:
 def chain_stop_handler(stop: Callable[[], None]) -> None:
     """Call `stop` in the running event loop when the server handles SIGTERM or SIGINT.
 
-    The server's own signal handler still runs immediately.
+    The server's own signal handler still runs immediately. This does nothing outside the main
+    thread, or for a signal that has no handler in Python.
     """
     if threading.current_thread() is not threading.main_thread():
         return
@@ -232,8 +234,8 @@ def freeze() -> None:
 def accepted_sockets(wanted: int) -> int:
     """Raise the file descriptor limit to fit `wanted` accepted sockets, and return how many fit.
 
-    If the limit can't be raised far enough, log a warning. Accepted sockets may then still use at
-    least two thirds of the limit.
+    If the limit can't be raised far enough, log a warning. Accepted sockets may then use two
+    thirds of the limit, but never more than `wanted`.
     """
     needed = wanted + OTHERS
     limit = raise_limit(needed)

@@ -31,21 +31,22 @@ Startup has these steps:
    the node's tags.
 2. Take over the database and load the data. Partly loaded data is never served.
 3. Serve the node's other processes (`gossip.rpc`).
-4. Open the port, under `rungossip`. Daphne listens from the start, so its requests wait instead.
+4. Open the port, under `rungossip` or a standalone `runserver`. Daphne listens from the start, so
+   its requests wait instead.
 5. Connect to the peers. When the node stops, it sends them its last writes and `leave`. It skips
    `leave` if a standby with Redis is going to take over.
-6. Run the project's jobs (`gossip.background`). Clients run them too, but `--no-web` doesn't.
-   Publish changes on the channel layer (`gossip.layer`). The worker publishes to a shared layer,
-   and each process that runs jobs publishes to its own in-memory layer.
+6. Run the project's jobs (`gossip.background`). Clients run them too, but `--no-web`, `--offline`
+   and development nodes don't. Publish changes on the channel layer (`gossip.layer`). If the layer
+   is shared, the worker publishes. If it is in memory, each process that runs jobs does.
 
-A stop can interrupt any step. The process first keeps serving for `GOSSIP_DRAIN_TIME`, except with
-`--no-web`, and then undoes the steps in reverse order. If the server is *recycling* the process,
-that is, replacing it with a new one, the process first waits until another one holds the tags that
-were set at run time (see `gossip.runtime.shared_tags`).
+A stop can interrupt any step, and undoes the steps in reverse order. After a stop signal, a process
+that is serving requests first continues for `GOSSIP_DRAIN_TIME`. If the server is *recycling* the
+process, that is, replacing it with a new one, the process first waits until another one holds the
+tags that were set at run time (see `gossip.runtime.shared_tags`).
 
-If the engine fails, a standalone process exits, and an embedded node restarts. The exception is a
-node whose database was taken over by a different node. That node stays down, and its process keeps
-running and reports the reason.
+If the engine fails, a standalone process or `rungossip` exits, and a node in a site's own server
+restarts. The exception is a node whose database was taken over by a different node. That node stays
+down, and its process keeps running and reports the reason.
 """
 
 import asyncio
@@ -155,8 +156,8 @@ class Runner:
     def recycle(self) -> None:
         """Stop a process that the server is replacing, for example after `max_requests`.
 
-        Unlike `stop`, this first waits until another process holds the tags that were set at run
-        time.
+        Unlike `stop`, this makes `run` wait, for up to `REPLACED_WITHIN` seconds, until another
+        process holds the tags that were set at run time.
         """
         # With Redis, a worker holds the tags, so a web process has none to hand over.
         self._recycled = self._settings.redis_url is None

@@ -1,8 +1,9 @@
 """Sends the node's Django signals in processes without an event loop, such as WSGI or Celery's.
 
-Such a process doesn't run a node or background jobs. It is a client of `manage.py rungossip`, and
-sends the signals from a thread. The thread starts on the first request rather than at import time,
-because the server may still fork after the import, and threads don't survive a fork.
+Such a process doesn't run background jobs, and runs a node only in development. Otherwise it is a
+client of `manage.py rungossip`. It sends the signals from a thread, which starts on the first
+request rather than at import time, because the server may still fork after the import, and threads
+don't survive a fork.
 """
 
 import asyncio

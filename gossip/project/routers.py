@@ -1,8 +1,9 @@
 """Chooses the application for each request and WebSocket of a standalone project.
 
 There are two ways to handle a request. The *short path* is `gossip.api.handler`, which skips
-`MIDDLEWARE` and doesn't start a thread. It serves the node's own views, as long as none of the
-project's settings could affect them. All other requests use the *long path*, which runs Django's
+`MIDDLEWARE`, apart from `_HEADER_MIDDLEWARE`, and doesn't start a thread. It serves the node's own
+views, as long as none of the project's settings could affect them. It also rejects remote clients
+if `GOSSIP_HTTP_ACCESS=local`. All other requests use the *long path*, which runs Django's
 middleware in one of the handlers in `gossip.project.handlers`.
 """
 
@@ -33,7 +34,7 @@ _HEADER_MIDDLEWARE: Final = (
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 )
-"""Middleware that does no I/O, so it can run in the fast handler that skips other middleware."""
+"""Middleware that does no I/O, so the short path can run it if the project has configured it."""
 NEUTRAL_MIDDLEWARE: Final = frozenset(
     {
         "gossip.api.middleware.HostCheck",
@@ -51,7 +52,10 @@ This list deliberately duplicates the one in `settings.py`, so that middleware t
 later isn't treated as neutral.
 """
 AT_ONCE: Final = 16
-"""How many requests from one queue can run at the same time, each in its own thread."""
+"""How many new requests from one queue can run at the same time, each in its own thread.
+
+Requests that resume after their view has waited have as many slots again (see `Lane.outward`).
+"""
 LOGINS_AT_ONCE: Final = 4
 """How many admin logins can run at the same time. This is low because each may hash a password."""
 BODIES: Final = 8 * 1_048_576

@@ -1,4 +1,7 @@
-"""Limits the number of requests in Django's middleware, where each uses a thread and a database.
+"""Limits the number of admin and API requests in Django's middleware.
+
+Each of these requests uses a thread, and may use a database connection. Requests for the project's
+own views aren't limited.
 
 A request takes a *turn*, which is a slot in its queue, once its body has arrived. It releases the
 slot when its response starts, so slow clients don't occupy slots. A request also releases its slot
@@ -16,7 +19,7 @@ from django.http.response import HttpResponseBase
 from gossip.utils.log import ThrottledWarnings
 
 MAX_WAIT: Final = 10.0
-"""Seconds that a request may wait for a slot in its queue.
+"""Seconds that a new request may wait for a slot in its queue.
 
 The queue's length is limited only by the number of sockets. A request that holds its slot for
 longer than this is logged as stalled.

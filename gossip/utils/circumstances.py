@@ -67,9 +67,9 @@ def suspended_test_frame() -> FrameType | None:
 def is_tested() -> bool:
     """Return True in a test run, or in the server process of a `ChannelsLiveServerTestCase`.
 
-    Every test runner calls `setup_test_environment`, which sets `_TestState.saved_data` to detect a
-    second call. This checks for that attribute. The settings that the function changes aren't
-    reliable, because runners change them again and sites may set the same values.
+    Test runners for Django call `setup_test_environment`, which sets `_TestState.saved_data` to
+    detect a second call. This checks for that attribute. The settings that the function changes
+    aren't reliable, because runners change them again and sites may set the same values.
     """
     django = sys.modules.get("django.test.utils")
     if _IS_RUNNER or hasattr(getattr(django, "_TestState", None), "saved_data"):
@@ -117,6 +117,8 @@ def command_is_loading() -> bool:
     Django sends no signal when a command begins its work, so this searches the stack for one of the
     `_LOADING` functions, innermost frame first. A request or a task either has none of them on its
     stack, or runs inside a command's `run_from_argv`, where the search stops.
+
+    A command in `_MIGRATORS` also counts as loading while it imports migrations.
     """
     importing, migrator = False, _MIGRATORS.get("".join(sys.argv[1:2]), "")
     frame = inspect.currentframe()

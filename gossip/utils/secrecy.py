@@ -1,8 +1,8 @@
 """Hides secrets in error messages, in case an operator has put one in the wrong variable.
 
-A secret can look like anything, so a long word is shown only if it looks like a number, an address
-or a file name. That hides some harmless values too, but the message still includes the name of the
-variable.
+A secret can look like anything, so a long word is shown only if it looks like a number, an address,
+a file name or an unexpanded `$VARIABLE`. That hides some harmless values too, but the message still
+includes the name of the variable.
 """
 
 import os

@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from typing import Final
 
 IN_REQUEST: Final = ContextVar("in_request", default=False)
-"""Whether the current task serves an HTTP request or a WebSocket connection.
+"""Whether the current task serves an HTTP request, or a WebSocket that isn't a site's own.
 
 Only the streams of such tasks are ended. Watches for background jobs and signals keep running.
 """

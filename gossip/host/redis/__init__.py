@@ -1,7 +1,8 @@
-"""The parts of a node that are used only when its processes share a Redis server.
+"""The parts of a node that let its processes share a Redis server.
 
 Start with `lease_election`, which decides which worker runs the node. A node without Redis uses
-`gossip.host.election` instead.
+`gossip.host.election` instead. If it is standalone, it still uses `snapshot_cache` and `backends`,
+with a cache in memory.
 
 | module | content |
 |---|---|

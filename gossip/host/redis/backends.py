@@ -45,7 +45,7 @@ async def open_layer(settings: NodeSettings) -> AsyncIterator[Any]:
 
 
 def node_cache(settings: NodeSettings) -> BaseCache:
-    """Return the cache for the worker's snapshot. Django has one instance for each thread."""
+    """Return the cache for the worker's snapshot, from `CACHES` or else as a new instance."""
     if _has_our_cache(settings):
         return caches[NODE_CACHE]
     wanted = node_cache_of(settings)

@@ -43,7 +43,10 @@ from gossip.stores.rows import stored_epoch
 from gossip.utils.log import Outage, get_logger
 
 STANDBY_TIMEOUT_TERMS: Final = 2
-"""How many lease terms can pass without a poll from the standby before it counts as lost."""
+"""How many lease terms after it was last seen in Redis a standby counts as lost.
+
+Redis shows a standby for one term after its last poll, so the whole delay is about a term longer.
+"""
 RELEASE_TIMEOUT: Final = 0.3
 """Seconds to wait for Redis to release the lease. The whole stop may take only 5 seconds."""
 

@@ -38,7 +38,7 @@ KiB.
 UNREAD_WRITES: Final = 1_000
 """How many writes to a socket with a full send buffer are allowed before it is dropped.
 
-The application waits while the buffer is full, so these writes can only be WebSocket pongs.
+The application waits while the buffer is full, so these writes are control frames, such as pongs.
 """
 RECHECK: Final = 0.02
 """Seconds between checks of whether a paused WebSocket's consumer has processed its backlog."""
@@ -89,7 +89,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
             )
 
     async def handle_reply(self, protocol: Any, message: Message) -> None:
-        """Send an ASGI message to the client, once the socket's send buffer has room."""
+        """Send an ASGI message once the send buffer has room. `websocket.close` doesn't wait."""
         socket = getattr(protocol, "transport", None)
         if isinstance(socket, _Socket) and message["type"] != "websocket.close":
             await socket.output.has_room.wait()

@@ -99,7 +99,7 @@ DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 # Sessions are stored in signed cookies, so they need no table and survive a restart. Browsers share
 # cookies between ports, so nodes on one host need different cookie names. The names contain the
-# public port, which is the same in all of a node's processes.
+# public URL's port, if it has one, because that is the same in all of a node's processes.
 _PUBLIC_PORT = urlsplit(GOSSIP.public_url).port or "public"
 SESSION_ENGINE = "django.contrib.sessions.backends.signed_cookies"
 SESSION_COOKIE_NAME = f"gossip_session_{_PUBLIC_PORT}"

@@ -1,6 +1,6 @@
 """Simulated clients: they read, watch and write at every node, and record it in the history.
 
-They use the nodes only through `gossip.sim.services`, so the history contains what real clients
+They read and write keys through `gossip.sim.services`, so the history contains what real clients
 would see. Polls and watchers behave like clients of the HTTP API, which accept stale responses.
 Writers behave like callers of `gossip.services`, which raises an exception instead.
 """
@@ -85,7 +85,7 @@ class Clients:
                     break
 
     def poll_all(self) -> bool:
-        """Read all keys at all nodes; return whether all gave the same values."""
+        """Read all keys at each responsive node, and return whether the values were the same."""
         reads = [seen for host in self._hosts.values() if (seen := self.poll(host)) is not None]
         return all(seen.values == reads[0].values for seen in reads)
 

@@ -241,7 +241,7 @@ class Cluster:
         """Check that the cluster has converged, or raise `InvariantBroken`.
 
         All running nodes must have the same entries, every acknowledged write, and correct member
-        lists. The nodes in `but` are not checked.
+        lists, in which a running member may be suspected. The nodes in `but` are not checked.
         """
         for host in self.up:
             if host.name in but:

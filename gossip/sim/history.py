@@ -60,7 +60,11 @@ class WriteCompleted(Observation):
 
 
 class Read(Observation):
-    """A client read these keys. No other read or write was under way at this node."""
+    """A client read these keys.
+
+    The checker assumes that the read took no time. A test of real nodes must therefore not let it
+    overlap with another read or write at the same node.
+    """
 
     values: Mapping[str, bytes | None]
     """The value of each key, or None if the node reported the key as missing."""
@@ -91,7 +95,7 @@ class HealthChecked(Observation):
     reasons: tuple[str, ...] = ()
     stale: str | None = None
     alone: bool = False
-    """Whether the node lists no other members."""
+    """Whether the node lists no other members, apart from lost ones."""
     caught_up: bool = True
 
 

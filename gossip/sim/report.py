@@ -132,7 +132,7 @@ def _axes(longest: float) -> Iterator[str]:
 
 
 def _points(times: Sequence[float], of: int, longest: float) -> Iterator[tuple[float, float]]:
-    """Yield about 200 points of a cumulative curve.
+    """Yield the points of a cumulative curve, thinned out to a few hundred at most.
 
     `of` is the total number of cases, including those in which the event never happened.
     """

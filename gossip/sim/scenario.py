@@ -33,7 +33,7 @@ class Start(Operation, frozen=True):
 
 
 class Establish(Operation, frozen=True):
-    """Make all disks look as if they belonged to a long-running cluster without keys.
+    """Make all disks look as if they belonged to a long-running cluster that has no data.
 
     Apply this before starting any node. A node with a new database follows different rules for its
     first ten minutes, which is longer than most scenarios run.
@@ -302,7 +302,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     unreachable: tuple[str, ...] = ()
     """The hosts that accept no connections, as if they were behind NAT."""
     left_out: tuple[str, ...] = ()
-    """Nodes whose entries may differ at the end, because their clocks are impossible."""
+    """Nodes that the final check of entries and member lists skips. Ignored if `judged` is set."""
     judged: bool = False
     """If True, clients read and watch on all nodes throughout, and the consistency checker verifies
     their history instead of comparing the final entries. No two writes to a key may then have the

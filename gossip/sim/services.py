@@ -41,8 +41,8 @@ class Unsure(Exception):
 class Services:
     """The calls that a client can make to one process.
 
-    Writes return a request number immediately. Their outcome is recorded in the ledger and in the
-    history, and then the optional callback `then` is called.
+    `write` and `batch` return a request number immediately. Their outcome is recorded in the ledger
+    and in the history, and then the optional callback `then` is called.
     """
 
     def __init__(self, process: Process, world: World) -> None:

@@ -29,7 +29,9 @@ _STARTED = 2.0
 """Maximum number of seconds in which all nodes are started."""
 _FORMED_WITHIN = 300.0
 _SETTLE = 20.0
-"""Seconds between two phases, so that the first one does not affect the second."""
+"""Seconds that the cluster gets to settle after startup and after churn, so that they don't affect
+the next measurement. It is also the extra time allowed for removing killed members.
+"""
 _LULL = 10.0
 """Seconds in each of the consecutive windows that are compared to see if traffic is falling."""
 _FALLS = 0.8
@@ -99,8 +101,8 @@ class Study(msgspec.Struct, kw_only=True):
     everywhere: list[float | None] = []
     """For each write, the time until it arrived at the last node; None if that took too long."""
     hops: Counter[int] = msgspec.field(default_factory=Counter)
-    """For each hop count, the number of times that a write first reached a node in that
-    many hops.
+    """For each hop count, the number of times that a write first reached a node in that many hops.
+    Only writes that reached all nodes are counted, and the writer itself counts as 0 hops.
     """
     copies: float = 0.0
     """The average number of times that each node received each write."""

@@ -32,8 +32,8 @@ _EXIT_CODES: Final = {
     "Unconfirmed": ExitCode.UNCONFIRMED,
     "WaitTimeout": ExitCode.TIMEOUT,
 }
-"""The exit code for each client error. The keys are class names, because importing the classes
-would load the client for every command.
+"""The exit codes of client errors. Any other error results in `FAILED`. The keys are class names,
+because importing the classes would load the client for every command.
 """
 
 

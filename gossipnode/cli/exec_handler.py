@@ -37,7 +37,7 @@ class Report(NamedTuple):
     """A change, a group of changes or a message, formatted for printing or for `--exec`."""
 
     subject: str
-    """The key, node id or topic."""
+    """The key, node ID or topic. It is empty for a group of changes."""
     output: str
     """The text that the command prints if there is no `--exec` program."""
     input: str

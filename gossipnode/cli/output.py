@@ -1,6 +1,7 @@
 """Input and output of the commands: values, lines, progress and tables.
 
-Control characters in data from a node are always escaped before they reach a terminal.
+Control characters in data from a node are escaped before they reach a terminal. Only `print_value`
+keeps the tabs and newlines of a value.
 """
 
 import json
@@ -21,16 +22,16 @@ if TYPE_CHECKING:
 LONGEST_INPUT: Final = 4 * 1_048_576
 """The maximum bytes to read from a pipe. This fits the largest value as escaped, indented JSON."""
 PROGRESS_STEP: Final = 1_000
-"""The progress display is updated after this many items, and isn't shown for fewer."""
+"""The running count is updated after this many items, and isn't shown for fewer."""
 MAX_ROWS: Final = 1_000
 """The maximum number of rows in a table. Longer results are printed as plain lines, because a table
 has to measure every row before it can print the first.
 """
 CELL: Final = 256
-"""Tables truncate values to this many characters. `gossipnode get` prints the whole value."""
+"""Tables truncate their last column to this many characters. `--json` prints all of it."""
 NARROW: Final = 40
 """The minimum terminal width at which a two-column table wraps its cells. On narrower terminals,
-each cell is printed on its own line.
+a table that doesn't fit is printed with each cell on its own line.
 """
 GAP: Final = 2
 """Spaces between two columns."""
@@ -69,8 +70,8 @@ def decoded(read: bytes, source: str) -> str:
 def parsed(text: str) -> Any:
     """Parse JSON as a node would store it, and warn if that changes the value.
 
-    Raises `Failure` if the value is invalid. We can't rely on the node's own warnings, because the
-    node never sees a duplicate field name, and returns no warnings for a query.
+    Raises `Failure` if the value is invalid. We can't rely on the node's own warnings, because a
+    duplicate field name is lost when we parse the text, so the node never sees it.
     """
     # Imported here, because every command loads this module and only `--parse` needs these.
     from gossip.core.errors import EntryFault
@@ -119,7 +120,7 @@ def print_line(line: str) -> None:
 
 
 def print_value(value: Any) -> None:
-    """Print a value. Control characters are escaped on a terminal, but not in a pipe."""
+    """Print a value. On a terminal, control characters other than tab and newline are escaped."""
     print_line(as_text(value))
 
 
@@ -166,7 +167,10 @@ def counted(items: Iterable[T], text: str) -> Iterator[T]:
 
 
 def show(headings: Row, rows: Iterable[Row]) -> None:
-    """Print rows as a table on a terminal, or else as tab-separated lines without truncation."""
+    """Print rows as a table on a terminal.
+
+    In a pipe, or if there are more than `MAX_ROWS`, print tab-separated lines without truncation.
+    """
     left = iter(rows)
     if sys.stdout.isatty():
         first = list(islice(left, MAX_ROWS + 1))

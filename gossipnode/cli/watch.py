@@ -50,7 +50,7 @@ class Debouncer(Generic[T]):
     def __init__(self, subject: Callable[[T], str], quiet: float, *, held: bool = False) -> None:
         """Create a debouncer that ends a burst when no item has arrived for `quiet` seconds.
 
-        If `held` is true, the first burst waits for a call to `release`.
+        If `held` is true, the first burst waits for a call to `release`, or until it is full.
         """
         self._is_held = held
         self._subject = subject
@@ -192,7 +192,8 @@ def watch(
     program = None if command is None else Program(command, "GOSSIP_WATCH_")
     bursts = None
     if debounce is not None:
-        # With `--current`, report all current values in one burst, however long they take to load.
+        # With `--current`, report the current values in one burst (up to `MAX_BURST_ITEMS`),
+        # however long they take to load.
         bursts = Debouncer[Report](attrgetter("subject"), debounce, held=current)
     # With these options, the program is assumed to render the data, for example to a file. So run
     # it even if there are no keys, and retry it if it fails.

@@ -18,13 +18,14 @@ The modules on the left track this knowledge. Those on the right check it, and r
     faults ──▶ writes ──▶ memory ──▶ reads       lost, back, early, late, denied, …
                                      watchers    unheard, twice
                                      copies      dropped, copies
-                                     agreement   apart, healthy, unmarked, unready
+                                     agreement   apart, healthy, unmarked, unready, hasty
                                      old_keys    silent
 
-The checker tolerates an anomaly only if an injected fault explains it. Each such anomaly is a known
-limit, which is described next to the check that tolerates it. The limits that can lose a write or
-bring back a deleted key are also in `docs/reference/guarantees.md`. A node may forget a delete only
-when it loses its disk, or when it evicts the hash of the tombstone.
+The checker tolerates an anomaly only if an injected fault or a lack of room explains it. Each such
+anomaly is a known limit, which is described next to the check that tolerates it. The limits that
+can lose a write or bring back a deleted key are also in `docs/reference/guarantees.md`. A node may
+forget a delete that it has stored only if its disk is lost, damaged or restored from a backup, or
+if it evicts the hash of the tombstone.
 """
 
 from gossip.sim.history import ClientHistory

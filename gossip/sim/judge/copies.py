@@ -59,7 +59,10 @@ class CopyChecker:
                 ]
 
     def finish(self) -> None:
-        """Check that each promised write, or one that may replace it, survives on some node."""
+        """Check that each promised write, or one that may replace it, survives on some node.
+
+        A write may be gone if at least as many disks were lost as it had copies.
+        """
         state = self._state
         for promise in self._promises:
             kind, at, node, key, knowledge, disks = promise
@@ -92,7 +95,8 @@ class CopyChecker:
         """Return whether a stopping node was required to hand over its data or log a warning.
 
         This is required if the node wasn't killed or stalled while stopping, and had a peer that
-        wasn't stopped too.
+        wasn't stopped too. A node is exempt if it had no health check yet, or if it listed no other
+        members and didn't mark its responses as stale.
         """
         state, faults, node = self._state, self._state.faults, stop.node
         span = stop.at, min(stop.until, stop.at + STOPS_WITHIN)

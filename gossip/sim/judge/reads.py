@@ -21,12 +21,13 @@ outlives it is `back`. There are two exceptions: a conditional delete must write
 may skip the tombstone if it warns that it has no room (`ClientHistory.may_skip_tombstone`).
 
 Once a restarted node is ready, it must know the writes that all of its peers knew, provided that
-one of them responded.
+a bootstrap peer with all the data could respond, and that the node was ready within
+`COMPARE_TIMEOUT`.
 
 Two limits are tolerated. After a crash, a node may have lost the entries that it received from
-peers in the last quarter of a second, until it fetches them again. A new node needs to have only
-the keys that all of its possible sources had, because the peer with the most keys may fail during
-the download.
+peers in about the last second (`slack`), or earlier if its disk writes were held up, until it
+fetches them again. A new node needs to have only the keys that all of its possible sources had,
+because the peer with the most keys may fail during the download.
 """
 
 from collections import defaultdict

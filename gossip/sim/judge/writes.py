@@ -28,7 +28,7 @@ class Knowledge(NamedTuple):
     """What a node must remember of one key, as sets of writes."""
 
     known: int = 0
-    """The writes that the node has returned to a client or acknowledged."""
+    """The writes that the node has returned or acknowledged, or must have received from peers."""
     followed: int = 0
     """The writes that the node must treat as outdated, because it knows a later write."""
     replaced: int = 0

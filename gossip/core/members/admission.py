@@ -1,7 +1,8 @@
 """Admission: both ends of a connection authenticate each other, and agree on encryption keys.
 
-This handshake runs once on each connection, before any other message is accepted. The *dialer* is
-the node that opened the connection, and the *acceptor* is the other node.
+This handshake runs at the start of a connection, unless the admission mode is `off`. In `require`
+mode, no other message is accepted until the handshake ends. The *dialer* is the node that opened
+the connection, and the *acceptor* is the other node.
 
     dialer                       acceptor
       join, with a nonce      ─▶
@@ -66,7 +67,8 @@ from gossip.core.wire.encoding import encode_entry, framed
 from gossip.core.wire.messages import Envelope, Greeting, Join
 
 PROOF_TIMEOUT = 5.0
-"""Seconds for a new peer to authenticate."""
+"""How many seconds a peer has to authenticate on an incoming connection in `require` mode, or to
+authenticate again after we removed its cluster key."""
 LOG_INTERVAL = 10.0
 """The minimum number of seconds between two log messages about refused peers."""
 _NONCE_SIZE = 32
@@ -143,7 +145,11 @@ class AdmissionControl:
         return bool(join.row or join.greeting.nonce) or self.awaits_proof(link)
 
     def try_admit(self, link: Link, join: Join) -> bool:
-        """Return True to accept this `join` now. Otherwise send a challenge, or close the link."""
+        """Return True to accept this `join` now.
+
+        Otherwise, send a challenge or close the link. A `join` that arrives while our challenge is
+        unanswered is ignored.
+        """
         if link.joined:
             return True
         handshake = self._handshakes.get(link.id)
@@ -422,8 +428,8 @@ class AdmissionControl:
         cutoff = self._context.now.monotonic - PROOF_TIMEOUT
         for link in self._context.links:
             if self.awaits_proof(link) and not link.joined:
-                # Close with `TOO_MANY` instead of refusing the peer, which may only be slow. `Node`
-                # applies the timeout for outgoing connections, as it does without authentication.
+                # Close with `TOO_MANY` instead of refusing the peer, which may only be slow.
+                # `HealthSweep` times out outgoing connections, as it does without authentication.
                 if link.dialed is None and link.opened <= cutoff:
                     self._context.refuse("links")
                     self._context.close(link, CloseCode.TOO_MANY, "no proof in time")

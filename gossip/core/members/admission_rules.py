@@ -1,7 +1,7 @@
 """The admission rules (mode, cluster keys, members file), and the authentication proofs.
 
-A *proof* consists of an HMAC made with a cluster key, and a signature made with the node's private
-key. Both cover:
+A *proof* consists of a signature made with the node's private key and, if the two nodes share a
+cluster key, an HMAC made with that key. Both cover:
 
 - the node ID and the greeting in the first `join`;
 - the challenge, exactly as it was sent;
@@ -66,7 +66,8 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster's name. If it is empty, nodes with any cluster name are accepted."""
     mode: Admission = Admission.OFF
     keys: tuple[ClusterKey, ...] = ()
-    """The cluster keys that we accept. We authenticate with the first that the peer accepts."""
+    """The cluster keys that we accept. The dialer authenticates with the first of its keys that the
+    acceptor has too, and the acceptor responds with the same key."""
     members: frozenset[tuple[str, str]] | None = None
     """The (node ID, hexadecimal public key) pairs in the members file. If this is None, there is no
     members file, and any node with a cluster key may join."""

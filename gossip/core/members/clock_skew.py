@@ -76,7 +76,8 @@ class Clocks:
     def confirmed_time(self) -> int:
         """Return the latest time that both our clock and the majority of clocks have reached.
 
-        Returns 0 while this node is cut off from its cluster.
+        Returns 0 while this node is cut off from its cluster, for at most `lost_for` (see
+        `expect_others`).
         """
         now, wall = self._context.now
         # Legacy signer nodes don't report their time, but a connection to one still shows that we

@@ -8,8 +8,8 @@ and its source determines how long we keep trying:
   partitioned for days.
 - Any other target is dropped as soon as a node joins at that address.
 - An address that we only learned from a peer is dropped after one failure.
-- An address that was stored before a restart is dropped after a few failures. Its member is listed
-  as lost, and `Overlay` continues to dial lost members.
+- An address that was stored before a restart is dropped after a few failures, or once this node has
+  a stable connection. Its member is listed as lost, and `Overlay` continues to dial lost members.
 - An overdue member (see `missing`) isn't listed, so `Overlay` doesn't dial it. This module dials
   its address until the member is forgotten.
 """
@@ -70,7 +70,8 @@ class DialTarget(msgspec.Struct, kw_only=True):
     causes: list[str] = []
     """The distinct reasons why attempts failed, with the most recent last."""
     visits: int = 0
-    """The number of successful attempts. Each one increases the delay before the next."""
+    """The number of successful attempts since this node caught up. Each one increases the delay
+    before the next. `lost` and `redial_bootstrap` reset the count."""
 
 
 def backoff(first: float, failures: int, longest: float) -> float:
@@ -221,7 +222,7 @@ class DialScheduler:
         self.dial_due()
 
     def hint(self, url: str, node_id: str, *, loopback: bool) -> None:
-        """Schedule one attempt to connect to a legacy member, or a legacy peer's suggestion."""
+        """Schedule one attempt to connect to a legacy member, or to an address from a peer list."""
         if not self._is_paused(url) and url != self._config.gossip_endpoint:
             self._add(url, AddressSource.HINT, node_id, loopback=loopback)
 
@@ -345,7 +346,7 @@ class DialScheduler:
         """Start the attempts that are due, and drop addresses that are no longer needed.
 
         Addresses from before the restart are dropped once a connection has lasted `SETTLED`
-        seconds.
+        seconds. Those of overdue members are kept for at least `LEAST_SEARCH` after startup.
         """
         links = self._links.best()
         if links and self._context.now.monotonic - links[0].opened >= SETTLED:

@@ -30,9 +30,9 @@ A member that has no connection can't be pinged. `reconnect` suspects such a mem
 connection attempt that is refused, or normally after two that get no response.
 
 A suspicion is published immediately. Lifeguard waits for other members to confirm a suspicion,
-because its next step is to remove the member. Here, the member always has a minute to refute the
-suspicion. Publishing is delayed only if the operator sets `suspicion_timeout` (see
-`MemberTable.suspect`).
+because its next step is to remove the member. Here, the member has `cleanup_timeout` (a minute by
+default) to refute the suspicion. Publishing is delayed only if the operator sets
+`suspicion_timeout` (see `MemberTable.suspect`).
 
     Das, Gupta, Motivala: SWIM (2002), sections 3.1 and 4.3.
     Dadgar, Phillips, Currey: Lifeguard (2017), section IV-A (local health).
@@ -60,7 +60,7 @@ two nodes from pinging each other at the same moment."""
 PERIOD_TIMER = "probe"
 
 MAX_HELPERS = 18
-"""The maximum number of peers to ask for help with an indirect probe. Each helper costs four
+"""The maximum number of peers to ask for help with an indirect probe. Each helper costs about five
 frames, and too many would delay other acks in a busy cluster."""
 _RESENT = 0.19
 """An extra delay, in seconds, that suggests a lost packet. It is just below TCP's minimum
@@ -93,7 +93,7 @@ class ProbeSchedule:
 
     If the target has sent a frame within the last period, the probe is postponed until the target
     has been silent for a whole period. If the target sends again in the meantime, the next silent
-    member is probed instead. Every member is therefore pinged by some node within a period of its
+    member is probed instead. Every member is therefore pinged by some node about a period after its
     last frame.
 
     This schedule affects only the speed of detection. If nodes have different clocks or peers,

@@ -1,8 +1,9 @@
 """Isolation: how a node lists the members while it receives nothing from any peer.
 
-An isolated node shows every member as suspected. It doesn't publish these suspicions, because the
-fault is probably its own. The isolation ends once several members respond. Until then, a member
-becomes active only when it responds itself, because the silent members may really have failed.
+An isolated node shows every active member as suspected. It doesn't publish these suspicions,
+because the fault is probably its own. The isolation ends once several members respond. Until then,
+a member becomes active only when it responds itself or publishes a new record, because the silent
+members may really have failed.
 
 This can't be applied to members that the node can't connect to, such as those behind NAT. They are
 listed as active again as soon as any peer responds, even if they have failed. Similarly, if many
@@ -17,7 +18,8 @@ from gossip.core.members.sizes import FEW_PEERS
 
 _ISOLATION_PERIODS = 3
 """How many probe periods must pass without any frame before a node considers itself isolated. The
-delay keeps a brief outage from changing the member list."""
+delay keeps a brief outage from changing the member list. If the operator set `suspicion_timeout`,
+that timeout applies instead."""
 
 
 class Isolation:

@@ -277,8 +277,8 @@ class MemberList:
     def _store(self, member: Member, row: Entry | None = None) -> None:
         """Store a member's address and row, for use after a restart.
 
-        Skip a loopback address that we learned from another machine, because we would connect to it
-        after the restart.
+        Skip a member without an address. Also skip a loopback address that we learned from another
+        machine, because we would connect to it after the restart.
         """
         record = member.record
         if member.url is not None:

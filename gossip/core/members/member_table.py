@@ -195,8 +195,8 @@ class MemberTable(MemberList):
     def _make_room(self, row: Entry) -> bool:
         """Return True if there is room for a new member, evicting the longest-lost one if needed.
 
-        Only a live member can cause an eviction. Raises `EntryFault` if the table is full and there
-        is no lost member to evict.
+        Only a live member can cause an eviction, so return False for any other if the table is
+        full. Raises `EntryFault` if an eviction is needed and no member is lost.
         """
         if len(self._members) < self._config.limits.members:
             return True
@@ -290,6 +290,9 @@ class MemberTable(MemberList):
         been silent for that long. If another node already suspects the member, the suspicion that
         expires first wins, because that node's clock may be ahead.
 
+        A member that is known to be alive but `unreachable` from here is suspected only if
+        `doubt_about` returns a reason.
+
         Set `proven` if the member's process is known to be gone, to skip `suspicion_timeout`. Set
         `maybe_partitioned` if a network partition could also explain the silence.
         """
@@ -379,7 +382,8 @@ class MemberTable(MemberList):
     def forget(self, node_id: str) -> None:
         """Remove a member from the whole cluster, unless it is responding to this node.
 
-        The member returns as soon as it publishes a newer record.
+        The member returns as soon as it publishes a newer record. A member without a row, such as a
+        legacy node, is removed only on this node.
         """
         held, member = self.broadcaster.state.get(node_id), self._members.get(node_id)
         if member is None:
@@ -486,7 +490,7 @@ class MemberTable(MemberList):
     # Members from before a restart
 
     def restore(self, peers: Iterable[PeerRecord]) -> None:
-        """Restore the stored members that were suspected, lost or inactive before the restart."""
+        """Restore the stored members that were suspected, lost or inactive, unless they expired."""
         now = self._context.now
         # Skip rows that expire after `latest`. Either the clock was ahead when they were stored, or
         # it is behind now, and their members could stay listed as lost for years.

@@ -1,6 +1,6 @@
 """Searches for *missing members*: those stored before a restart that have no row yet.
 
-At startup, each stored member is listed as lost, on this node only. The health check therefore
+At startup, each missing member is listed as lost, on this node only. The health check therefore
 reports it, and we try to connect to it as to any lost member. Usually, its row soon arrives from a
 peer and determines its status. If not, the member may be behind a network partition, or it may have
 left so long ago that its row has expired. To find out, we query our peers.
@@ -70,7 +70,11 @@ class MissingMembers:
         """When to store the members that are still missing as lost, in monotonic seconds."""
 
     def start(self, peers: tuple[PeerRecord, ...]) -> None:
-        """List the remaining stored members as lost. Call this after `MemberTable.restore`."""
+        """List the stored members that `MemberTable.restore` skipped as lost. Call that first.
+
+        Overdue members aren't listed. Members that left, were forgotten or are excluded by the
+        members file are deleted from the database instead.
+        """
         context = self._context
         self._ends = context.now.monotonic + context.config.lost_for
         self._store_at = context.now.monotonic + LEAST_SEARCH

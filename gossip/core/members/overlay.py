@@ -10,10 +10,11 @@ second, and would help only if a member failed together with all its peers.
 
 In a partial mesh, each node replaces one of its connections about every 30 seconds. The nodes also
 take turns to reconnect to their bootstrap peers (see `DialScheduler`), so that a bootstrap peer
-receives such a connection about every five seconds, whatever the size of the cluster.
+receives such a connection every five to ten seconds, whatever the size of the cluster.
 
 A node that has enough connections still accepts a new one, and closes another later. A new node
-therefore doesn't have to retry, and can't be locked out.
+therefore doesn't have to retry, and can't be locked out. Only a crowded node closes the new
+connection instead, after referring the new node to other members (see `join`).
 
 `Topology` collects the peers' connection lists, so that the overlay can be drawn as a graph.
 """
@@ -42,10 +43,12 @@ _SAMPLE = 100
 """The size of the random sample from which we choose members to connect to. It is larger than a
 full mesh, so small clusters aren't sampled."""
 SHUFFLE_INTERVAL = 30.0
-"""The average number of seconds between connection attempts to random unconnected members."""
+"""The average number of seconds between connection attempts to random unconnected members. The
+attempts are more frequent while this node is several connections short."""
 UNREACHABLE_INTERVAL = 10.0
 """The longest delay, in seconds, before retrying a member that is alive but unreachable from here.
-With more than ten such members, it grows by a second per member to limit the total rate."""
+With more than ten such members, it grows by a second per member to limit the total rate. For a
+member that refuses to admit this node, it is instead the base of an exponential backoff."""
 TOPOLOGY_MAX_LINKS = 50
 """A node with this many connections doesn't collect the topology. The graph would be unreadable."""
 TOPOLOGY_INTERVAL = 10.0
@@ -175,7 +178,7 @@ class Overlay:
             self._context.close(link, CloseCode.ENOUGH, "enough links")
 
     def make_room(self) -> None:
-        """Close one connection because the node is at its connection limit.
+        """Close one connection, if possible, because the node is over its connection limit.
 
         Prefer an incoming connection that hasn't joined. Otherwise, close a surplus one to a
         member.

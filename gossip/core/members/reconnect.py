@@ -28,8 +28,8 @@ START_TIMEOUT = 2.0
 _START_POLL_INTERVAL = 0.025
 """Seconds between two checks whether the first dials have finished."""
 _DIALS_PER_TIMEOUT = 15
-"""The longest pause between two dials is this fraction of a fixed suspicion timeout. With a timeout
-of 30 seconds, a failed member is dialed about once a second."""
+"""While a suspicion is postponed, the longest pause between two dials is `suspicion_timeout`
+divided by this. With a timeout of 30 seconds, a failed member is dialed about once a second."""
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _SIGNS_OF_LIFE = (CloseCode.TOO_MANY, CloseCode.ENOUGH, CloseCode.NOT_ADMITTED)
@@ -173,7 +173,8 @@ class Reconnector:
     def follow_redirect(self, link: Link, url: str, node_id: str) -> None:
         """Reconnect to a node at its public URL, after reaching it at a different address.
 
-        A second redirect in a row isn't followed, because it could cause a loop.
+        A second redirect in a row isn't followed, because it could cause a loop. We also ignore the
+        redirect if we are already connected to the node, or only a peer told us the address.
         """
         source = link.dialed or ""
         if not (self._links.linked(node_id) or self._dials.is_hint(source)):
@@ -201,6 +202,9 @@ class Reconnector:
 
     def closed(self, link: Link, code: int | None) -> None:
         """Handle a closed connection, and reconnect if it was the last one to the peer.
+
+        Don't reconnect if either node closed the connection as surplus (`ENOUGH`), or if the peer
+        is a native node that has left.
 
         `code` is the close code that the peer sent, which may be an echo of ours.
         """

@@ -1,10 +1,10 @@
 """Remembers redirects that have not led to a connection yet.
 
-With a cluster key, a node authenticates only on a connection to its public URL. If we reach it at
-any other address, it redirects us to that URL. The URL may not work from here, for example because
-of a mapped port, or a certificate for another name. The redirect still proves that a node is
-running, and that node may have data. So `bootstrap` doesn't start a new cluster while a redirect is
-remembered here.
+We authenticate to a node only on a connection to the public URL in its challenge. If authentication
+is required and we reached the node at any other address, the challenge *redirects* us to that URL.
+The URL may not work from here, for example because of a mapped port, or a certificate for another
+name. The redirect still proves that a node is running, and that node may have data. So `bootstrap`
+doesn't start a new cluster while a redirect is remembered here.
 """
 
 from typing import Final

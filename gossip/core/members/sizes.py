@@ -2,6 +2,7 @@
 
     nodes      name                  behaviour
     up to 31                         writes aren't forwarded if the writer is connected to all
+                                     and sees no packet loss
     from 32    `PACED_FROM`          *paced*: connection attempts and pushes are rate-limited,
                                      and writes are always forwarded
     from 32    `OLDER_MESH_DEGREE`   *sparse*, if a member of release 0.3 or earlier is active
@@ -20,13 +21,16 @@ SPARSE_DEGREE = 12
 """How many connections a node aims for in a partial mesh. This is enough to stay connected even if
 half of the cluster fails."""
 FEW_PEERS = SPARSE_DEGREE // 2
-"""A node in a partial mesh may be cut off if fewer than this many peers respond."""
+"""A node in a partial mesh may be cut off if fewer than this many peers respond. In a cluster of
+any size, a node's isolation ends once this many respond (see `isolation`)."""
 SLACK = 6
 """How many surplus connections a node tolerates before closing some. A surplus is normal, because
-other nodes open connections of their own choice."""
+other nodes open connections of their own choice. It is also the number of members by which a
+cluster may exceed the limit of a full mesh before nodes close the surplus."""
 CROWDED_DEGREE = 73
-"""A node with this many connections refers new nodes to other members, and pushes new rows to only
-a few random peers. This exceeds a full mesh, so it affects only busy bootstrap peers."""
+"""A node with this many connections pushes new rows to only a dozen random peers. If that many of
+its peers have a URL, it also refers new nodes to other members. The number exceeds a full mesh, so
+it mainly affects busy bootstrap peers."""
 EAGER_DEGREE = 4
 """How many connections a node chooses for forwarding if there is no packet loss (see
 `eager_links`)."""

@@ -8,7 +8,7 @@ node therefore sends unsolicited acks in the direction that isn't congested:
     ack {waiting}   Sent twice per probe period by a node that is waiting for a large frame.
     ack {busy}      Sent meanwhile by both nodes to their other peers. It is sent less often
                     in a cluster that is large enough to be rate-limited.
-    ack             Sent twice per probe period by a node that is receiving a stream of
+    ack             Sent up to twice per probe period by a node that is receiving a stream of
                     frames. It has `waiting` set if the stream is delaying a ping.
 
 Older releases don't announce large frames, so we wait for their responses to our requests as if

@@ -16,9 +16,9 @@ from gossip.core.members.witnesses import CHECK_INTERVAL, check_witnesses
 _STARTUP_GRACE = 10.0
 """For this many seconds after startup, timeouts don't mark members as lost or remove them."""
 LEAST_SEARCH = 3_600.0
-"""The minimum number of seconds after startup for which we try to reach every stored member, even
-if it seems to have expired. The clock may be wrong, or the network and the other machines may still
-be starting."""
+"""The minimum number of seconds after startup for which we try to reach a lost member that has
+expired by our own clock alone. The clock may be wrong, or the network and the other machines may
+still be starting."""
 
 
 class MemberTimeouts:

@@ -1,7 +1,11 @@
 """The rows of native nodes that left or were forgotten, and are no longer listed as members.
 
-These rows are kept for three days. Otherwise, a node that was suspended or cut off at the time
-could gossip its older rows, and the members would reappear as lost.
+These rows are kept for `lost_for` (three days), unless there are more than `Limits.gone` of them.
+Without these rows, a node that was suspended or cut off at the time could gossip its older rows,
+and the members would reappear as lost.
+
+The row of a suspected or lost member is also kept here if the member isn't listed, for example
+because the members file excludes it.
 """
 
 from heapq import nsmallest

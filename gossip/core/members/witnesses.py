@@ -27,7 +27,7 @@ MOST_UNWITNESSED = 3
 leaves 10 to 15 seconds for the witness to restart, or for the member to name another."""
 RENEWED_WITHIN = 3 * RENEW_AFTER
 """We suspect a member that we can't reach if it publishes no new record for this many seconds. This
-applies to members without a URL, and to those that refuted our earlier suspicion."""
+applies to members without a URL, and to those that refuted our suspicion or refused to admit us."""
 CHECK_INTERVAL = 5.0
 """The seconds between two checks of the witnesses. We count checks instead of elapsed time, so that
 a pause of this node doesn't cause suspicions."""

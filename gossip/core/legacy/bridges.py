@@ -1,9 +1,9 @@
 """Tracks the *bridges* of each legacy node: the native nodes that are connected to it.
 
-Each native node lists short hashes of its legacy peers' IDs in its member descriptor. All bridges
-of a legacy node therefore know each other, and can agree on which of them forwards what without
-exchanging more messages. It takes a moment for the others to learn of a new bridge. Until they do,
-the legacy node may receive duplicates, but nothing is lost.
+Each native node lists short hashes of its legacy peers' IDs (up to `MOST_LEGACY`) in its member
+descriptor. The bridges of a legacy node therefore know each other, and can agree on which of them
+forwards what without exchanging more messages. It takes a moment for the others to learn of a new
+bridge. Until they do, the legacy node may receive duplicates, but nothing is lost.
 """
 
 from collections.abc import Iterator

@@ -47,7 +47,7 @@ class Holdings:
         """The sum of the sizes in `_tombstones`."""
         self._allowance = int(context.config.legacy_state_bytes * _TOMBSTONE_ALLOWANCE)
         self.lacking: set[str] = set()
-        """The peers that have not been sent some key, because the state was too large for them."""
+        """The peers from which a key may have been withheld while `restricted` was true."""
         state.on_forget = self._forget_key
 
     @property

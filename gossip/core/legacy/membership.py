@@ -5,21 +5,21 @@ determines its status independently, and sends its address to the other nodes. L
 the messages that they expect: a `join`, heartbeats, and peer lists (`peer_discovery`). `state_sync`
 handles their data, and `relay` forwards updates and heartbeats.
 
-A legacy node describes itself in a `join`, but only on connections that it opened. If we opened the
-connection, we request the same information over HTTP.
+A TypeScript node describes itself in a `join`, but only on connections that it opened. If we opened
+the connection, we request the same information over HTTP.
 
 A TypeScript node sends on only one connection for each endpoint. When a connection that it opened
 closes, it stops sending to that endpoint, even if another connection is open. So we respond to its
-`join` on the first connection, and don't open a second one in return. We leave the connections that
-it opened open until it sends `leave`, and we send on the newest. When it does send `leave`, we
-close all connections to it, including our own, because release 1.13 can hang after SIGTERM while
-any connection remains.
+`join` on the first connection, and don't open a second one in return. We normally leave the
+connections that it opened open until it sends `leave`, and we send on the newest. When it does send
+`leave`, we close all connections to it, including our own, because release 1.13 can hang after
+SIGTERM while any connection remains.
 
 A legacy node may *claim* the ID of a native member, which happens when an upgrade is rolled back. A
 legacy node can't authenticate, so it is given the ID only once the member has stopped responding or
-has left. The member may have failed only a moment ago, so the claim waits while we ping the member
-or connect to it. We don't reject the claim immediately, because a rejected legacy node may never
-connect again.
+has left, or if we reached the legacy node at the member's own address. The member may have failed
+only a moment ago, so the claim waits while we ping the member or connect to it. We don't reject the
+claim immediately, because a rejected legacy node may never connect again.
 """
 
 from collections.abc import Iterable, Iterator
@@ -282,9 +282,9 @@ class LegacyNodes:
     def introduce(self, link: Link, record: PeerRecord, new: bool) -> None:
         """Send a node that joined a list of our other peers and, if it is new, tell them about it.
 
-        Legacy nodes are told about all nodes, and native nodes only about legacy nodes. The list
-        includes only peers that respond to us, because the receiver couldn't tell which members we
-        know only from second-hand information.
+        Legacy nodes are told about both kinds of node, and native nodes only about legacy nodes.
+        The list includes only peers that respond to us, because the receiver couldn't tell which
+        members we know only from second-hand information.
         """
         self._forget_unnamed(record)
         peers = (self._table.get(each.peer or "") for each in self._context.links.best())

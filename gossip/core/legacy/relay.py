@@ -139,7 +139,7 @@ class HeartbeatRelay:
         self._taken = Counter[str | None]()
         """How many heartbeats each peer has sent us in this second."""
         self.named = BoundedDict[str, PeerRecord](context.config.limits.peer_list)
-        """The legacy nodes in the peer lists that native peers have sent us, by ID."""
+        """The legacy nodes in native peers' peer lists that we weren't connected to, by ID."""
 
     def tick(self) -> None:
         """Reset the rate limit on forwarded heartbeats. Called once a second."""
@@ -195,7 +195,7 @@ class HeartbeatRelay:
         return dialable | {self._context.config.node_id}
 
     def _sends(self, receivers: set[str], bridges: Iterable[PeerRecord]) -> bool:
-        """Whether this node is among the first `COPIES` bridges, by ID, that could forward it.
+        """Whether this node is among the first `COPIES` bridges, by ID, that got the heartbeat.
 
         `bridges` are the bridges of the destination, and `receivers` are the IDs of the bridges
         that received the heartbeat.

@@ -7,11 +7,12 @@ entries in each round in case it missed some. If the data is large, a legacy nod
 keys that it already holds (`holdings`).
 
 We download a legacy node's data over HTTP. Native nodes take turns, based on the clock and the
-order of their IDs. A legacy node is therefore polled every twelve seconds regardless of the number
-of native nodes, and if one native node fails, the next takes over. Each frame from a legacy node
-includes the number of updates that it has applied. A native node skips its turn if that number
-hasn't changed since its last download. Building a response costs a legacy node several times the
-response's size in memory, so turns are longer if the data is large.
+order of their IDs. A legacy node is therefore polled at most once in each turn of twelve seconds,
+regardless of the number of native nodes. If a native node has failed or isn't connected to the
+legacy node, the next takes over when its own turn comes. Each frame from a legacy node includes the
+number of updates that it has applied. A native node skips its turn if that number hasn't changed
+since its last download. Building a response costs a legacy node several times the response's size
+in memory, so turns are longer if the data is large.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -183,7 +184,7 @@ class LegacyStates:
     # Sending our state
 
     def joined(self, node_id: str, *, new: bool, empty: bool) -> None:
-        """Send all our data to a legacy node that has just joined.
+        """Send all our data to a legacy node that has just joined, if `holdings` allows that.
 
         `new` is False if the node only opened another connection. `empty` is True if the node
         reported that it has no data.
@@ -257,7 +258,7 @@ class LegacyStates:
         return len(ready)
 
     def _send_lacking(self, node_id: str, peer: _Peer) -> None:
-        """Send a peer the keys that it did not get while the state was too large."""
+        """Send a peer the keys that were withheld while `Holdings.restricted` was true."""
         holdings, entries = self.holdings, self._broadcaster.state.entries()
         holdings.lacking.discard(node_id)
         peer.entries = (entry for entry in entries if not holdings.holds(node_id, entry.key))
@@ -330,7 +331,7 @@ class LegacyStates:
     def _is_unidentified(self, link: Link) -> bool:
         """Return whether we opened this connection and may need to identify its peer over HTTP.
 
-        A legacy node sends its `join` only on connections that it opened.
+        A TypeScript node sends its `join` only on connections that it opened.
         """
         strict = self._context.rules.mode is Admission.REQUIRE
         return not (strict or link.dialed is None or link.joined)

@@ -109,7 +109,7 @@ class AntiEntropy:
         self.broadcaster = broadcaster
         self._state = broadcaster.state
         self.on_peer_root: Callable[[Link, Root], None] = lambda *_: None
-        """Called with every root hash that a peer sends."""
+        """Called with each root hash of a peer that `_record_root` compares with ours."""
         self._pull: _Pull | None = None
         self._waiting: dict[LinkId, list[PullCallback]] = {}
         """The queue of connections to pull from, each with the callbacks passed to `pull_from`."""
@@ -136,7 +136,8 @@ class AntiEntropy:
         """Compare a peer's root hash with ours, and arrange a pull if they differ.
 
         If the peer has fewer entries, ask the peer to pull first. If `answer` is set, the peer has
-        said that it is our turn, so pull regardless of who has more.
+        said that it is our turn, so pull regardless of who has more. In either case, no pull is
+        queued before the connection's `pull_due` time.
         """
         self._record_root(link, theirs)
         if not self._differs(link):
@@ -179,7 +180,7 @@ class AntiEntropy:
     def pull_once_from_all(self) -> bool:
         """Queue a pull from each peer whose set differs and that we have never fully pulled from.
 
-        Return True if there is no such peer.
+        Return True if there is no such peer. Nothing is queued while another pull is running.
         """
         links = self._context.links.native()
         left = [link for link in links if not self._sync(link).pulled and self._differs(link)]
@@ -252,7 +253,7 @@ class AntiEntropy:
         return self._copied is not None and (far_behind or bool(self._copied))
 
     def _copy(self, link: Link, ends: float) -> Generator[Request, Any, None]:
-        """Request pages in key order, until the last one or one that makes no progress."""
+        """Request pages in key order, until the copy ends, stops advancing or runs out of time."""
         while (after := self._copied) is not None and self._context.now.monotonic < ends:
             room = link.timing.throughput.room(PAGE)
             page: EntryPage = yield PageRequest(*_NO_ELEMENTS, room=room, after=after)
@@ -335,10 +336,10 @@ class AntiEntropy:
 
         `only` is True if this is the only page of its pull.
         """
-        # Don't forward the entries if the pull has more than one page. After a partition heals,
-        # every node downloads the same large set of entries, and forwarding them would flood the
-        # cluster with duplicates. Instead, send peers our new root hash so that they can request
-        # what they're missing.
+        # Don't forward the entries of a large pull (see `MAX_FORWARDED_PAGE`). After a partition
+        # heals, every node downloads the same large set of entries, and forwarding them would flood
+        # the cluster with duplicates. Instead, send peers our new root hash so that they can
+        # request what they're missing.
         forward = only and (len(page.entries) <= MAX_FORWARDED_PAGE or self._overtakes_pushes())
         self._root_unsent = self._root_unsent or not forward
         entries, valid = Entries(map(bytes, page.entries), None if forward else 0), list[Entry]()
@@ -357,9 +358,7 @@ class AntiEntropy:
         return relayed and self.broadcaster.name == "data" and self._context.phase.caught_up
 
     def _end(self, pull: _Pull, *, complete: bool) -> None:
-        """End the pull, tell the peer that it may now pull from us, and start the next queued
-        pull.
-        """
+        """End the pull and start the next. If the sets still differ, tell the peer to pull."""
         self._pull = None
         sync, now = self._sync(pull.link), self._context.now.monotonic
         sync.pull_due = max(sync.pull_due, now + min(pull.refused * _BACKOFF, _MAX_BACKOFF))

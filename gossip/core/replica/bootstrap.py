@@ -13,8 +13,10 @@ its bootstrap peers. The first matching case applies:
 5. Some bootstrap peers are silent. Become provisional, and bootstrap after `found_after`.
 
 A host name that resolves to several nodes counts as silent, because any of those nodes may have the
-data. Each node includes its reason for waiting in its root hash, so that no node bootstraps a
-cluster while one of its peers must wait.
+data. Each node includes its reason for waiting in its root hash, so that its peers wait too. A
+peer's rejection or broken redirect counts as case 1 or 2, and its silent bootstrap peer counts as
+case 5. A node that has been in contact with a cluster's data before also waits for `found_after` in
+case 5, but doesn't become provisional.
 
 A bootstrap URL counts as connected only if it equals the `GOSSIP_PUBLIC_URL` of a peer or of this
 node. Any other URL counts as silent, so a new cluster that uses one never starts if
@@ -55,8 +57,8 @@ SEARCH = 2.0
 waits slightly longer than this.
 """
 LONGEST_SEARCH = 10.0
-"""Replaces `SEARCH` while a node that we connected to hasn't identified itself. A legacy node never
-identifies itself on a connection that we opened.
+"""Replaces `SEARCH` while a node that we connected to hasn't identified itself. A TypeScript node
+never identifies itself on a connection that we opened.
 """
 STEP = 0.2
 """The interval in seconds at which `Bootstrap.step` is called."""

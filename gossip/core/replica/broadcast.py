@@ -320,7 +320,7 @@ class Broadcaster:
     def _send_push(self, links: list[Link], batch: PushBatch) -> None:
         """Send a batch of entries, using a `gossip` frame for a single data entry.
 
-        Legacy peers always receive `sync` frames, because they may depend on that type.
+        Pushes to legacy peers always use `sync` frames, because they may depend on that type.
         """
         single = self.name == "data" and len(batch.entries) == 1
         if single and (native := [link for link in links if link.native]):

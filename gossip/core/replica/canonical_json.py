@@ -102,7 +102,8 @@ def _with_safe_integers(text: bytes, encode: Callable[[JSON], bytes]) -> bytes |
     """Re-encode JSON if it is valid and all its numbers are safe integers. Otherwise, return None.
 
     This is a fast path. msgspec writes safe integers exactly as JavaScript does, so there is no
-    need to traverse the value in Python.
+    need to traverse the value in Python. The check is cautious: any 16 digits in a row, even inside
+    a string, also give None.
     """
     if _maybe_beyond_safe(text):
         return None
@@ -190,7 +191,7 @@ def _held(number: _Held) -> _Held:
 
 
 def _written(number: _Held) -> _Written:
-    """Format a number as JavaScript does, for example `1000000000000000000` instead of `1e18`."""
+    """Like `_held`, but write a whole number below 1e21 in full, as JavaScript does."""
     held = _held(number)
     if isinstance(held, float) and held.is_integer() and abs(held) < _EXPONENT_FROM:
         return msgspec.Raw(rfc8785.dumps(held))

@@ -2,8 +2,8 @@
 
 A node is *complete* once it has pulled the data from the complete peer with the most entries, and
 has written that data to disk. It stays complete across restarts. Each root hash shows whether its
-sender is complete. Older releases and legacy nodes always count as complete. `phases` lists the
-states that a node goes through.
+sender is complete. Legacy nodes, and older releases that don't report this, always count as
+complete. `phases` lists the states that a node goes through.
 
 A node may bootstrap a cluster by mistake, because an existing cluster was unreachable. So a *young*
 node, which has spent less than `ESTABLISHED` seconds connected to complete peers, catches up again
@@ -17,9 +17,9 @@ If the peer with the most entries fails during the download, the node continues 
 complete peers. It may then become ready with only their keys. If it has no other complete peer, it
 stays unready until one connects, or until it is restarted and bootstraps a cluster again.
 
-The node downloads from legacy nodes only if it has no complete native peer. It then reads every
-legacy node that it knows, because each may have keys of its own. If one of them can't be read, the
-node waits for a minute without progress, and then accepts what the others have sent.
+The initial sync uses legacy nodes only if no complete native peer is responsive. The node then
+reads every legacy node that it knows, because each may have keys of its own. If one of them can't
+be read, the node waits for a minute without progress, and then accepts what the others have sent.
 """
 
 from collections.abc import Callable, Iterator

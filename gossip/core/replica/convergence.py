@@ -17,8 +17,8 @@ from gossip.core.members.member_list import MemberList
 _IN_FLIGHT = 10.0
 """A difference that has lasted for fewer seconds than this is attributed to writes in transit."""
 LONG = 120.0
-"""The health check reports a difference after this many seconds. Anti-entropy has run at least
-twice by then.
+"""The health check reports a difference that has been stuck for this many seconds. With the default
+interval, anti-entropy has normally run at least twice by then.
 """
 
 
@@ -33,7 +33,7 @@ def same_data(context: Context, member: Member) -> bool | None:
 
 
 def reasons(context: Context, table: MemberList) -> Iterator[str]:
-    """Yield a health warning if any peer's data has differed from ours for `LONG` seconds."""
+    """Yield a health warning if a difference from a peer has been stuck for `LONG` seconds."""
     members = filter(None, (table.get(link.peer or "") for link in context.links.native()))
     differing = [
         member.record.called

@@ -67,7 +67,7 @@ class _PendingWrite(msgspec.Struct, kw_only=True):
     copied: tuple[Entry, ...]
     """The entries to copy: the new ones, and the existing ones for keys that didn't change."""
     wanted: int | set[str]
-    """The required number of copies or, for `copies="all"`, the IDs of the other members."""
+    """The required number of copies or, for `copies="all"`, the other native members' IDs."""
     due: float = 0.0
     """When to stop waiting for confirmations, in monotonic seconds."""
     frames: dict[int, bytes] = {}

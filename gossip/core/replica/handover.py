@@ -1,9 +1,9 @@
 """Handover: before a node stops, it asks a peer to store its entries, in case its disk is lost.
 
 The node sends its root hash to a few peers, with a flag that means that it is leaving. Each of
-these peers immediately pulls the missing entries, waits until all of its own data is on disk, and
-confirms. One confirmation is enough. If the root hashes are equal, the peer skips the pull but must
-still confirm, because a root hash doesn't show what is on disk.
+these peers pulls the missing entries as soon as it can, waits until all of its own data is on disk,
+and confirms. One confirmation is enough. If the root hashes are equal, the peer skips the pull but
+must still confirm, because a root hash doesn't show what is on disk.
 
 A peer that is still catching up may confirm too, because its disk then has all our entries. A peer
 that runs an older release can only report that it has received the entries. The node therefore

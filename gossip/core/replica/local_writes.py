@@ -10,9 +10,11 @@ regardless of the clock. So an entry with a version in the future can be overwri
 and an existing version never has to be corrected because of a wrong clock. An imported entry keeps
 its own version instead.
 
-An unconditional delete writes a tombstone even if the key has no value on this node, because an
-earlier write may still be on its way from another node. The reply omits that tombstone, which tells
-the client that the key was missing. See `KeyWrite.delete`.
+An unconditional delete normally writes a tombstone even if the key has no value on this node,
+because an earlier write may still be on its way from another node. The reply omits that tombstone,
+which tells the client that the key was missing. No tombstone is written if the quota has no room
+for it, if the key belongs to another node, or if `tombstone_absent` isn't set. See
+`KeyWrite.delete`.
 """
 
 from collections.abc import Iterable
@@ -72,8 +74,8 @@ class LocalWrites:
     def begin(self, event: WriteRequested) -> None:
         """Validate a batch of writes, and request its commit.
 
-        `committed` or `failed` handles the result. If the batch is rejected or there is nothing to
-        commit, reply immediately instead.
+        `committed` or `failed` handles the result. Reply immediately instead if the batch is
+        rejected, or if it changes nothing and needs no copies.
         """
         request, plain = event.request, event.copies == 1
         try:

@@ -3,7 +3,7 @@
 The owner's ID is the hash of its public key. Each entry with that prefix contains the public key
 and a signature, so any node can verify the entry without knowing the owner. Any node may publish
 the tombstone of an expired entry, so the owner signs that tombstone in advance. Other nodes reject
-the tombstone if it arrives before the expiry time.
+the tombstone if it arrives more than five seconds before the expiry time.
 
 Signatures are verified only if `GOSSIP_ADMISSION` is `require`. With either `require` or `accept`,
 a node rejects a client's write to another node's key with 403. With `off`, such a key is like any

@@ -14,11 +14,13 @@ period in a paced cluster grows with the duration of our commits.
 from math import inf
 
 _COALESCE = 0.003
-"""The minimum time between flushes in seconds, so that simultaneous writes share a frame. It is
-shorter than a commit takes.
+"""The minimum time between rate-limited flushes in seconds, so that simultaneous writes share a
+frame. It is shorter than a typical commit takes.
 """
 _FRAME_COST = 0.003
-"""Each frame to one peer uses up this many seconds of the rate limit's period."""
+"""Each frame to one peer uses up this many seconds of the period, up to `_PERIOD` per flush. In a
+paced cluster, a flush of our own writes uses a whole period instead.
+"""
 _PERIOD = 0.05
 """The period in seconds in a small cluster, which is also the longest that a push is delayed."""
 _PACED_PERIOD = 0.2
@@ -72,6 +74,6 @@ class Pacer:
         self._flushed_at = now
 
     def _paced_period(self) -> float:
-        """Return the next period. It can only double or halve, so one commit has limited effect."""
+        """Return the next period. One slow commit can at most double it."""
         wanted = _COMMITS_PER_PERIOD * self._slowest_commit
         return max(_PACED_PERIOD, self._period / 2, min(wanted, 2 * self._period, _LONGEST_PERIOD))

@@ -1,8 +1,8 @@
 """The phases of a node's initial sync, which record whether the node has its cluster's data.
 
-`catch_up` turns events into triggers, and changes the phase according to `TRANSITIONS`. Everything
-that clients, probes and peers are told follows from the phase, and from whether the quota has
-refused entries (`Replica.complete`). See "Catching up and bootstrapping" in
+`catch_up` turns events into triggers, and changes the phase according to `TRANSITIONS`. What
+clients, probes and peers are told about the initial sync depends mainly on the phase, and on
+whether the quota has refused entries (`Replica.complete`). See "Catching up and bootstrapping" in
 docs/internals/protocol.md.
 
 A node that has caught up can return to `FETCHING`, because it may have bootstrapped a cluster by
@@ -22,8 +22,9 @@ class Phase(Enum):
     """How far a node has progressed in obtaining its cluster's data.
 
     In the `catching_up` phases, a read of a missing key waits up to three seconds for the node to
-    catch up, and then fails with 503. In `PROVISIONAL` and `STALLED`, HTTP reads return what the
-    node has, with a `Gossip-Stale` header.
+    catch up, and then fails with 503. In `PROVISIONAL` and `STALLED`, `/gossip/data` and
+    `/gossip/state` return what the node has, with a `Gossip-Stale` header. `services.get` still
+    raises for a missing key.
 
     Until the node has `caught_up`, it rejects conditional writes. It also rejects the delete of a
     key that it doesn't have, although a provisional or stalled node accepts such a delete in a

@@ -28,7 +28,9 @@ _FOR_PEERS, _FOR_PEERS_WITH_TOMBSTONES = 1.5, 1.75
 the second to values and tombstones together.
 """
 _OLD_TOMBSTONES = 0.25
-"""The fraction of the quota that tombstones may use after their grace period has ended."""
+"""The fraction of the quota that tombstones may use after their grace period has ended.
+`tombstones` also uses it to limit renewals, and the memory for the hashes of discarded tombstones.
+"""
 _FOR_MISSING_KEYS = 0.4
 """The fraction of the quota that all tombstones may take before deletes of missing keys stop adding
 more. It is below the tombstones' extra room of 0.5, because other nodes add some concurrently."""

@@ -4,7 +4,7 @@ import msgspec
 
 ESTABLISHED = 600
 """After this many seconds connected to complete peers, a node can assume that it has found its real
-cluster, because every node tries each of its bootstrap peers within this time.
+cluster, because every node retries its unreachable bootstrap peers within this time.
 """
 
 
@@ -36,7 +36,7 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the node is missing entries from peers because they didn't fit in the quota."""
     forgot_members: bool = False
     """Whether the node discarded its member list because its cluster name or node ID changed, and
-    hasn't found a cluster since.
+    is still waiting to learn the members again. See `CatchUp.misses_members`.
     """
 
 

@@ -19,7 +19,7 @@ from gossip.core.replica.state import size_of
 
 _HASH: Final = 12
 """How many bytes of the key's SHA-256 a record keeps. A collision would delete the wrong key, but
-with a million records the chance is about one in 10^22 per lookup.
+with a million records the chance is less than one in 10^22 per lookup.
 """
 _RECORD: Final = struct.Struct(f">{_HASH}sQ")
 """The layout of a record: the key's hash, then the version. The database uses the same layout."""

@@ -1,9 +1,9 @@
 """The gossip protocol as a state machine without I/O (sans-IO). Start reading here.
 
-`Node.handle(event, now)` in `node` is the only entry point. It receives an event and returns a list
-of effects, which `gossip.runtime` or the simulator carries out. The core never reads a clock, opens
-a socket or calls the global random generator. The same code therefore runs on a server and in the
-simulator, and the same seed always produces the same trace.
+`Node.handle(event, now)` in `node` is the only way to give a node input. It receives an event and
+returns a list of effects, which `gossip.runtime` or the simulator carries out. The core never reads
+a clock, opens a socket or calls the global random generator. The same code therefore runs on a
+server and in the simulator, and the same seed always produces the same trace.
 
     node                     builds the components, and dispatches each event to one of them
     events, effects          the inputs and the outputs of a node

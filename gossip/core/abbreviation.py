@@ -1,4 +1,4 @@
-"""Shortens a list of names for a health message, as in "a, b, c and 4 more"."""
+"""Shortens a list of names for a health or error message, as in "a, b, c and 4 more"."""
 
 from collections.abc import Callable, Collection
 from itertools import islice

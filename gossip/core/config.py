@@ -64,7 +64,9 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     simulator scenarios that were written for release 0.8 keep working."""
     suspicion_timeout: float = 30.0
     """`GOSSIP_SUSPICION_TIMEOUT`: a link is closed if nothing arrives on it for this long. The
-    effective minimum is two seconds. A native peer is pinged after half of the timeout."""
+    effective minimum is two seconds. A native peer is pinged after half of the timeout. The link
+    stays open if a large frame may be in transit, or if the peer is a legacy node that is expected
+    to be silent on this link."""
     suspicion_timeout_is_set: bool = False
     """Whether the operator set `suspicion_timeout`. If so, a member must be silent for at least
     that long before this node suspects it."""
@@ -79,8 +81,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """`GOSSIP_MAX_MESSAGE_HISTORY`: how many message IDs are remembered to detect duplicates."""
     max_clock_skew: float = 86_400.0
     """`GOSSIP_MAX_CLOCK_SKEW`: a node rejects writes if its clock differs from most of its peers'
-    clocks by more than this. The health check also reports keys whose versions are more than this
-    far in the future."""
+    clocks by more than this, provided that it knows the clocks of at least two peers. The health
+    check also reports keys whose versions are more than this far in the future."""
 
     tombstone_grace: float = 86_400.0
     """`GOSSIP_TOMBSTONE_GRACE`: tombstones are kept at least this long, however many there are."""
@@ -99,23 +101,25 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     legacy nodes. A legacy node with the heap size of a single-board computer crashed at 110 MB."""
 
     dial_backoff: float = 0.25
-    """The maximum delay before the first attempt to reconnect. The maximum doubles after each
-    failure, and the actual delay is random between zero and the maximum (full jitter)."""
+    """The initial maximum delay before a failed connection attempt is retried. The maximum doubles
+    after each failure, and the actual delay is random between zero and the maximum (full
+    jitter)."""
     dial_backoff_max: float = 5.0
     """The limit up to which `dial_backoff` doubles.
 
     For bootstrap URLs, the limit applies to the cluster as a whole: each of N nodes waits N times
     as long, up to `dial_scheduler.MAX_BACKOFF`. Some node therefore still finds a bootstrap peer
-    that starts late within about this time.
+    that starts late within about this time. While a node is still searching for a cluster, it
+    doesn't multiply the limit by N.
     """
     dial_burst: int = 20
     """The number of connection attempts that may start together, before `dial_rate` applies. This
-    limits addresses that came from legacy nodes or were stored before a restart."""
+    limits addresses that came from legacy nodes or redirects, or were stored before a restart."""
     dial_rate: float = 2.0
     """The number of connection attempts per second once `dial_burst` is used up."""
     dial_queue: int = 1_000
-    """The maximum number of addresses from legacy nodes that wait for a connection attempt. Further
-    addresses are ignored."""
+    """The maximum number of addresses from legacy nodes and redirects that wait for a connection
+    attempt. Further addresses are ignored."""
     news_delay: float = 0.1
     """The maximum delay before membership updates are forwarded. Updates that arrive during the
     delay are sent in one frame, which saves traffic when many packets are lost."""

@@ -6,8 +6,8 @@ node reacted with more pings, connection attempts and forwarded entries, it woul
 overload.
 
 To prevent this, the runtime delivers waiting frames before it fires a timer, and a timer that fires
-late sets `stalled_at`. All code that draws a conclusion from a delay must use `late`, `lossy` or
-`waited`, which account for such stalls.
+late sets `stalled_at`. Code that concludes from a delay that a peer has failed, or that packets are
+being lost, should allow for such stalls, normally by using `late`, `lossy` or `waited`.
 """
 
 from collections import defaultdict, deque

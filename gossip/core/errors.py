@@ -14,7 +14,7 @@ The core counts and logs errors in the input from peers, but never raises them t
 
 
 class GossipError(Exception):
-    """The base class of all the exceptions that the `gossip` package defines."""
+    """The base class of the exceptions that `gossip.services` exports."""
 
 
 class ConfigurationError(GossipError):
@@ -74,7 +74,7 @@ class WriteRefused(_Refusal):
     - `"condition"`: The write's condition wasn't met.
     - `"copies"`: Too few nodes are connected to store the requested number of copies.
     - `"quota"`: The data would exceed the node's storage quota.
-    - `"behind"`: The node is still catching up, so it can't check the condition.
+    - `"behind"`: The node is missing data, so it can't check a condition or delete an unknown key.
     - `"damaged"`: The node's copy of the key is corrupt, so it can't check the condition.
     - `"clock"`: The node's clock disagrees with most of its peers, or with the stored entry.
     - `"journal"`: The node couldn't save the write to its database.

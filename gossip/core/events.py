@@ -26,7 +26,7 @@ number or assign a negative one."""
 Copies: TypeAlias = int | Literal["all"]
 """How many nodes must store a write before it is acknowledged, including the local node.
 
-`"all"` means every active member except TypeScript nodes.
+`"all"` means every active member except legacy nodes.
 """
 
 KEEP_EXPIRY: Final = 0
@@ -37,9 +37,10 @@ class Instant(NamedTuple):
     """The time of an event, on both the monotonic clock and the wall clock."""
 
     monotonic: float
-    """Seconds on a clock that never goes backwards. Used for all intervals and timeouts."""
+    """Seconds on a clock that never goes backwards. Used for timers and most timeouts."""
     wall: int
-    """Unix time in milliseconds, which can jump. Used for versions and timestamps."""
+    """Unix time in milliseconds, which can jump. Used for versions, timestamps and the expiry times
+    that nodes share."""
 
 
 class Event(msgspec.Struct, frozen=True):
@@ -77,8 +78,8 @@ class LinkOpened(Event, frozen=True):
     """The URL, exactly as in the `Dial` effect that led here; None for an accepted connection."""
     remote_is_loopback: bool = False
     tls: bool = False
-    """Whether the connection uses TLS, up to this node or its proxy. This is only displayed, and
-    never used for security decisions."""
+    """Whether the connection uses TLS, up to this node or its proxy. This is only reported to the
+    operator, and never used for security decisions."""
 
 
 class DialFailed(Event, frozen=True):
@@ -207,7 +208,7 @@ class SendRequested(Event, frozen=True):
     """Local clients send these messages, in order. Messages to the same recipient share frames.
 
     The node drops messages that it can't send, so the caller should check `Node.unreachable` first,
-    and wait while `Node.congested` is true.
+    and wait while both `Node.congested` and `Node.must_wait` are true.
     """
 
     messages: tuple[Outgoing, ...]
@@ -226,8 +227,8 @@ class SyncStatusStored(Event, frozen=True):
     """This sync status is on disk, and so are all entries that were queued before it."""
 
     sync_status: SyncStatus
-    """The same object that was passed in `StoreSyncStatus`. The node compares by identity, because
-    several equal statuses may be pending."""
+    """The same object that was passed in `StoreSyncStatus`. `Handover` compares by identity,
+    because several equal statuses may be pending."""
 
 
 class ForgetRequested(Event, frozen=True):
@@ -254,4 +255,8 @@ class HandOverRequested(Event, frozen=True):
 
 
 class StopRequested(Event, frozen=True):
-    """Leave the cluster. Afterwards, the node handles only closed links and local writes."""
+    """Leave the cluster.
+
+    Afterwards, the node rejects new writes. The only other events that it handles are closed links
+    and the results of commits.
+    """

@@ -20,7 +20,8 @@ from gossip.core.wire.messages import Body, Envelope, Round
 class Exchanges:
     """Passes each exchange, which is a message between two native peers, to its handler.
 
-    `sets` maps the names `"data"` and `"members"` to the anti-entropy component of that set.
+    `sets` maps the names `"data"` and `"members"` to the anti-entropy component of that set. `Node`
+    dispatches the `rows`, `challenge` and `proof` exchanges itself.
     """
 
     def __init__(

@@ -59,7 +59,10 @@ class Frames:
             self._on_fault(link, fault)
 
     def _on_fault(self, link: Link, fault: FrameFault) -> None:
-        """Report an invalid frame, and close the link if the peer has sent too many."""
+        """Report an invalid frame, and close the link if the peer has sent too many.
+
+        A peer that still has to authenticate is refused at its first invalid frame.
+        """
         if self._admission.awaits_proof(link):
             why = str(fault)[:COMPLAINT_LENGTH]
             self._admission.refuse(link, f"it sent a frame that is wrong: {why}")

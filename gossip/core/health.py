@@ -23,7 +23,7 @@ class Problem(StrEnum):
     CATCHING_UP = "catching-up"
     """The node is downloading the cluster's data, or looking for a peer that has the data."""
     CERTIFICATE = "certificate"
-    """A TLS certificate expires soon, or new certificate files are unusable."""
+    """A TLS certificate expires soon or isn't valid now, or new certificate files are unusable."""
     CLOCK = "clock"
     """The node's clock differs from its peers' clocks."""
     DAMAGED = "damaged"

@@ -19,8 +19,9 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Heartbeat, Ping
 
 _MOST_SLOTS = 10
-"""The number of slots in an interval. With the default interval, a slot then lasts exactly as long
-as the pause between two health sweeps, so sending heartbeats never wakes up an idle process."""
+"""The maximum number of slots in an interval. With the default interval, a slot then lasts exactly
+as long as the pause between two health sweeps, so sending heartbeats never wakes up an idle
+process."""
 _SHORTEST_SLOT = 0.1
 """The minimum length of a slot, in seconds. A very short interval has fewer slots."""
 

@@ -12,8 +12,8 @@ from gossip.core.replica.digests import Root, Stage
 from gossip.core.wire.ciphers import Cipher
 
 SETTLED = 10.0
-"""The age in seconds at which a link counts as stable. For example, only stable links are closed to
-reduce the number of connections."""
+"""The age in seconds at which a link counts as stable. For example, the health sweep closes only
+stable links when it reduces the number of connections."""
 
 Encryption: TypeAlias = Literal["keys", "tls", "none"]
 """How a link is encrypted: with keys from the gossip handshake, only with TLS, or not at all."""
@@ -47,13 +47,13 @@ class SyncState(msgspec.Struct, kw_only=True):
     """When either root hash was last seen to change, or None if the two hashes match."""
     failing_since: float | None = None
     """When our pulls from the peer began to fail, or None if they aren't failing. A pull fails if
-    we reject some of its entries, or if it ends early without adding any."""
+    we reject some of its entries, or if it ends early before we have accepted any."""
     was_complete: bool = False
     """Whether the peer has ever reported on this link that its data is complete."""
     gained_at: float = -inf
-    """When we last merged new entries from a page that the peer sent."""
+    """When we last accepted entries from a page that the peer sent, even if they weren't new."""
     pull_due: float = -inf
-    """The earliest time at which the next pull from the peer may begin."""
+    """The earliest time at which a differing root hash may start another pull from the peer."""
     pulled: bool = False
     """Whether a pull from the peer has ever run to completion on this link."""
     unanswered: dict[type, tuple[float, int]] = {}

@@ -77,7 +77,7 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     WebSocket URL) and `last_seen` (Unix time in milliseconds).
     """
     status: str
-    """One of `"active"`, `"suspected"`, `"inactive"` (shut down cleanly) and `"lost"`."""
+    """One of `"active"`, `"suspected"`, `"inactive"` (left or was forgotten) and `"lost"`."""
     silent_since: int | None = None
     """When a suspected or lost member stopped responding, as Unix time in milliseconds."""
     heartbeat_count: int

@@ -23,7 +23,7 @@ from gossip.core.wire.addresses import forbidden
 from gossip.runtime.tasks import in_thread
 
 MAX_PENDING: Final = 256
-"""The limit on concurrent lookups. It is reached only if the name servers don't respond."""
+"""The limit on concurrent lookups. It is unlikely to be reached while the name servers respond."""
 TIMEOUT: Final = 10.0
 """The lookup timeout in seconds.
 

@@ -5,8 +5,9 @@ anti-entropy to repair missed messages.
 
 A frame for one member is sent on the direct link to that member, if there is one. Otherwise, it
 follows the *reverse path*: the link that first delivered that member's latest signed frame. A node
-that has neither floods the frame to all its peers. All later nodes then flood it too, because their
-reverse paths may lead back to the node that had no route.
+that has neither floods the frame to all its peers. Later nodes don't use their reverse paths,
+which may lead back to the node that had no route. They flood the frame too, unless they have a
+direct link to the member.
 
 A link is *congested* when messages back up on it, and local senders then wait if their messages
 would use it. A link that stays congested is *slow*. It is no longer used as a reverse path, and

@@ -83,7 +83,7 @@ def without_final_dot(url: str) -> str:
 def forbidden(address: str, *, loopback_allowed: bool) -> str | None:
     """Return why the node must not connect to this IP address, or None if it may.
 
-    An IPv4 address that is embedded in an IPv6 address is checked as an IPv4 address.
+    An IPv4-mapped or 6to4 address is checked as the IPv4 address that it contains.
     """
     ip = ipaddress.ip_address(address.partition("%")[0])
     wrapped = ip.ipv4_mapped or ip.sixtofour if isinstance(ip, ipaddress.IPv6Address) else None

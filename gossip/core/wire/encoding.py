@@ -26,7 +26,7 @@ _LEGACY_FIELDS = (
 
 
 class Encoder:
-    """Encodes a node's outgoing frames, and gives each of them a unique message ID."""
+    """Encodes a node's outgoing frames, except exchanges, and gives each a unique message ID."""
 
     def __init__(self, config: Config, rng: Random, stamp: Callable[[], tuple[int, int]]) -> None:
         """Create an encoder.

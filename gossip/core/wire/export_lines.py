@@ -40,7 +40,10 @@ def decode_line(line: bytes, limits: Limits) -> Entry:
 
 
 def check_names(names: Collection[str], *, strict: bool = False) -> None:
-    """Raise `EntryFault` for a misspelled field name or, if `strict`, for any unknown name."""
+    """Raise `EntryFault` for a misspelled field name or, if `strict`, for any unknown name.
+
+    More than `MOST_OTHERS` unknown names are an error even without `strict`.
+    """
     others = [name for name in names if name not in _KNOWN]
     for count, name in enumerate(others):
         if strict or count == MOST_OTHERS or closest_match(name, FIELDS):

@@ -1,7 +1,8 @@
 """The raw JSON structures of messages, and functions that validate individual fields.
 
-Legacy nodes send invalid values in some fields, so `decoding` validates each field separately. An
-invalid value is replaced with None or an empty string.
+Legacy nodes send invalid values in some fields, so `decoding` validates each field separately. The
+functions here replace an invalid value with None or an empty string, and `decoding` decides whether
+to reject the message.
 """
 
 from collections.abc import Iterable

@@ -65,7 +65,8 @@ class Greeting(msgspec.Struct, frozen=True):
     """The name of the sender's cluster."""
     node_key: str = ""
     nonce: str = ""
-    """32 random bytes in hex, present if the sender is able to authenticate."""
+    """32 random bytes in hex, which may follow the prefix `again-`. It is present if the sender
+    opened the link and is able to authenticate."""
 
 
 class Join(Body, frozen=True):

@@ -1,7 +1,8 @@
 """The HTTP API: Django REST framework views that call `gossip.services` and respond with JSON.
 
 Start reading at `urls.py` and `views/base.py`. A standalone node normally serves the views with
-`handler.py`. In a Django site, they run behind the site's own handler and middleware.
+`handler.py`, and so does `manage.py rungossip` in a Django site. If a site includes `gossip.urls`,
+its own server runs the views behind the site's middleware.
 
 - Access control: `middleware` (hosts, CORS), `permissions` (tokens and their scopes), `policies`
   and `authentication` (the project's `REST_FRAMEWORK` setting).

@@ -75,7 +75,7 @@ class CompressedBody(UnsupportedMediaType):
 
 
 def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse | None:
-    """Return the error response for one of the `EXPECTED` exceptions, or None for any other."""
+    """Return the error response for an exception, or None if the exception has no HTTP status."""
     message = str(error)
     headers: dict[str, str] = {}
     match error:

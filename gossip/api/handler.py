@@ -2,8 +2,8 @@
 
 Django's own handler starts a thread for each request, in which it sends the `request_started` and
 `request_finished` signals that manage database connections. The node's views are coroutines that
-never use the database. The two signals would take longer than the rest of the request, and 1,000
-waiting writes would occupy 1,000 threads.
+need no database connection of their own. The two signals would take longer than the rest of the
+request, and 1,000 waiting writes would occupy 1,000 threads.
 
 This handler runs its own async middleware and ignores the `MIDDLEWARE` setting. A standalone node
 therefore uses it only when that makes no difference. See `gossip.project.routers`.
@@ -40,7 +40,8 @@ MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 BODIES: Final = 32 * 1_048_576
 """The limit on the total size of all request bodies in progress, in bytes.
 
-This is more than `gossip.api.throttling` can admit before its timeout.
+The first `uploads.SMALL` bytes of each body don't count. The limit is more than
+`gossip.api.throttling` can admit before its timeout.
 """
 ROUTE_CACHE_SIZE: Final = 64
 """The number of recent paths whose resolved routes are cached."""
@@ -111,7 +112,7 @@ class ApiHandler(ASGIHandler):
         return response
 
     async def _call_view(self, request: HttpRequest) -> HttpResponseBase:
-        """Call the view. The body is received only after the headers have passed all checks."""
+        """Call the view. A body is stored only after the route's guard has accepted the headers."""
         upload: Upload = request.META[_UPLOAD]
         if (refused := upload.too_large()) is not None:
             return refused
@@ -187,7 +188,7 @@ def _without_thread(name: str, respond: Any) -> GetResponse:
 
 
 def stopping(scope: Scope) -> HttpResponseBase:
-    """Return a 503 for a request that is cancelled at shutdown. The server would send a 500."""
+    """Tell the client to retry a request that shutdown cancelled. The server would send a 500."""
     doubt = "" if scope["method"] in {"GET", "HEAD"} else ": the write may still happen"
     return unavailable(scope, f"The node is stopping{doubt}")
 

@@ -1,7 +1,7 @@
 """Renders the node's metrics for `GET /metrics`, in the Prometheus text format.
 
-This module keeps no counters of its own, but reads all values from the node on each request. It
-uses the units that Prometheus recommends: seconds and bytes.
+This module keeps no counters of its own, but reads the values from the node and from this process
+on each request. As Prometheus recommends, times are in seconds and memory sizes are in bytes.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ async def exposition() -> bytes:
 
 
 class _Snapshot(NamedTuple):
-    """All data that the metrics show."""
+    """The data for the metrics that must be awaited. The collector reads the rest directly."""
 
     overview: Overview
     silent: list[MemberView]

@@ -1,4 +1,4 @@
-"""Middleware for every view: checks of the client's address and the `Host` header, and CORS.
+"""Middleware for the node's views: checks of the client's address and `Host` header, and CORS.
 
 All of it is async, so that it doesn't need a thread for each request.
 """

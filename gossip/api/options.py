@@ -21,17 +21,20 @@ ACCEPTED_BY: Final = {
     "after": "`GET /gossip/data` and `/gossip/state`",
     "limit": "`GET /gossip/data`, `/gossip/state` and `/gossip/history`",
 }
-"""Maps each option of the data endpoints to the requests that accept it, for error messages."""
+"""Maps common options of the data endpoints to the requests that accept them, for error messages.
+"""
 _WRITE_OPTIONS: Final = ("ttl", "ifVersion", "copies")
 _LISTS: Final = ("tag",)
 """The query parameters that may be repeated with different values."""
 
 
 def check(request: HttpRequest, known: Collection[str], *, checks_data_options: bool) -> None:
-    """Raise `ParseError` if a parameter is a misspelling of a `known` one, or has two values.
+    """Raise `ParseError` if a parameter is a misspelling of a `known` one.
 
-    Writes also reject options that belong to other requests. Reads do so only if
-    `checks_data_options` is True.
+    Also raise it if a known parameter has two different values, unless it is in `_LISTS`.
+
+    Writes also reject the options in `ACCEPTED_BY` that belong to other requests. Reads do so only
+    if `checks_data_options` is True.
     """
     # Writes are checked more strictly. In a read, `?version=3` is probably a cache buster, but in a
     # write it was probably meant as a condition.

@@ -2,11 +2,11 @@
 
 These are plain functions rather than DRF parsers, because `request.data` treats a chunked body as
 empty, and because values must be passed on as the original JSON text. The functions raise DRF's
-exceptions or `EntryFault`.
+exceptions.
 
 Like legacy nodes, `POST /gossip/data` also accepts a form: `curl -d 'key=a&value=1'`. Any web page
 can make a browser post a form, but it can't add a bearer token. To prevent CSRF, a form therefore
-needs a token even on loopback, where JSON requests don't.
+always needs a token, even on a loopback node that accepts JSON writes without one.
 """
 
 import re
@@ -206,7 +206,7 @@ def none_if_unset(field: T | msgspec.UnsetType) -> T | None:
 def refuse_conditions(request: HttpRequest, why: str) -> None:
     """Raise `ParseError` if the request has a precondition header such as `If-Match`.
 
-    Views that don't support preconditions call this, so that they never ignore one.
+    Call this for a write that doesn't support preconditions, so that it doesn't ignore one.
     """
     if any(name in request.headers for name in CONDITION_HEADERS):
         raise ParseError(why)

@@ -12,12 +12,12 @@ a node that is exposed or behind a proxy isn't open to the world. Web pages from
 not write, even with a token, unless their origin is in `GOSSIP_CORS_ORIGINS`. Listening to messages
 follows the same rules as writing, because messages are meant for the cluster's own programs.
 
-Anyone may read, unless `GOSSIP_READ_ACCESS=token`. The exception is web pages from other origins. A
-browser hides the response from such a page, but the page can still tell whether a script or frame
-has loaded, which is enough to discover the names of keys. So the guard rejects requests that are
-cross-origin according to `Sec-Fetch-Site`. Browsers send that header only over TLS and to loopback
-addresses, so responses also have the `ISOLATION` headers, which make the browser itself block the
-load.
+Anyone may read, unless `GOSSIP_READ_ACCESS=token` or `GOSSIP_HTTP_ACCESS=local`. The exception is
+web pages from other origins. A browser hides the response from such a page, but the page can still
+tell whether a script or frame has loaded, which is enough to discover the names of keys. So the
+guard rejects reads that are cross-origin according to `Sec-Fetch-Site`, except for links and
+permitted CORS requests. Browsers send that header only over TLS and to loopback addresses, so
+responses to reads also have the `ISOLATION` headers, which make the browser itself block the load.
 """
 
 import asyncio
@@ -117,7 +117,7 @@ class RouteGuard:
     def __init__(self, needs: Mapping[str, AccessLevel], headers: Mapping[str, str]) -> None:
         """Create a guard. `needs` maps HTTP methods to access levels, and `HEAD` follows `GET`.
 
-        `headers` are added to every error response.
+        `headers` are added to the guard's own error responses.
         """
         self._needs = {**needs, "HEAD": needs["GET"]} if "GET" in needs else needs
         self._headers = headers
@@ -131,9 +131,9 @@ class RouteGuard:
         For an allowed request, this stores the client's rights for `rights_of`.
         """
         node = settings.GOSSIP
-        # This runs twice: in the handler before the body arrives, and again in the view. Skip the
-        # second check unless the settings have changed or there is a tokens file, which may have
-        # changed.
+        # For a POST or PUT, `ApiHandler` calls this before the body arrives, and the view calls it
+        # again. Skip the second check unless the settings have changed or there is a tokens file,
+        # which may have changed.
         guard, checked_with = request.META.get(_ADMITTED, (None, None))
         if guard is self and checked_with is node and not node.tokens_file:
             return None
@@ -385,7 +385,7 @@ def may_identify_user(request: HttpRequest) -> bool:
 
 
 def _token_rights(token: bytes, node: NodeSettings) -> Rights | None:
-    """Return the scope of a token, or None if it is not one of the node's tokens."""
+    """Return the rights of a token, or None if it is not one of the node's tokens."""
     if not token:
         return None
     is_unscoped = _is_one_of(token, node.api_tokens | node.read_tokens)
@@ -429,9 +429,9 @@ def _may_use_cors(request: HttpRequest, node: NodeSettings) -> bool:
 
 
 def _is_allowed_origin(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
-    # `Host` can be trusted here, because `HostCheck` validates it for every write. Always accept
-    # the `https` origin too, because a proxy that terminates TLS may not report the original
-    # scheme.
+    # A foreign `Host` can't authorize a write: the write also needs a bearer token, or else
+    # `_check_tokenless_write` validates `Host`. Always accept the `https` origin too, because a
+    # proxy that terminates TLS may not report the original scheme.
     host = request.headers.get("Host", "")
     own = {node.public_origin, f"{request.scheme}://{host}", f"https://{host}"}
     return origin in node.cors_origins | own

@@ -34,8 +34,7 @@ class Token(NamedTuple):
 
     name: str
     is_enforced: bool
-    """Whether the token's scope applies to this request. It doesn't for reads that need no token.
-    """
+    """False if the token has a scope that is ignored, because this read needs no token."""
 
 
 def has_policies() -> bool:

@@ -21,7 +21,7 @@ Stalled large uploads therefore can't block ordinary writes. The connection limi
 that small bodies use.
 """
 LINGER: Final = 2.0
-"""The number of seconds for which the rest of a rejected body is read and discarded.
+"""The most seconds for which the rest of a rejected body is read and discarded.
 
 Closing a socket with unread data resets the connection, so a client that is still sending would
 never see the error response.
@@ -52,7 +52,7 @@ class Upload:
         self._announced = float(length) if length.isdigit() else 0
         self._unread = self._announced > 0 or b"transfer-encoding" in headers
         self.body = BytesIO()
-        """The request body. It is complete once `read` has returned None."""
+        """The request body. It is complete once `read(keep=True)` has returned None."""
         self.aborted = False
         """Whether the client disconnected before sending the whole body."""
         self.refused: HttpResponseBase | None = None

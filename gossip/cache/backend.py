@@ -30,8 +30,8 @@ Write: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
 class GossipCache(BaseCache):
     """A Django cache backend that stores its values in the cluster's replicated data.
 
-    Every method can raise the exceptions of `gossip.services`. If the node is unavailable, a read
-    raises an exception instead of reporting a cache miss.
+    Reads and writes can raise the exceptions of `gossip.services`. If neither the node nor its
+    database can answer a read, the read raises an exception instead of reporting a cache miss.
     """
 
     def __init__(self, _location: str, params: dict[str, Any]) -> None:

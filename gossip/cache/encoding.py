@@ -29,6 +29,8 @@ def state_key(key: object, key_prefix: str, version: object) -> str:
 def namespace(key_prefix: str, made_key: str) -> str | None:
     """Return `key_prefix` plus its separator, or None if `made_key` doesn't start with both.
 
+    The result is also None if `key_prefix` is empty.
+
     `clear()` deletes all keys that start with the result. Without the separator, clearing the
     prefix `shop` would also delete the keys of the prefix `shopping`.
     """

@@ -4,7 +4,7 @@ The caller has already validated the keys and values.
 
 A write that depends on the current value uses compare-and-swap: it reads the entry, writes only if
 the entry is unchanged, and otherwise retries. Within a process, a lock serializes these writes for
-each key, so that they conflict only with those of other processes.
+each key, so that they don't conflict with each other.
 
 The `millis` parameter is a TTL in milliseconds. None means that the key never expires, and
 `EXPIRED` means that it expires immediately. `copies` is the same as in `gossip.services.aset`.
@@ -38,7 +38,7 @@ _LONGEST_PAUSE: Final = 0.05
 T = TypeVar("T")
 
 _locks = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, str], asyncio.Lock]()
-"""A lock for each key that is being written."""
+"""A lock for each key that has a compare-and-swap write in progress."""
 
 
 async def store(key: str, text: bytes, millis: int | None, copies: Copies | None) -> None:

@@ -151,7 +151,10 @@ class QueryView(ConsulView):
 
 
 def integer(request: Request, name: str) -> int | None:
-    """Parse a query parameter as an unsigned 64-bit integer. Return None if it is missing."""
+    """Parse a query parameter as an unsigned 64-bit integer.
+
+    Return None if the parameter is missing, or if it is `index` and is empty.
+    """
     if (text := request.GET.get(name)) is None or (name == "index" and not text):
         return None
     if not re.fullmatch("[0-9]{1,20}", text) or int(text) >= 2**64:
@@ -165,7 +168,10 @@ def _is_ignored(name: str, values: list[str]) -> bool:
 
 
 def _wait(text: str) -> float:
-    """Parse a `wait` duration in Go's notation, such as `1m30s`, and return it in seconds."""
+    """Parse a `wait` duration in Go's notation, such as `1m30s`, and return it in seconds.
+
+    An empty or zero duration means `DEFAULT_WAIT`, and the result is at most `LONGEST_WAIT`.
+    """
     if not re.fullmatch(f"0|(?:{_SPAN}){{0,7}}", text):
         raise ParseError("`wait` must be a duration such as 500ms, 10s or 1m30s")
     seconds = sum(float(count) * _SECONDS[unit] for count, unit in re.findall(_SPAN, text))

@@ -42,7 +42,8 @@ PAUSE: Final = 0.05
 """The delay before a blocking query reads or rereads its data, in seconds.
 
 The delay lets identical queries and bursts of changes share one read. It also stops a client from
-busy-looping between nodes that have different data.
+busy-looping between nodes that have different data. A query for a single key also makes one read
+before the first delay.
 """
 HELD: Final = 64 * 1_048_576
 """The limit on the total size of all response bodies in memory, in bytes.

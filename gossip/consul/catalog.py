@@ -85,7 +85,10 @@ class Instance(NamedTuple):
 
 
 class CatalogView(QueryView):
-    """A query about the active and the suspected members, this node included."""
+    """A query about the active and the suspected members, this node included.
+
+    While this node is in the minority, the response may also include the services of lost members.
+    """
 
     def render(self) -> object:
         raise NotImplementedError
@@ -132,7 +135,7 @@ class ServicesView(CatalogView):
 
 
 class OneServiceView(CatalogView):
-    """A query about one service. It reads only the members that offer that service."""
+    """A query about one service. It normally reads only the members that offer that service."""
 
     async def read_others(self) -> list[MemberView]:
         return await find_members(MemberFilter(tags=((self.kwargs["name"], None),)))
@@ -211,7 +214,7 @@ class ThisNodeView(CatalogView):
 
     async def read_others(self) -> list[MemberView]:
         # This filter matches no member. The call still makes the query wait for the node's first
-        # connection attempts after a start, as every other query does.
+        # connection attempts after a start, as the other catalog queries do.
         return await find_members(MemberFilter(statuses=()))
 
 

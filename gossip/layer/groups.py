@@ -103,8 +103,9 @@ class Position:
         The first case is that `number` has skipped a value. The consumer's channel was full or
         disconnected, or the channel layer failed or took more than two seconds to accept a message.
 
-        The second case is that `stream` has changed. The node restarted, another process took it
-        over, or the publisher fell behind by more than 4 MiB of changes or 16 MiB of messages.
+        The second case is that `stream` has changed. For example, the node restarted, another
+        process took it over, or the publisher fell behind by more than 4 MiB of changes or 16 MiB
+        of messages.
         """
         stream, number = message["stream"], message["number"]
         expected, self._next = self._next, (stream, number + 1)

@@ -55,7 +55,7 @@ BY_TLS: Final = "/tls"
 WORKER: Final = Mark.WORKER
 """The value of `NodePort.stale` for a result that was produced while the worker was unavailable."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
-"""Methods with side effects. If the response to one is lost, its outcome is unknown."""
+"""The methods that raise `WriteUnanswered` if their response is lost, as they may have run."""
 
 GROUP: Final = 64
 """The maximum number of requests or responses to send in one WebSocket message."""
@@ -201,7 +201,7 @@ def result_of(method: Callable[..., object], result: msgspec.Raw) -> Any:
 
 
 def to_exception(fault: RpcFault) -> GossipError:
-    """Recreate the exception that the method raised in the worker."""
+    """Recreate the exception from the worker. A type not in `_ERRORS` becomes `Unavailable`."""
     kind = _ERRORS.get(fault.kind, Unavailable)
     error = kind.__new__(kind, fault.text)
     vars(error).update(fault.attributes)

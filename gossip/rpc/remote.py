@@ -44,11 +44,12 @@ class RemoteNode:
     """A proxy for the engine in the worker process. Implements `NodeHandle` and `NodePort`.
 
     Create it in the event loop that uses it. `find` and `name` are passed to `RpcClient`. `alias`
-    is the alias of the node's database, which has every acknowledged write.
+    is the alias of the node's database, which has every acknowledged write, or None if this process
+    can't read that database.
 
     While the worker doesn't respond, entries are read from that database. The member list and the
-    node's status then come from the last response or from the worker's snapshot in Django's cache,
-    whichever is newer.
+    node's status then come from the last response. With Redis, they come from the worker's snapshot
+    in Django's cache if that is newer.
     """
 
     def __init__(

@@ -1,11 +1,11 @@
-"""Compares the settings of the worker with those of another process. Has both client and server.
+"""Compares the settings of the worker with those of another process.
 
 The other process sends digests of its settings, the worker responds with its own, and both log the
 settings that differ. The worker's health check reports the difference for as long as the connection
 is open, so the warning disappears when either process exits.
 
 While the settings differ, the comparison is repeated, because the operator may correct a file that
-they are read from.
+they are read from. The other process runs `follow`, and the worker runs `serve`.
 """
 
 import asyncio

@@ -1,8 +1,8 @@
 """Replicates the tags that were set at run time from the worker to the node's other processes.
 
-Each of those processes is a *follower*. When a follower connects, it offers its own copy of the tag
-table to the worker. The worker then sends the current table, and sends it again after each change.
-The follower confirms each table that it receives.
+Each standby and each ASGI server process other than the worker is a *follower*. When a follower
+connects, it offers its own copy of the tag table to the worker. The worker then sends the current
+table, and sends it again after each change. The follower confirms each table that it receives.
 
 The worker disconnects a follower that doesn't confirm within `CONFIRM_WITHIN` seconds. A follower
 that was paused for nearly that long may have missed a change, so it discards its table and
@@ -27,7 +27,10 @@ from gossip.runtime.tasks import cancel
 from gossip.utils.log import get_logger
 
 CONFIRM_WITHIN: Final = 5.0
-"""Seconds that a tag change waits for a follower to confirm. Its caller waits twice as long."""
+"""Seconds that a tag change waits for a follower to confirm.
+
+This is half of the timeout for the whole call (`gossip.services.dispatch.TIMEOUT`).
+"""
 STALL: Final = 4.0
 """A follower discards its tag table if its event loop stalls for more than this many seconds."""
 _TICK: Final = 1.0

@@ -5,9 +5,10 @@ Otherwise, one commit could overflow the queue of a connection or a watcher, and
 produce data faster than the peers can receive it. A batch releases the lock as soon as it is
 committed, so several batches can wait for replication at the same time.
 
-A message is accepted immediately if no congested connection blocks its destination and fewer than
-`BATCH_BYTES` bytes of messages are waiting for the node. The node receives all accepted messages as
-one event, so messages from the same event loop iteration share a frame.
+A message is accepted immediately if no congested connection blocks its destination, no earlier
+sender is waiting for the same destinations, and fewer than `BATCH_BYTES` bytes of messages are
+waiting for the node. The node receives all accepted messages as one event, so messages from the
+same event loop iteration can share a frame.
 
 If a message can't be accepted, its sender waits, and fails after `SEND_TIMEOUT`. There is one
 first-in, first-out queue for each set of destinations, so a slow member doesn't delay messages to
@@ -114,8 +115,8 @@ class Writers:
     """Submits batches of writes to the node, and returns the node's replies to the callers.
 
     `submit` passes a batch to the node, and at most `max_pending` batches can be waiting for a
-    reply. `refused` is called with the reason when a write is rejected. `copies` is the default
-    number of nodes that must store a write.
+    reply. `refused` is called with the reason when the node rejects a write, or when too many
+    writes are pending. `copies` is the default number of nodes that must store a write.
     """
 
     def __init__(
@@ -271,8 +272,8 @@ class Writers:
 def _weight(writes: Sequence[KeyWrite | Entry]) -> int:
     """Return the size of a batch for flow control, in bytes.
 
-    Each key counts for a minimum amount, so a batch with many small keys weighs more than its
-    actual size.
+    The result is at least a fixed amount times the number of keys, so a batch with many small keys
+    weighs more than its actual size.
     """
     return max(batch_size(writes), len(writes) * _LIMITS.batch_bytes // _LIMITS.batch_keys)
 

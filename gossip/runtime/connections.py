@@ -2,6 +2,8 @@
 
 `Outbound` queues frames for one socket, so that the node never has to wait for the socket.
 `LinkConnection` adds the queue of received events. `DialRunner` opens connections to peers.
+
+Where a size is given in characters, each byte of a binary (encrypted) frame counts as one.
 """
 
 import asyncio
@@ -155,9 +157,9 @@ class Outbound:
 class LinkConnection:
     """One open connection (a "link"), with its receive queue and its send queue.
 
-    It implements `OpenLink` for the transport and `Source` for the inbox. All events from
-    `LinkOpened` to `LinkClosed` go through one queue, so the node sees them in their original
-    order.
+    It implements `OpenLink` for the transport and `Source` for the inbox. `LinkOpened`, the
+    received frames and `LinkClosed` go through one queue, so the node sees them in their original
+    order. `LinkBlocked` and `LinkWritable` skip that queue.
     """
 
     def __init__(self, opened: LinkOpened, wire: Wire, inbox: Inbox) -> None:

@@ -159,7 +159,7 @@ class Engine:
         return tuple(reasons)
 
     def add_reason(self, reason: str) -> None:
-        """Add a reason to the health report until the process ends."""
+        """Add a reason to the health report for as long as this engine runs."""
         self._added_reasons[reason] = None
 
     async def prepare(self) -> None:
@@ -194,7 +194,7 @@ class Engine:
         extra_reasons: Callable[[], Iterable[str]] = tuple,
         extend_vitals: Callable[[Vitals], Vitals] = lambda vitals: vitals,
     ) -> None:
-        """Share this node with other processes. Call this between `prepare` and `begin`.
+        """Set up a node whose processes use Redis. Call this between `prepare` and `begin`.
 
         `extra_reasons` returns the health problems of the other processes. `extend_vitals` adds
         information about those processes to the metrics.
@@ -238,7 +238,9 @@ class Engine:
         await self._prepared.close_accepted_links()
 
     async def finish(self, *, leave: bool = True) -> None:
-        """Leave the cluster and release all resources, within four seconds.
+        """Leave the cluster and release all resources.
+
+        Each wait for the peers or the database has its own timeout, but there is no overall limit.
 
         Pass `leave=False` if another process is about to take over this node.
         """

@@ -1,6 +1,6 @@
 """Sends changes to watchers, and buffers recent changes for watchers that reconnect.
 
-While there are no watchers, nothing is recorded, and the driver only has to check `watched`. The
+Until there is a watcher, nothing is recorded, and the driver only has to check `watched`. The
 first watcher starts a ring buffer of recent changes. A watcher that reconnects passes the ID of the
 last change that it saw, and receives all later changes if they are still in the buffer. The buffer
 is discarded a minute after the last watcher has left.

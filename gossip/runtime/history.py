@@ -10,8 +10,7 @@ import msgspec
 MAX_RECORDS: Final = 20_000
 """The maximum number of records, which use about 5 MB.
 
-That is enough for two weeks of samples, or for three days in which 25 members each fail and recover
-ten times an hour.
+That is enough for two weeks of samples, or for three days with about 200 other records an hour.
 """
 SAMPLE: Final = "sample"
 """The `kind` of the records that summarize one minute. Their `detail` is a `Sample` as JSON."""

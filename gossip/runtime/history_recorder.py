@@ -1,9 +1,9 @@
 """Records a node's history, so that an operator can find out later what happened.
 
-The history contains the node's notices (`Notice`), its starts and its stops. Every few seconds, the
-recorder also polls the node's health, and records each problem that has appeared or disappeared. If
-a poll runs very late, the recorder concludes that the process was paused. Once a minute, it adds a
-sample of metrics for the charts, and the number of rejected writes.
+The history contains most of the node's notices (`Notice`), its starts and its stops. Every few
+seconds, the recorder also polls the node's health, and records problems that have appeared or
+disappeared. If a poll runs very late, the recorder concludes that the process was paused. Once a
+minute, it adds a sample of metrics for the charts, and the number of rejected writes.
 """
 
 import asyncio
@@ -90,7 +90,10 @@ class Recorder:
         self.history.add(instant().wall, "stopped")
 
     def on_notice(self, notice: Notice) -> None:
-        """Record a notice of the node."""
+        """Record a notice, unless its kind is in `_LOG_ONLY` or has reached its hourly limit.
+
+        Members that join within `JOIN_WINDOW` are only counted.
+        """
         now, kind = instant(), notice.kind
         if kind is NoticeKind.PEER_JOINED and self._in_join_window(now.monotonic):
             self._early_joins.add(notice.subject)
@@ -162,7 +165,7 @@ class Recorder:
 
 
 def uptime() -> float:
-    """Return the seconds since boot, including time in suspend. Clock changes don't affect it."""
+    """Return the seconds since boot, with time in suspend on Linux. It ignores clock changes."""
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 

@@ -59,9 +59,9 @@ class PortOwner(Protocol):
 class InProcessPort:
     """Implements `gossip.runtime.ports.NodePort`. Create it in the node's event loop.
 
-    Once the node has caught up, reads don't yield to the event loop, so consecutive reads see the
-    same data. The exception is `entries`, which yields between chunks, and also when many listings
-    run at the same time.
+    Once the node has caught up, reads of keys don't yield to the event loop, so consecutive reads
+    see the same data. The exception is `entries`, which yields between chunks, and also when many
+    listings run at the same time.
 
     If the node serves a backup read-only, `offline_dir` is the backup's data directory.
     """
@@ -174,7 +174,10 @@ class InProcessPort:
             raise Unsure(reason, unsure_text(reason, None))
 
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
-        """See `NodePort.entries`. The first chunk has the keys that exist when this is called."""
+        """See `NodePort.entries`.
+
+        Unless the node is catching up, the first chunk has the keys that exist when this is called.
+        """
         if self._node.catching_up:
             return self._entries_later(prefix, after)
         return self._steps(self._node.entries(prefix, after))

@@ -2,9 +2,11 @@
 
 There are four kinds of event:
 
-- Urgent events are commit results, failed connection attempts and flow control. There are few of
-  them, because each results from something that the node did.
-- Timers are also few. Each waits for as many connection events as were queued when it fired.
+- Urgent events are all those that aren't listed below, such as commit results, failed connection
+  attempts, flow control, outgoing messages and the request to stop. There are few of them, because
+  most result from something that the node did, and outgoing messages are combined into one event.
+- Timers are also few. Each waits for as many connection events as were queued when it fired,
+  counting at most `AHEAD_OF_TIMERS` for each connection.
 - Writes come from local clients, and are limited by `Limits.pending_writes`.
 - Connection events wait in a bounded queue for each connection (see `connections`).
 

@@ -54,7 +54,7 @@ def resident_memory() -> int | None:
 
 
 class LayerCounts(msgspec.Struct, frozen=True):
-    """Deprecated, and always 0: the processes of a node do not talk through the channel layer."""
+    """Deprecated, and always 0: calls between a node's processes don't use the channel layer."""
 
     resent: int = 0
     dropped: int = 0
@@ -76,7 +76,7 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     commits: Distribution
     """How long local writes took to reach the disk, for the oldest write of each commit."""
     backlog: int
-    """The number of entries and members that are waiting to be saved in the background."""
+    """The number of entries, members and other changes that wait to be saved in the background."""
     journal_failing: bool
     """Whether the node is currently failing to write to its database."""
     writes_waiting: int
@@ -84,17 +84,20 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     events_waiting: int
     """The number of events, mostly received frames, that the node hasn't processed yet."""
     outbound_waiting: int
-    """The number of characters that are queued for sending, on all connections together."""
+    """The number of characters or bytes that are queued for sending, on all connections."""
     sends_waiting: int = 0
     """The number of calls that are waiting to send messages."""
     sends_refused: int = 0
     """The number of sends that were rejected as `"overloaded"` since the node started."""
     worker: str = ""
-    """The host name and ID of the process that runs the node, if several processes share it."""
+    """The host name and ID of the process that runs the node. It is empty without Redis."""
     standby_since: int | None = None
-    """When the current standby process was found, as Unix time in milliseconds."""
+    """When the standby was found, as Unix time in milliseconds. It is None without Redis."""
     web_processes: int = 0
-    """The number of other processes that are connected to the one that runs the node."""
+    """The number of other processes that are connected to the one that runs the node.
+
+    Standbys aren't counted. Without Redis, this is always 0.
+    """
     layer: dict[str, LayerCounts] = {}
     """Deprecated. If `worker` is set, this maps `"web"` and `"worker"` to counts of zero."""
     resident_memory: int | None = None

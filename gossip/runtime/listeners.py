@@ -24,10 +24,10 @@ QUEUED: Final = 16 * 1_048_576
 RECORD: Final = 300
 """The approximate memory overhead of a message in bytes, excluding the content of its fields."""
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
-"""Each listener requires twice as many of the process's file descriptors as a watcher does.
+"""One listener is allowed for every eight file descriptors in the process's limit.
 
-With a low descriptor limit, watchers can then use half of the descriptors and listeners a quarter,
-which leaves a quarter free.
+A listener in a web process uses two descriptors. With a low limit, listeners can therefore use a
+quarter of the descriptors and watchers half, which leaves a quarter free.
 """
 LOG_EVERY: Final = 10.0
 """The minimum number of seconds between log lines about expired queries."""

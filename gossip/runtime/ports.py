@@ -73,12 +73,12 @@ class DatabaseLost(TakenOver):
 class Journal(Protocol):
     """Saves the node's data to its database without blocking the event loop.
 
-    All methods except the coroutines return immediately. A background thread performs the writes in
-    the order of the calls, and groups many calls into one transaction. Callbacks run in the event
-    loop, in the same order.
+    All methods except the coroutines return immediately. A background thread performs the writes,
+    and groups many calls into one transaction. Callbacks run in the event loop.
 
-    `commit` is for writes that somebody is waiting for. The `store_` and `forget_` methods add to a
-    write-behind queue, called the backlog.
+    `commit` is for writes that somebody is waiting for, which are saved in the order of the calls.
+    The `store_` and `forget_` methods add to a write-behind queue, called the backlog. A commit
+    doesn't wait for the backlog to be saved.
     """
 
     def commit(self, request: RequestId, *entries: Entry) -> None:
@@ -95,7 +95,7 @@ class Journal(Protocol):
         """
 
     def forget_entry(self, tombstone: Entry) -> None:
-        """Delete a tombstone in the background, unless a newer entry has replaced it by then."""
+        """Replace a tombstone with its hash in the background, unless a newer entry is stored."""
 
     def store_sync_status(
         self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
@@ -113,7 +113,7 @@ class Journal(Protocol):
         """Delete a saved member in the background."""
 
     def store_record(self, record: Record) -> None:
-        """Save a history record in the background, and delete records that are too old.
+        """Save a history record in the background, and keep only the latest `MAX_RECORDS`.
 
         While the database is failing, only the most recent records stay queued.
         """
@@ -124,7 +124,7 @@ class Journal(Protocol):
 
     @property
     def backlog(self) -> int:
-        """The number of entries and members that are waiting to be saved in the background."""
+        """The number of changes of all kinds that are waiting to be saved in the background."""
 
     @property
     def full(self) -> bool:
@@ -211,11 +211,11 @@ class NodePort(Protocol):
     Use the coroutines, the iterators and `watch` only in `loop`. `ready`, `stale_for` and the
     `_counts` properties return immediately, and can be read from any thread.
 
-    A read that begins after a write was acknowledged to any client sees that write, or a later
-    write to the same key. Reads never see a write that isn't durable yet. Consecutive reads may see
-    different states, unless the implementation promises otherwise. Returned objects never change.
-    Reads and `forget` may raise `Unavailable`, and do so within seconds if the node doesn't
-    respond.
+    A read that begins after this node acknowledged a write to any client sees that write, or a
+    later write to the same key. Reads never see a local write that isn't durable yet. Consecutive
+    reads may see different states, unless the implementation promises otherwise. Returned objects
+    never change, except for the counters in `Overview.stats`. Reads and `forget` may raise
+    `Unavailable`, and do so within seconds if the node doesn't respond.
 
     During the initial sync, any call that depends on a key being absent waits briefly. If the sync
     still isn't finished, `get`, `watch` and the first chunk of `entries` raise `Unsure`, and
@@ -236,7 +236,8 @@ class NodePort(Protocol):
         """Seconds since the node last responded to this process, if it has stopped responding.
 
         This is 0 while the node responds, or if it runs in this process. Otherwise, reads still
-        work, but may miss changes from peers and expirations during that time.
+        work, but may miss changes from peers and expirations during that time. If the worker's
+        snapshot is newer than its last response, this is the age of the snapshot.
         """
 
     @property
@@ -252,12 +253,13 @@ class NodePort(Protocol):
         """Whether the latest listing omitted damaged keys. Read it right after the listing."""
 
     async def get(self, key: str) -> Entry | None:
-        """Return the entry of this key, even a tombstone; None for a key never written."""
+        """Return the entry of this key, even a tombstone, or None if the node has no entry."""
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         """Return the entries for 1 to `STEP` keys, in order, with None for unknown keys.
 
-        If the values are large, the result covers only the first few keys, but always at least one.
+        If the values are large or are read from the database, the result may cover only the first
+        few keys, but always at least one.
         """
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:

@@ -1,8 +1,8 @@
 """Lets `gossip.services` find the node, in this process or in another one.
 
-An engine registers itself here while it is running. A process without an engine, such as a
-background job or a shell, asks its `Fallback` instead. The fallback for Django projects is in
-`gossip.lookup`.
+An engine registers itself here while it is running. A server process that is a client of the worker
+registers its connection to the worker. Any other process, such as a background job or a shell, asks
+its `Fallback` instead. The fallback for Django projects is in `gossip.lookup`.
 """
 
 import asyncio
@@ -72,7 +72,10 @@ _runs_itself = False
 
 
 def running() -> NodeHandle | None:
-    """Return this process's node, or else the fallback's node, or None if neither is running."""
+    """Return the registered node, or else the fallback's node, or None if neither is running.
+
+    After `claim`, the fallback isn't asked.
+    """
     _lookup.used = True
     return _lookup.registered or (None if _runs_itself else _lookup.fallback.running())
 
@@ -93,12 +96,15 @@ def fallback() -> Fallback:
 
 
 def has_own_node() -> bool:
-    """Whether this process has a node of its own, which may be starting, stopping or failing."""
+    """Whether this process has called `claim`. Its node may be starting, stopping or failing."""
     return _runs_itself
 
 
 def claim() -> None:
-    """Record that this process will run its own node, so that `running` skips the fallback."""
+    """Record that this process will register a node, so that `running` skips the fallback.
+
+    The node may be an engine, or a connection to the worker.
+    """
     global _runs_itself  # noqa: PLW0603
     _runs_itself = True
 

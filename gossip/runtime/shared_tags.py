@@ -1,16 +1,17 @@
 """Replicates tags that were set at run time to the node's other processes, to survive a takeover.
 
-These tags aren't saved to disk. Instead, every process that could outlive the engine is a
-*follower*, which keeps a replica of the tag table (see `gossip.rpc.tag_follower`). A call that
-changes a tag returns only after all followers have confirmed the change.
+These tags aren't saved to disk. Instead, the node's standbys and its other ASGI server processes
+are *followers*, which keep a replica of the tag table (see `gossip.rpc.tag_follower`). A call that
+changes a tag returns only after each follower has confirmed the change or has been disconnected.
 
 A new engine starts with the replica in its own process. For its first seconds, it also accepts a
 newer table if another process offers one, except for tags that the new engine has already changed.
 
-A server may recycle all its processes at the same time, so each process delays its exit until
-another one holds the tags (see `release`). An engine marks its table as `orphaned`, and exits once
-a follower has confirmed that. A follower exits only while it is connected to the engine and its
-table isn't `orphaned`. This prevents two processes from both exiting, each relying on the other.
+A server may recycle all its processes at the same time. Without Redis, a recycled process therefore
+delays its exit until another one holds the tags, for up to `REPLACED_WITHIN` seconds (see
+`release`). An engine marks its table as `orphaned`, and exits once a follower has confirmed that. A
+follower with tags exits only while it is connected to the engine and its table isn't `orphaned`.
+This prevents two processes from both exiting, each relying on the other.
 """
 
 import asyncio
@@ -94,7 +95,7 @@ class SharedTags:
         self._replicas: set[TagReplica] = set()
         self._progress = asyncio.Event()
         self._other_left = -inf
-        """When another process of the node last disconnected, in monotonic seconds."""
+        """When a follower last disconnected or an offer was last adopted, in monotonic seconds."""
         self._on_tags: Callable[[], None] = lambda: None
 
     def begin(
@@ -124,7 +125,7 @@ class SharedTags:
                 self._inherit(TagRequested(name, None if over else value, left))
 
     async def changed(self, change: TagRequested) -> None:
-        """Record a client's tag change, and wait until all followers have confirmed it."""
+        """Record a client's tag change, and wait until the connected followers confirm it."""
         if len(self._changed) >= _MAX_CHANGED:
             self._offers_end = 0.0
         else:

@@ -26,7 +26,7 @@ largest batches. `gossip.runtime.watchers` limits the total for all watchers.
 BATCH: Final = 65_536
 """The approximate size limit in bytes for one `batch` result, so that it is quick to process."""
 FEW: Final = 8
-"""If more than this many items are queued, a reader lets other readers run before it takes them."""
+"""If more than this many items are queued, a reader calls `wait_for_turn` before it takes them."""
 RECORD: Final = 350
 """The memory overhead of a change and its entry in bytes, excluding the key and the value."""
 TAG: Final = 120
@@ -227,8 +227,8 @@ class Subscription(Generic[T]):
     def sweep(self, *, strict: bool) -> bool:
         """Check whether the reader has stalled. Return False if this ends the subscription.
 
-        The subscription ends only if `strict` is set and an item has been queued since before the
-        previous call.
+        The subscription ends only if `strict` is set, and the reader still hasn't taken an item
+        that was in the queue at the previous call.
         """
         if strict and self._bytes_taken < self._put_at_sweep:
             return self._drop_as_slow()

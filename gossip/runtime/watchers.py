@@ -22,7 +22,10 @@ from gossip.utils.log import ThrottledWarnings, get_logger
 WATCHERS: Final = 1_024
 """The maximum number of watchers, enough for a thousand services and a few status pages."""
 INTERNAL: Final = 64
-"""The maximum number of internal watchers, in addition to `WATCHERS`. Each process needs one."""
+"""The maximum number of internal watchers, in addition to `WATCHERS`.
+
+A process uses one to publish changes on the channel layer (see `gossip.layer.publisher`).
+"""
 DESCRIPTORS: Final = 4
 """One watcher is allowed for every this many file descriptors in the process's limit.
 
@@ -38,7 +41,10 @@ _log = get_logger()
 
 
 class WatchCounts(msgspec.Struct, frozen=True):
-    """Statistics about watches or listeners, from `watch_counts` or `listener_counts`."""
+    """Statistics about watches or listeners, from `watch_counts` or `listener_counts`.
+
+    A process that doesn't run the node counts only its own watches or listeners.
+    """
 
     watching: int
     """The number that are open now."""

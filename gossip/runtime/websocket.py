@@ -2,8 +2,9 @@
 
 In each iteration, the event loop reads once from every socket that has data, and parses everything
 that it has read. An HTTP request needs several iterations, so large reads would slow it down.
-Connections with more data waiting therefore share one budget of bytes per iteration. Many flooding
-connections then cause no more delay than a single one.
+Connections with more data waiting therefore share one budget of bytes per iteration. Several
+flooding connections then cause no more delay than a single one, until their shares fall to `LEAST`.
+The budget doesn't apply to incoming connections under Daphne.
 """
 
 import asyncio
@@ -34,9 +35,12 @@ Authentication takes two frames. The rest is room for frame headers and pings, a
 oversized frame reach the core, which then rejects it.
 """
 PING_INTERVAL: Final = 20.0
-"""Seconds between pings of a quiet socket."""
+"""Seconds between WebSocket pings. Daphne uses its own interval and timeout instead."""
 PING_TIMEOUT: Final = 20.0
-"""Seconds to wait for a pong; then the socket is dropped."""
+"""Seconds to wait for a pong before the socket is dropped.
+
+On an outgoing connection to a peer, any received data counts as a pong.
+"""
 BUDGET: Final = 16_384
 """The bytes that all flooding connections together may read per event loop iteration.
 

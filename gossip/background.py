@@ -17,7 +17,11 @@ Job: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
 J = TypeVar("J", bound=Job)
 
 FIRST_PAUSE: Final = 1.0
-"""Seconds to wait before restarting a failed job. The delay doubles with each failure."""
+"""Seconds to wait before restarting a failed job.
+
+The delay doubles with each failure, up to `LONGEST_PAUSE`. It returns to this value if the job ran
+for longer than `LONGEST_PAUSE` before it failed.
+"""
 LONGEST_PAUSE: Final = 60.0
 
 _jobs: Final[list[Job]] = []
@@ -29,7 +33,7 @@ def run_in_background(job: J) -> J:
 
     Use this decorator in a module that is imported at startup, for example from `AppConfig.ready`.
     Under ASGI, the job runs in every process that serves the project. Under WSGI, it runs only in
-    `manage.py rungossip`, and not if you pass `--no-web`.
+    `manage.py rungossip`, and not if you pass `--no-web` or `--offline`.
 
     The job starts when the process begins to serve requests, and is cancelled before the node
     stops. The node is normally running by then. However, the job also starts if a site's node has

@@ -46,7 +46,11 @@ class UnavailableWhilePreparing(services.Unavailable, OperationalError):
 
 
 class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
-    """Stores constance's settings in the cluster. Errors from `gossip.services` are propagated."""
+    """Stores constance's settings in the cluster.
+
+    Errors from `gossip.services` are propagated, except that a read returns the default if no node
+    is available while a management command is loading.
+    """
 
     def __init__(self) -> None:
         self._logged: dict[str, object] = {}
@@ -101,8 +105,8 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         """Convert a stored value to the setting's Python value. Returns None if it is invalid."""
         if not isinstance(data, str):
             return data
-        # Use a plain string unchanged only for text settings. For other settings, parse it as JSON,
-        # because the string "false" is truthy and would switch a flag on.
+        # Use a plain string unchanged only if the setting's default is a string or None. Otherwise,
+        # parse it as JSON, because the string "false" is truthy and would switch a flag on.
         if isinstance(_default(key), str | Promise | None) and not data.startswith(_ENCODED):
             return data
         try:

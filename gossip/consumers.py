@@ -199,7 +199,7 @@ def came_by_tls(scope: Scope) -> bool:
 
 
 def _origin_is_allowed(scope: Scope) -> bool:
-    """Return True if the `Origin` header is allowed or absent. Only browsers send this header.
+    """Return True if the `Origin` header is allowed or absent. Browsers always send this header.
 
     Comparing it with the `Host` header wouldn't be safe, because another website can make its own
     domain resolve to this node (DNS rebinding).

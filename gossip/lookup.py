@@ -10,7 +10,8 @@
     no node has ever run            (error)                           (error)
 
 Every function of `gossip.services` counts as a write, except those that read keys. `Lookup.running`
-implements the third row, and `Lookup.reader` and `Lookup.writer` the others.
+implements the third row, and `Lookup.reader` and `Lookup.writer` the others. A process without
+threads never starts a node, and the error of the fourth row applies to its reads too.
 
 Outside tests and development, a read that can't be served raises an error instead of returning an
 empty result, because the key may have a value on another machine. Only `gossip.constance` falls
@@ -87,7 +88,7 @@ class Lookup(registry.Fallback):
         database without calling `_development_store`.
         """
         self._why_deployed = ""
-        """Why `_development_store` last ruled out development mode, if the settings allow it."""
+        """Why the database is unsafe for development mode, as of the last check, if it is."""
         self._quiet_until = 0.0
         """The monotonic time until which the warning `node_missing` is not repeated."""
 

@@ -1,4 +1,4 @@
-"""The node's database tables. Only `gossip.stores` writes to them.
+"""The node's database tables. A node writes to them only through `gossip.stores`.
 
 `NodeRow.epoch` is a fencing token, which increases each time the node starts. Every transaction of
 the node's journal first locks that row, and writes only if the epoch is still its own. A process
@@ -62,7 +62,7 @@ class DamagedRow(models.Model):
 class HashBlockRow(models.Model):
     """A block of hashes of discarded tombstones, by which the node still recognizes deleted keys.
 
-    See `gossip.stores.tombstone_hashes`.
+    Signed tombstones are stored in full instead. See `gossip.stores.tombstone_hashes`.
     """
 
     id = models.BigAutoField(primary_key=True)

@@ -5,7 +5,8 @@ and in every process that calls `gossip.start_signals`. One change therefore cal
 once in each of these processes. Use receivers for work such as clearing a local cache, and not for
 work that must happen only once, such as sending an email.
 
-No signals are sent in `manage.py rungossip --no-web`, or by the in-memory node of a test.
+No signals are sent in `manage.py rungossip` with `--no-web` or `--offline`, or by the in-memory
+node of a test.
 
 Connect your receivers before the process starts serving, for example in `AppConfig.ready`. The
 `sender` argument is always `None`.

@@ -1,6 +1,7 @@
 """Search, pagination and filters for the admin's list of entries.
 
 The table of entries can be too large to count or sort, so these queries use the index on the key.
+The exception is a filtered list of many keys, which scans the table (see `FEW`).
 
 The search is a case-insensitive prefix search, with case as `str.casefold` defines it. It doesn't
 use `ILIKE`, which would read every row, and which ignores case only for ASCII letters in SQLite and

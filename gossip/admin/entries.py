@@ -59,7 +59,7 @@ class _Unchanged(Exception):
 
 
 class EntryAdmin(GossipAdmin):
-    """Lists entries in order of their keys, at a cost that doesn't grow with the table."""
+    """Lists entries in order of their keys. Only a list with a filter may scan the whole table."""
 
     class Media:
         css = {"all": ("gossip/admin_entries.css",)}  # noqa: RUF012  # Django requires a dictionary.

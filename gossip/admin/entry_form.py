@@ -192,7 +192,11 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         return None if expires_at is None else max(1.0, expires_at / 1000 - time.time())
 
     def _conflict_error(self, current: Entry | None) -> forms.ValidationError:
-        """Return an error that describes the current entry, and let the next save overwrite it."""
+        """Return an error that describes the current entry, and let the next save overwrite it.
+
+        A user without the change permission is told only that the key exists, and can't overwrite
+        the entry.
+        """
         if not self.may_change:
             return forms.ValidationError(
                 "Nothing was saved, because this key already exists and you don't have permission"

@@ -14,7 +14,7 @@ from gossip.dashboard import summaries
 
 
 class HistoryAdmin(MemoryListAdmin):
-    """Lists the events of the last few days on this node, newest first."""
+    """Lists the events in this node's history, newest first."""
 
     list_display = (column("When"), column("What"))
     list_display_links = None

@@ -119,8 +119,9 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
     def has_module_permission(self, request: HttpRequest) -> bool:
         """Return Django's result, and add the health warning if this is the app's index page.
 
-        That page belongs to the admin site, whose class we can't change in a host project. This is
-        the only documented hook that the page calls on a model admin. It calls it several times.
+        That page belongs to the admin site, whose class we can't change in a host project. Of a
+        model admin's methods, the page calls only the permission checks. It calls this one several
+        times, so the request records that the health has been checked.
         """
         allowed, match = super().has_module_permission(request), request.resolver_match
         if (

@@ -100,7 +100,10 @@ class MemberAdmin(MemoryListAdmin):
         return super().changelist_view(request, context | (extra_context or {}))
 
     def items(self) -> list[MemberView]:
-        """Return the lost and suspected members, then this node, then the others by name."""
+        """Return the members in the order lost, suspected, active and left, and then by name.
+
+        This node is the first of the active members.
+        """
         me, *others = live.all_members()
         others.sort(key=self.sort_keys["name"])
         return sorted([me, *others], key=self.sort_keys["status"])
@@ -249,10 +252,11 @@ def _recent_events(node_id: str) -> list[tuple[str, str]]:
 
 
 def _stored_members() -> list[tuple[str, str, str]]:
-    """Return the ID, gossip URL and region of each stored member, if the database is readable.
+    """Return the ID, gossip URL and region of up to `MAX_STORED` members in the database.
 
-    The stored `last_seen` is left out. It isn't updated while a member stays connected, so it can
-    make a dead member look more recent than a live one.
+    The list is empty if the database can't be read. The stored `last_seen` is left out. It isn't
+    kept up to date while a member stays connected, so it can make a dead member look more recent
+    than a live one.
     """
     with suppress(DatabaseError, services.Unavailable):
         dispatch.check_store()

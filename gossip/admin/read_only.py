@@ -56,7 +56,7 @@ def with_note(text: str, note: str) -> str:
 
 
 class ReadOnlyAdmin(GossipAdmin):
-    """A model admin that can't add, change or delete objects, and never queries its table."""
+    """A model admin that can't add, change or delete objects, and builds its rows in memory."""
 
     actions = None
     change_form_template = "gossip/admin/live_form.html"

@@ -48,7 +48,10 @@ class NodeAdminSite(AdminSite):
         return same_origin_only(super().admin_view(view, cacheable))
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
-        """Name this node in the header and the title, because each node's admin looks the same."""
+        """Name this node in the header and the title, once the user has logged in.
+
+        Without the name, the admins of all nodes would look the same.
+        """
         context, node = super().each_context(request), settings.GOSSIP
         if context["has_permission"]:
             name = node.node_name or host_and_port(node.gossip_public_url or node.public_url)

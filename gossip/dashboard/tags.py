@@ -44,7 +44,10 @@ class Service(NamedTuple):
 
 
 def services(query: PageParams, all_members: list[MemberView]) -> Page[Service]:
-    """Return one page of the tags whose `name=value` contains the search text, sorted by name."""
+    """Return one page of the tags whose `name=value` contains the search text, sorted by name.
+
+    Members that have left are ignored.
+    """
     text = literal(query.tag).casefold()
     members = [(view.record, view.status) for view in all_members if view.status != "inactive"]
     found = defaultdict[str, dict[str, list[Holder]]](dict)

@@ -111,7 +111,6 @@ def _page(
     status: int = 200,
     headers: dict[str, str] | None = None,
 ) -> HttpResponse:
-    # Import this late, so that the template engine is loaded only if somebody opens a page.
     from django.template.loader import get_template
 
     shared = {

@@ -12,7 +12,7 @@ from gossip.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, re
 
 ENTRY_FIELDS: Final = frozenset(FIELDS)
 _MAX_NAMES: Final = 12
-"""How many fields of the first JSON object to inspect. Only the `object` format has more."""
+"""How many fields of the first JSON object to inspect. Normally, only `object` files have more."""
 
 _is_base64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?").fullmatch
 

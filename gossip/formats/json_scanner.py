@@ -12,8 +12,9 @@ from typing import Any, Final, NamedTuple, NoReturn
 from gossip.core.errors import GossipError
 
 LONGEST: Final = 4_000_000
-"""The maximum length of one value, in characters. This is 30 times the largest value that a node
-accepts, to leave room for indentation and escapes.
+"""A value of up to this many characters always fits in the buffer. A longer one may be rejected.
+
+This is 30 times the largest value that a node accepts, to leave room for indentation and escapes.
 """
 _TOKEN: Final = 16
 """A syntax error this close to the end of the buffer (in characters) may only mean that the buffer

@@ -1,7 +1,7 @@
 """Copies a node's data directory for a backup or for `rungossip --offline`, even while it runs.
 
-The copy has everything that the node needs to start: the database, the node's private key and
-Django's `SECRET_KEY`. Only the file owner can access the copy, regardless of the umask.
+The copy has the SQLite database and, if they are stored in the data directory, the node's private
+key and Django's `SECRET_KEY`. Only the file owner can access the copy, regardless of the umask.
 """
 
 import atexit

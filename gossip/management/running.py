@@ -1,8 +1,9 @@
 """Runs a standalone node's `manage.py`: Django's commands, with friendlier messages.
 
 If the node's tables are in the `default` database, a command prints which database it uses on
-standard error when it first connects. Database errors are printed as one line, unless you pass
-`--traceback`. Neither applies to `shell`, `test` or commands of added apps, which behave as in any
+standard error when it first connects (except for the commands in `SILENT`). In that case, database
+errors are also printed as one line, unless you pass `--traceback` or run `migrate` with migrations
+of added apps. Neither applies to `shell`, `test` or commands of added apps, which behave as in any
 Django project.
 """
 

@@ -49,7 +49,10 @@ class Command(BaseCommand):
         )
 
     def execute(self, *args: Any, **options: Any) -> None:
-        """Run the command. If the project is broken, print the error and wait for an edit."""
+        """Run the command. If the project is broken, print the error and wait for an edit.
+
+        Usage errors and `GossipError` are raised instead, as is every error with `--noreload`.
+        """
         try:
             # For `runserver`, Django defers errors from `django.setup()`. Raise any such error now.
             autoreload.raise_last_exception()

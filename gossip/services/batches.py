@@ -73,8 +73,8 @@ async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> li
     Once you have read one of the writes on the local node, later reads see the others too. However,
     a listing that is already in progress may include only part of the batch.
 
-    An unconditional delete of a missing key isn't an error, and removes a value that was just set
-    on another node and hasn't arrived yet.
+    An unconditional delete of a missing key isn't an error, and normally removes a value that was
+    just set on another node and hasn't arrived yet.
 
     Args:
         writes: Up to 1,000 `Write` objects, each for a different key. Their keys and values can
@@ -120,8 +120,8 @@ def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entr
     Once you have read one of the writes on the local node, later reads see the others too. However,
     a listing that is already in progress may include only part of the batch.
 
-    An unconditional delete of a missing key isn't an error, and removes a value that was just set
-    on another node and hasn't arrived yet.
+    An unconditional delete of a missing key isn't an error, and normally removes a value that was
+    just set on another node and hasn't arrived yet.
 
     In async code, use `abatch` instead.
 

@@ -356,10 +356,13 @@ async def find_members(wanted: MemberFilter) -> list[MemberView]:
 
 
 async def ask_for_links() -> None:
-    """Ask the other members which nodes they are connected to.
+    """Ask the directly connected members which nodes they are connected to.
 
     This coroutine doesn't wait for the responses. They appear a moment later in the `neighbours`
     attribute of the members that `members` returns. There is no synchronous version.
+
+    The node sends the request at most once every 10 seconds, and not at all if it has 50 or more
+    connections. TypeScript nodes aren't asked.
 
     Returns:
         `None`.
@@ -693,14 +696,15 @@ def ready() -> Readiness:
 
 
 def stale_for() -> float:
-    """Return how long ago this process last received a status report from the local node.
+    """Return how long this process has been without a response from the local node.
 
-    Reads still include every write that the local node has acknowledged, but they may miss other
-    changes since that report. This function doesn't wait for the node, so you can call it from any
-    thread or event loop.
+    While the node doesn't respond, reads still include every write that it has acknowledged, but
+    they may miss other changes. This function doesn't wait for the node, so you can call it from
+    any thread or event loop.
 
     Returns:
-        The time in seconds. It is always `0.0` in the process that runs the node.
+        The time in seconds. It is `0.0` while this process is connected to the node, and in the
+        process that runs the node.
 
     Raises:
         NoEngine: If the local node isn't running.

@@ -305,8 +305,8 @@ async def aset(
     replication continues in the background. If two nodes write the same key at about the same time,
     the higher version wins and the other write is discarded without an error.
 
-    Conditions are checked only against the local node's data, so they can't be used as a cluster-
-    wide lock.
+    Conditions are checked only against the local node's data, so they can't be used as a
+    cluster-wide lock.
 
     Args:
         key: The key to write, between 1 and 512 bytes in UTF-8.
@@ -460,8 +460,9 @@ async def adelete(
     Unlike Django's `cache.delete`, this function raises an exception if the key doesn't exist.
 
     An unconditional delete of a missing key still stores a record of the delete (a tombstone)
-    before it raises `UnknownKey`. The tombstone replicates, and removes a value that was just set
-    on another node and hasn't arrived yet. A conditional delete of a missing key changes nothing.
+    before it raises `UnknownKey`, unless the quota has no room for it or another node owns the key.
+    The tombstone replicates, and removes a value that was just set on another node and hasn't
+    arrived yet. A conditional delete of a missing key changes nothing.
 
     Args:
         key: The key to delete.
@@ -512,8 +513,9 @@ def delete(
     Unlike Django's `cache.delete`, this function raises an exception if the key doesn't exist.
 
     An unconditional delete of a missing key still stores a record of the delete (a tombstone)
-    before it raises `UnknownKey`. The tombstone replicates, and removes a value that was just set
-    on another node and hasn't arrived yet. A conditional delete of a missing key changes nothing.
+    before it raises `UnknownKey`, unless the quota has no room for it or another node owns the key.
+    The tombstone replicates, and removes a value that was just set on another node and hasn't
+    arrived yet. A conditional delete of a missing key changes nothing.
 
     In async code, use `adelete` instead.
 

@@ -35,9 +35,9 @@ class NoEngine(GossipError):
     message explains why. Start the node with `manage.py rungossip`, or use `gossip.embed` to run it
     in your ASGI server.
 
-    Reads raise this exception only if they can't use the node's database instead. That happens if
-    no node has ever run, or if a data directory that was created in development is used with
-    cluster settings.
+    Reads raise this exception only if they can't use the node's database instead. For example, that
+    happens if no node has ever run, or if a data directory that was created in development is used
+    with cluster settings.
     """
 
     def __init__(self, *, ours: bool = False) -> None:

@@ -30,7 +30,7 @@ T = TypeVar("T", bound=Message | Gap)
 LONGEST_WAIT: Final = 300
 """The largest `wait` that you can pass to `ask` or `listen`, in seconds.
 
-An open query counts towards the node's limit on listeners for that long.
+The wait is limited because an open query counts towards the node's limit on listeners.
 """
 _POLL_INTERVAL: Final = 1.0
 """How often a waiting thread checks that the node's event loop is still running, in seconds."""
@@ -396,8 +396,8 @@ def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0)
     `async for`. You can also use `async for` directly.
 
     Every listener on a member can reply, so a member may reply several times or not at all. The
-    loop therefore always runs for `wait` seconds, unless you break out of it when you have enough
-    replies.
+    loop therefore runs for the full `wait` seconds, unless the node shuts down or you break out of
+    the loop when you have enough replies.
 
     Args:
         topic: A name that listeners use to select messages, between 1 and 512 bytes in UTF-8.
@@ -444,8 +444,8 @@ def ask(
     with `reply`.
 
     Every listener on a member can reply, so a member may reply several times or not at all. The
-    loop therefore always runs for `wait` seconds, unless you break out of it when you have enough
-    replies.
+    loop therefore runs for the full `wait` seconds, unless the node shuts down or you break out of
+    the loop when you have enough replies.
 
     In async code, use `aask` instead.
 

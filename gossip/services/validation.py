@@ -79,8 +79,8 @@ def value_text(value: object) -> bytes:
     """Return a Python object, or JSON wrapped in `msgspec.Raw`, as normalized JSON.
 
     If an integer in a Python object has to be rounded, this issues a `RuntimeWarning`. There is no
-    warning for `msgspec.Raw`, because that JSON comes from a client. The caller uses `losses` to
-    warn the client instead.
+    warning for `msgspec.Raw`, because that JSON usually comes from an HTTP client. The API uses
+    `losses` to warn that client instead.
     """
     if isinstance(value, msgspec.Raw):
         return normalise(bytes(value), LIMITS)

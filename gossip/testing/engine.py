@@ -60,7 +60,10 @@ def diff_entries(before: Mapping[str, Entry], after: Mapping[str, Entry]) -> Ite
 def diff_members(
     before: Mapping[str, MemberView], after: Mapping[str, MemberView]
 ) -> Iterator[Notice]:
-    """Yield a notice for each member whose status or tags changed."""
+    """Yield a notice for each member whose status or tags changed.
+
+    A change of status between inactive and lost isn't reported.
+    """
     for node_id in sorted(before.keys() | after.keys()):
         was, now = before.get(node_id), after.get(node_id)
         tags = (now or before[node_id]).tags

@@ -112,7 +112,10 @@ class ScopedEngine:
 
 
 class Isolation:
-    """Owns an in-memory node that starts at the first write and runs until the process ends."""
+    """Owns an in-memory node that starts at the first write and runs until the process ends.
+
+    Any call that needs a running node counts as a write here. Reading keys doesn't.
+    """
 
     def __init__(self) -> None:
         self._node: ScopedEngine | None = None

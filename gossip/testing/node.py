@@ -184,7 +184,7 @@ class MemoryNode:
 
 
 _current: list[MemoryNode] = []
-"""The running in-memory node, if any. As in `registry`, a process has at most one."""
+"""The node that `memory_node` has started, if any. `registry` accepts only one at a time."""
 # A forked process does not have the node's thread.
 os.register_at_fork(after_in_child=_current.clear)
 

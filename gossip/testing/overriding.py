@@ -66,7 +66,7 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
         self._entered.pop().close()
 
     async def __aenter__(self) -> MemoryNode:
-        # The node runs in its own thread, so this blocks the event loop for at most a millisecond.
+        # The node runs in its own thread, so this blocks the event loop only briefly.
         return self.__enter__()
 
     async def __aexit__(self, *_: object) -> None:

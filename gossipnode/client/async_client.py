@@ -48,7 +48,7 @@ class AsyncClient:
     The client doesn't need Django settings. You can share it between the tasks of one event loop.
     After a fork, the child process opens its own connections. Use the client in an `async with`
     block, or await `close` when you have finished. It sends up to 32 requests at a time, and
-    further calls wait for their turn.
+    further calls wait for their turn. Open streams and exports don't count towards that limit.
 
     **Errors.** Every method raises subclasses of `ClientError`. In addition to the exceptions that
     a method lists, it can raise `Refused` if the token doesn't permit the request, `BadRequest` if
@@ -61,9 +61,10 @@ class AsyncClient:
     repeatedly. A recent write postpones the return, so that you can read your own write. What
     happens when a node fails depends on the call:
 
-    - A read switches to the next URL immediately if the node is down, is still downloading the
-      data, or responds with 429 or 503. It switches after 2 seconds if the node doesn't respond.
-      The last node gets the full `timeout`, and each retry tries all of the nodes again.
+    - A read switches to the next URL immediately if the node is down, reports that it is still
+      downloading the data, or responds with 429 or 503. It switches after 2 seconds if the node
+      doesn't respond. The last node gets the full `timeout`. Each retry tries the nodes again, and
+      gives each of them the full `timeout`.
     - A watch, `wait` or `listen` switches immediately if the node is down, and after about 6
       seconds if the node doesn't respond.
     - A write, `send` or `ask` switches only if it is certain that the node didn't accept the

@@ -2,7 +2,7 @@
 
 In this package, a node's `mark` is the value of its `Gossip-Stale` header. A node is stale if it
 sends that header, and healthy if it responds without it. The client switches from a stale node to a
-healthy one.
+healthy one. The value `partial` is an exception, because it affects only the read that received it.
 
 Tags and conditional writes always use the first URL, so the client returns to that node (failback)
 once it has been healthy for the hold-down time.
@@ -29,14 +29,14 @@ PROBE_INTERVAL: Final = 2.0
 PROBE_TIMEOUT: Final = 1.0
 """The timeout of a probe in seconds. It is short because probes delay the caller."""
 SILENT_INTERVAL: Final = 10.0
-"""The seconds between probes of a node whose last probe timed out. This limits such probes to a
-tenth of the caller's time.
+"""The seconds between probes of a node whose last probe timed out. This limits the probes of
+that node to a tenth of the caller's time.
 """
 PROBES: Final = 3
 """The maximum number of consecutive probes, so that many unresponsive nodes can't stall a call."""
 HOLD_DOWN: Final = 5.0
-"""How many seconds the first node must be healthy before failback. The time doubles whenever the
-node fails again after recovering.
+"""How many seconds the first node must be healthy before failback. The time doubles if the node
+stays healthy for that long and then fails again.
 """
 LONGEST_HOLD_DOWN: Final = 60.0
 """The maximum hold-down in seconds. If a node stays healthy for twice this long, its hold-down is

@@ -190,6 +190,7 @@ class Message:
         to: The node ID of the recipient, or an empty string if the message was sent to all members.
         reply: The topic that replies are sent to, or an empty string if the message isn't a query.
         via: The URL of the node that delivered the message. A reply is sent through the same node.
+            It is an empty string for a reply from `ask`.
         deadline: When the sender of a query stops waiting for replies, as Unix time in seconds. You
             can compare it with `time.time()`. It is `None` if the time is unknown.
     """

@@ -26,8 +26,9 @@ from gossipnode.client.throttling import parse_retry_after
 MAY_STILL_HAPPEN: Final = "may still happen"
 """The end of the message in a 503 response when the node doesn't know a write's outcome."""
 _CONGESTED: Final = "sent, try again later"
-"""The end of the message in a 429 response from a node whose message queue is full. Any other 429
-response comes from a rate limit, such as a REST framework throttle or a proxy."""
+"""The end of the message in a 429 response from a node whose message queue is full, or that has too
+many large requests waiting. Any other 429 response comes from a rate limit, such as a REST
+framework throttle or a proxy."""
 
 STALE: Final = "Gossip-Stale"
 """The header with which a node marks its responses while its data may be stale."""

@@ -3,10 +3,10 @@
 Reads are always safe to retry. A read from a stale node is also repeated once if another node is
 healthy.
 
-A write is retried only if it was never sent. If only the response was lost, a retry could overwrite
-what others have written since. A write also fails over to another node if the node responds that it
-wrote nothing. A write with too few copies has been stored, so it isn't retried. Messages are
-treated as writes.
+A write is retried only if it was never sent, or was rejected with status 429. If only the response
+was lost, a retry could overwrite what others have written since. A write also fails over to another
+node if the node responds that it is unavailable and wrote nothing. A write with too few copies has
+been stored, so it isn't retried. Messages are treated as writes.
 
 A request that was throttled with status 429 had no effect, so even a write goes to the next node.
 Later rounds skip the throttled node until the time in its `Retry-After` header has passed.
@@ -37,7 +37,8 @@ from gossipnode.client.responses import lost_response_hint
 from gossipnode.client.throttling import MAX_CALL_WAIT, Throttles, retry_after
 
 TIMEOUT: Final = 10.0
-"""The seconds without progress after which a request fails. This exceeds the node's own timeouts.
+"""The seconds without progress after which a request fails. This exceeds the node's usual waits,
+such as 3 seconds for its initial sync and 5 seconds for copies.
 """
 COPIES_TIMEOUT: Final = 5.0
 """Seconds that a node waits for copies of a write. They are added to the read timeout."""
@@ -50,13 +51,15 @@ RETRIES: Final = 2
 when its node is down.
 """
 MAX_CONCURRENT: Final = 32
-"""The maximum number of concurrent requests of an `AsyncClient`. With many more, httpx's connection
-pool becomes very slow.
+"""The maximum number of concurrent requests of an `AsyncClient`, apart from streams and probes.
+With many more, httpx's connection pool becomes very slow.
 """
 FIRST_DELAY: Final = 0.1
 """The seconds before the first retry. The delay doubles for each further retry."""
 LONGEST_DELAY: Final = 5.0
-"""The maximum delay between retries in seconds, which is about how long a node takes to restart."""
+"""The maximum delay between retries in seconds, which is about how long a node takes to restart. A
+rate limit's `Retry-After` header can make a delay longer.
+"""
 STARTUP_DELAY: Final = 0.5
 """Seconds between two rounds while a node may be starting."""
 
@@ -104,8 +107,8 @@ class Attempts:
         """Prepare the first round.
 
         `retries` is the number of rounds that may follow the first. With `only`, no other node is
-        contacted. `max_wait` is the longest `Retry-After` to wait for. Streams pass None, because
-        they don't give up on account of a long delay.
+        contacted. `max_wait` is the longest `Retry-After` to wait for. Listeners, and watches
+        without a time limit, pass None because they don't give up on account of a long delay.
         """
         self._max_wait = max_wait
         self._throttles = Throttles(nodes.clock)

@@ -53,9 +53,10 @@ class Client:
     repeatedly. A recent write postpones the return, so that you can read your own write. What
     happens when a node fails depends on the call:
 
-    - A read switches to the next URL immediately if the node is down, is still downloading the
-      data, or responds with 429 or 503. It switches after 2 seconds if the node doesn't respond.
-      The last node gets the full `timeout`, and each retry tries all of the nodes again.
+    - A read switches to the next URL immediately if the node is down, reports that it is still
+      downloading the data, or responds with 429 or 503. It switches after 2 seconds if the node
+      doesn't respond. The last node gets the full `timeout`. Each retry tries the nodes again, and
+      gives each of them the full `timeout`.
     - A watch, `wait` or `listen` switches immediately if the node is down, and after about 6
       seconds if the node doesn't respond.
     - A write, `send` or `ask` switches only if it is certain that the node didn't accept the

@@ -53,8 +53,9 @@ HEARTBEAT: Final = 2
 SHORT_IDLE_TIMEOUT: Final = HEARTBEAT + 1.0
 """The seconds of silence after which a watch with several URLs reconnects."""
 POLL_INTERVAL: Final = 15.0
-"""The seconds between readings while only heartbeats arrive, regardless of their frequency. The
-interval doubles if the listing has several pages.
+"""The seconds between readings while only heartbeats arrive, regardless of their frequency. A
+listing with several pages is repeated only during a dispute, at twice this interval. This is also
+the shortest interval between readings of the witnesses.
 """
 DISPUTED_POLL_INTERVAL: Final = 5.0
 """The seconds between readings while the node has older data than the watch has reported. This

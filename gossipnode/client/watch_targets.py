@@ -323,7 +323,7 @@ class KeysTarget(WatchTarget[Change]):
 class MembersTarget(WatchTarget[Member]):
     """Watches the status and tags of each member.
 
-    An event contains only the member's ID, so each event triggers a new listing.
+    An event doesn't contain the member's full record, so each event triggers a new listing.
     """
 
     def __init__(self, *, current: bool) -> None:

@@ -35,7 +35,9 @@ class Stats(msgspec.Struct, kw_only=True):
     forwarded: Annotated[int, Label("Gossip", "Updates forwarded, counted per peer")] = 0
     writes: Annotated[int, Label("Data", "Local writes acknowledged")] = 0
     writes_refused: Annotated[int, Label("Data", "Local writes refused")] = 0
-    pulls: Annotated[int, Label("Anti-entropy", "Syncs started because data differed")] = 0
+    pulls: Annotated[
+        int, Label("Anti-entropy", "Syncs of the data or the members that were started")
+    ] = 0
     pages_served: Annotated[int, Label("Anti-entropy", "Pages of entries sent to peers")] = 0
     tombstones_dropped: Annotated[int, Label("Anti-entropy", "Old tombstones dropped")] = 0
     refutations: Annotated[int, Label("Failure detection", "Suspicions of this node refuted")] = 0

@@ -14,7 +14,7 @@ from tests.stores.databases import database_at
 CONFIG = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
 
 
-def test_load_stops_previous_worker_from_writing_before_it_yields_entries(
+def test_previous_worker_cannot_write_once_new_worker_starts_loading_entries(
     tmp_path, django_db_blocker
 ):
     with django_db_blocker.unblock(), database_at(tmp_path / "gossip.sqlite3") as alias:

@@ -110,7 +110,7 @@ def test_valid_unprefixed_variables_apply_when_another_is_ignored(
 
 
 @pytest.mark.parametrize(("given", "loopback"), [({}, False), ({"HOST": "127.0.0.1"}, True)])
-def test_ignored_host_variable_does_not_count_as_bound_to_loopback(
+def test_invalid_host_variable_does_not_make_node_assume_it_listens_on_loopback(
     environment: pytest.MonkeyPatch, given: dict[str, str], loopback: bool
 ) -> None:
     environment.setenv("HOST", "https://shop.example")
@@ -178,7 +178,7 @@ def test_node_setting_outside_gossip_dict_causes_warning() -> None:
     ("command", "loopback"),
     [("runserver", True), ("rungossip", True), ("anything", False)],
 )
-def test_only_runserver_and_rungossip_count_as_bound_to_loopback(
+def test_node_assumes_it_listens_on_loopback_only_under_runserver_and_rungossip(
     environment: pytest.MonkeyPatch, command: str, loopback: bool
 ) -> None:
     """Other servers may be behind a local proxy, which makes every client look local."""

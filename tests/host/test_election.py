@@ -14,7 +14,7 @@ def candidate(directory, role, **variables):
 
 
 @pytest.mark.parametrize(("role", "warns"), [(Role.SERVER, True), (Role.WORKER, False)])
-async def test_public_url_with_other_port_warns_for_server_but_not_for_worker(
+async def test_port_mismatch_with_public_url_logs_warning_in_web_server_but_not_in_worker(
     tmp_path, role, warns
 ):
     with capture_logs() as logs:

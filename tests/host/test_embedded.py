@@ -105,7 +105,7 @@ def test_site_behaves_identically_with_and_without_embedded_node(
 
 @pytest.mark.parametrize("drain_time", ["0", "100"])
 @pytest.mark.full
-def test_stream_ends_on_stop_signal_if_scope_has_no_server_address(
+def test_event_stream_ends_on_sigterm_even_if_asgi_scope_has_no_server_address(
     drain_time: str, tmp_path: Path
 ) -> None:
     """See tests/integration/test_site_servers.py for servers whose listening socket is found."""
@@ -129,7 +129,9 @@ def test_stream_ends_on_stop_signal_if_scope_has_no_server_address(
 
 
 @pytest.mark.full
-def test_open_stream_does_not_delay_recycling_of_standalone_node(tmp_path: Path) -> None:
+def test_open_event_stream_does_not_delay_exit_when_uvicorn_reaches_max_requests(
+    tmp_path: Path,
+) -> None:
     port = free_port()
     env = {"PORT": str(port), "HOST": "127.0.0.1", "GOSSIP_DATA_DIR": str(tmp_path / "node")}
     typed = f"-m uvicorn --port {port} --limit-max-requests 5 gossipnode.asgi:application"
@@ -251,6 +253,6 @@ async def test_embedded_node_does_not_start_during_django_tests(
     assert not registry.has_own_node()
 
 
-def test_is_tested_stays_true_when_allowed_hosts_is_overridden() -> None:
+def test_django_test_run_is_detected_even_if_allowed_hosts_is_overridden() -> None:
     with override_settings(ALLOWED_HOSTS=["shop.example"]):
         assert is_tested()

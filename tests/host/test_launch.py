@@ -179,7 +179,9 @@ def test_daphne_is_recognized_in_script_with_its_own_arguments(monkeypatch):
     ],
 )
 @pytest.mark.parametrize("command", ["daphne", "runserver"])
-def test_both_servers_accept_equivalent_address_spellings(command, typed, variables, tmp_path):
+def test_daphne_and_runserver_accept_host_variable_that_spells_same_address_differently(
+    command, typed, variables, tmp_path
+):
     arguments = {"daphne": ["-b", typed, "-p", "3001", APPLICATION], "runserver": [f"{typed}:3001"]}
     Launch(command, arguments[command]).settle(environ := dict(variables))
     assert load(environ, tmp_path).port == 3001

@@ -61,7 +61,7 @@ async def test_listener_only_reacts_to_close_of_listening_socket_on_server_port(
     assert waiting.result()
 
 
-async def test_streams_end_when_socket_closes_and_are_allowed_again_for_next_server(
+async def test_event_streams_end_when_server_socket_closes_but_work_again_with_next_server(
     stack: ExitStack,
 ) -> None:
     IN_REQUEST.set(True)
@@ -87,7 +87,7 @@ async def test_close_is_detected_despite_duplicate_or_reused_descriptor(stack: E
 
 
 @pytest.mark.parametrize("server", ["uvicorn", "gunicorn"])
-async def test_server_unix_socket_is_distinguished_from_node_socket(
+async def test_listener_reacts_to_close_of_server_unix_socket_but_not_of_node_socket(
     stack: ExitStack, server: str
 ) -> None:
     # Don't use `tmp_path`, which may be too long for the path of a Unix socket.
@@ -103,7 +103,9 @@ async def test_server_unix_socket_is_distinguished_from_node_socket(
 
 @pytest.mark.parametrize("address", [None, ("127.0.0.1", 1), ("/no/such.sock", None)])
 @pytest.mark.usefixtures("stack")
-async def test_listener_returns_false_if_socket_is_not_found(address: object) -> None:
+async def test_waiting_for_server_socket_to_close_returns_false_if_socket_is_not_found(
+    address: object,
+) -> None:
     assert (await watch(address)).result() is False
 
 

@@ -265,7 +265,9 @@ async def test_hanging_stop_times_out_with_node_failed_error(
     await until(lambda: lock_is_free(settings))
 
 
-async def test_worker_without_port_skips_drain_time(settings: NodeSettings) -> None:
+async def test_worker_that_serves_no_http_stops_without_waiting_for_drain_time(
+    settings: NodeSettings,
+) -> None:
     runner = Runner(replace(settings, drain_time=30_000), Role.WORKER)
     task = asyncio.create_task(runner.run())
     await asyncio.wait_for(runner.started.wait(), 30)
@@ -274,7 +276,7 @@ async def test_worker_without_port_skips_drain_time(settings: NodeSettings) -> N
     assert not registry.draining()
 
 
-async def test_process_that_takes_over_during_drain_keeps_draining(
+async def test_process_that_takes_over_node_while_shutting_down_still_reports_draining(
     settings: NodeSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(connect, "startup_timeout", lambda _: 0.0)

@@ -29,7 +29,9 @@ for module in daphne_server, uvicorn_protocols, uvicorn_server:
 """
 
 
-def test_every_overridden_server_method_is_in_checked_list(tmp_path: Path) -> None:
+def test_startup_check_covers_every_uvicorn_and_daphne_method_that_is_overridden(
+    tmp_path: Path,
+) -> None:
     checked = {
         f"{place.partition(':')[2]} {name}"
         for place, needs in (UVICORN | DAPHNE).items()
@@ -76,7 +78,7 @@ def test_renamed_server_internal_prevents_startup_with_one_line_error(
     assert f" lacks {named}" in line
 
 
-def test_missing_keyword_argument_is_reported():
+def test_startup_check_fails_if_server_api_does_not_accept_required_keyword_argument():
     check({"twisted.web.http:Request": Needs(accepts="parsePOSTFormSubmission")})
     with pytest.raises(ConfigurationError, match=r"lacks absent in twisted\.web\.http:Request"):
         check({"twisted.web.http:Request": Needs(accepts="absent")})

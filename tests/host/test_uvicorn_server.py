@@ -161,7 +161,9 @@ async def test_stalled_upload_returns_408_and_is_logged(served):
 
 @pytest.mark.usefixtures("hasty")
 @pytest.mark.parametrize(("path", "size"), [(b"/", 1), (b"/early", 70_000)])
-async def test_trickling_or_already_answered_upload_does_not_extend_timeout(served, path, size):
+async def test_upload_times_out_if_it_is_too_slow_or_continues_after_the_response(
+    served, path, size
+):
     await served.start()
     client = await served.connect(b"POST %b HTTP/1.1\r\nContent-Length: 9999999999\r\n\r\n" % path)
     closed = asyncio.create_task(client.rest())

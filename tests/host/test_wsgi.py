@@ -140,7 +140,9 @@ def test_wsgi_worker_started_before_node_receives_signals_for_all_entries(site: 
 
 
 @pytest.mark.full
-def test_wsgi_worker_receives_all_entries_if_signal_startup_times_out(site: Site) -> None:
+def test_wsgi_worker_receives_signals_for_existing_keys_even_if_its_startup_wait_times_out(
+    site: Site,
+) -> None:
     site.serve("", START_WITHIN="0")
     site.each(1, lambda page: page["heard"] == ["price"])
 
@@ -183,7 +185,7 @@ def test_wsgi_application_without_embed_receives_no_signals(site: Site) -> None:
     assert (page["price"], page["senders"]) == (100, 0)
 
 
-def test_embed_returns_wsgi_response_unchanged_and_starts_no_signals_in_tests() -> None:
+def test_embed_only_passes_wsgi_requests_through_during_django_tests() -> None:
     response = iter([b"home"])
     assert gossip.embed(lambda environ, start_response: response)({}, print) is response
     assert wsgi._senders == {}

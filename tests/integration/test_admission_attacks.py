@@ -173,7 +173,7 @@ def test_reflected_authentication_proof_is_rejected(start: Callable[..., NodePro
         victim.kill()
 
 
-def test_node_sends_no_authentication_proof_through_relay(
+def test_joining_node_does_not_authenticate_through_man_in_the_middle(
     start: Callable[..., NodeProcess],
 ) -> None:
     relay, port = Relay(), free_port()

@@ -35,7 +35,7 @@ def append(node: NodeProcess, verb: str, file: Path) -> str:
     return done.stderr
 
 
-def test_appending_key_command_output_produces_valid_keys_file(
+def test_output_of_key_command_can_be_appended_to_form_valid_cluster_keys_file(
     unborn: NodeProcess, tmp_path: Path
 ) -> None:
     file = tmp_path / "cluster.keys"

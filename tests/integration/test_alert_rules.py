@@ -41,7 +41,9 @@ CASES: dict[str, tuple[dict[str, int], int, list[str]]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_metrics_fire_only_expected_alerts(case: str, tmp_path: Path) -> None:
+def test_each_metrics_scenario_fires_exactly_the_expected_prometheus_alerts(
+    case: str, tmp_path: Path
+) -> None:
     program = system.program("promtool")
     metrics, minutes, alerts = CASES[case]
     test = {

@@ -53,7 +53,9 @@ def restart_web(node: ScaledNode) -> None:
     eventually(answers)
 
 
-def test_web_process_started_without_worker_serves_cached_view(node: ScaledNode) -> None:
+def test_web_process_started_while_worker_is_down_serves_node_status_cached_in_redis(
+    node: ScaledNode,
+) -> None:
     with node:
         (client,), (worker,) = node.clients, node.workers
         own = client.node_id()
@@ -87,7 +89,7 @@ def test_web_process_started_without_worker_serves_cached_view(node: ScaledNode)
 
 
 @pytest.mark.full
-def test_invalid_cached_view_is_ignored_until_replaced(node: ScaledNode) -> None:
+def test_invalid_node_status_in_redis_is_ignored_until_replaced(node: ScaledNode) -> None:
     with node:
         (client,) = node.clients
         view = eventually(lambda: cached(node))
@@ -177,7 +179,7 @@ def test_processes_stop_cleanly_while_redis_hangs(node: ScaledNode) -> None:
 
 
 @pytest.mark.full
-def test_worker_writes_view_to_new_primary_after_redis_failover(node: ScaledNode) -> None:
+def test_worker_caches_node_status_on_new_primary_after_redis_failover(node: ScaledNode) -> None:
     port = free_port()
     for process in (*node.web, *node.workers):
         process.settings["GOSSIP_REDIS_URL"] = f"redis://127.0.0.1:{port}"
@@ -211,7 +213,9 @@ class SiteWorker(Worker):
         return [sys.executable, "-m", "django", "rungossip", *options]
 
 
-def test_cached_view_works_without_cache_or_channel_layer_settings(node: ScaledNode) -> None:
+def test_node_status_is_cached_in_redis_without_cache_or_channel_layer_settings(
+    node: ScaledNode,
+) -> None:
     (web,), (worker,) = node.web, node.workers
     node.web = [Site(web.port, web.data_dir, settings=web.settings)]
     node.workers = [SiteWorker(web.port, worker.data_dir, settings=worker.settings)]

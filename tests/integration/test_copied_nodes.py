@@ -122,7 +122,9 @@ def test_mysql_is_rejected_only_for_gossip_database_alias(tmp_path: Path, alias:
 
 
 @pytest.mark.full
-def test_node_waits_for_peer_after_cluster_rename_even_across_crash(tmp_path: Path) -> None:
+def test_node_with_new_cluster_name_stays_unready_until_it_syncs_even_if_restarted(
+    tmp_path: Path,
+) -> None:
     def write_to_all() -> int:
         return first.client.request("POST", "/gossip/data", body).status
 

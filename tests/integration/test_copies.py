@@ -39,7 +39,9 @@ def test_write_with_copies_all_is_immediately_readable_on_every_node(cluster: Cl
     assert [len(each.data("many/")) for each in cluster.clients] == [1_000] * 3
 
 
-def test_services_and_cache_support_copies_from_other_process(cluster: Cluster) -> None:
+def test_python_api_and_cache_backend_can_wait_for_write_to_reach_several_nodes(
+    cluster: Cluster,
+) -> None:
     program = """
 cache = GossipCache("", {"OPTIONS": {"copies": "all"}})
 cache.set("beside/cache", 1)

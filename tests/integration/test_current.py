@@ -101,7 +101,9 @@ def test_events_match_openapi_schemas(node: Client) -> None:
             assert data.keys() <= described["properties"].keys()
 
 
-def test_provisional_node_rejects_stream_with_current(tmp_path: Path) -> None:
+def test_stream_of_existing_keys_fails_with_503_on_node_that_has_never_synced(
+    tmp_path: Path,
+) -> None:
     silent = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{free_port()}/ws"}
     node = NodeProcess(free_port(), tmp_path / "node", settings=silent)
     node.start()
@@ -114,7 +116,9 @@ def test_provisional_node_rejects_stream_with_current(tmp_path: Path) -> None:
         node.kill()
 
 
-def test_stream_ends_without_synced_event_if_worker_dies_during_listing(tmp_path: Path) -> None:
+def test_stream_ends_without_synced_event_if_worker_dies_while_sending_existing_keys(
+    tmp_path: Path,
+) -> None:
     with ScaledNode(tmp_path / "node", web=1, workers=1) as scaled:
         [node] = scaled.clients
         for first in range(0, KEYS, 500):

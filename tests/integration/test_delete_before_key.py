@@ -40,7 +40,7 @@ def batch_delete(client: Client, key: str) -> int:
     return result["version"]
 
 
-def test_delete_removes_key_that_has_not_arrived_yet(proxied) -> None:
+def test_delete_takes_effect_even_if_node_has_not_received_the_key_yet(proxied) -> None:
     cluster, network = proxied
     writer, deleter = cluster.clients
     # Stall new connections too. A node that opens another one would receive the keys through it.
@@ -60,7 +60,9 @@ def test_delete_removes_key_that_has_not_arrived_yet(proxied) -> None:
     assert writer.data() == deleter.data() == {"conditional": 1, "kept": 1}
 
 
-def test_skipped_tombstone_is_logged_and_refused_with_copies(tmp_path: Path) -> None:
+def test_deleting_missing_key_logs_warning_if_quota_has_no_room_for_tombstone(
+    tmp_path: Path,
+) -> None:
     with Cluster(tmp_path, 2, settings={"GOSSIP_MAX_STATE_BYTES": "1100000"}) as cluster:
         node = cluster.nodes[0]
         writes = [{"key": f"{number:04}", "delete": True} for number in range(1_000)]

@@ -102,7 +102,7 @@ def begin_with(code: Path, nodes: Iterable[NodeProcess]) -> None:
 @pytest.mark.full
 @RELEASES
 @pytest.mark.parametrize("old_dials", [True, False], ids=["dials", "is dialed"])
-def test_earlier_release_authenticates_in_every_admission_mode_and_direction(
+def test_current_and_earlier_releases_authenticate_each_other_whichever_connects_first(
     tmp_path: Path, revision: str, to_old: str, old_dials: bool
 ) -> None:
     cluster = Cluster(tmp_path, 4, settings=SETTINGS)

@@ -9,7 +9,9 @@ from tests.support.process import NodeProcess
 
 
 @pytest.mark.parametrize(("timeout", "lines"), [("auto", 0), ("30000", 1)])
-def test_fixed_suspicion_timeout_is_logged_once(tmp_path: Path, timeout: str, lines: int) -> None:
+def test_startup_logs_once_that_suspicion_timeout_is_fixed_instead_of_automatic(
+    tmp_path: Path, timeout: str, lines: int
+) -> None:
     settings = {"GOSSIP_SUSPICION_TIMEOUT": timeout, "GOSSIP_MAX_TTL": "auto"}
     with NodeProcess(free_ports(1)[0], tmp_path / "node", settings=settings) as node:
         logged = [line for line in node.output.read_text().splitlines() if "fixed_limits" in line]

@@ -154,7 +154,7 @@ def test_read_at_exit_uses_database_while_redis_is_down(site):
     assert last_line(site, AT_EXIT) == "old"
 
 
-def test_stored_entries_read_at_exit_reports_process_is_stopping(site):
+def test_database_read_in_atexit_handler_fails_with_process_is_stopping_error(site):
     program = """
 from gossip.rpc.database_reads import StoredEntries
 atexit.register(lambda: print(attempt(lambda: StoredEntries("gossip").get_now(["k"]))))

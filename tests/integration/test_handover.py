@@ -11,7 +11,9 @@ from tests.support.waiting import eventually
 
 
 @pytest.mark.parametrize("full", [False, True], ids=["room", "full"])
-def test_stopping_node_warns_unless_peer_saved_writes_to_disk(tmp_path: Path, full: bool) -> None:
+def test_stopping_node_warns_if_no_peer_has_saved_its_writes_to_disk(
+    tmp_path: Path, full: bool
+) -> None:
     written = {f"key{number}": number for number in range(20)}
     with Cluster(tmp_path, 2, settings=SETTINGS) as cluster:
         stays, leaves = cluster.nodes

@@ -103,13 +103,13 @@ def provisional(tmp_path: Path) -> Iterator[NodeProcess]:
         node.kill()
 
 
-def test_provisional_node_does_not_claim_missing_keys_are_absent(
+def test_node_that_has_never_synced_does_not_claim_that_keys_do_not_exist(
     provisional: NodeProcess, tmp_path: Path
 ) -> None:
     check_no_absence(provisional, tmp_path)
 
 
-def test_export_and_backup_of_provisional_node_report_failure(
+def test_export_and_backup_report_failure_on_node_that_has_never_synced(
     provisional: NodeProcess, tmp_path: Path
 ) -> None:
     provisional.client.set("held", 1)
@@ -126,7 +126,7 @@ def test_export_and_backup_of_damaged_node_report_failure(tmp_path: Path) -> Non
         check_copies(node, tmp_path, "held", by_url=False)
 
 
-def test_client_fails_over_from_provisional_node_to_minority_node(
+def test_client_prefers_partitioned_node_with_data_to_node_that_has_never_synced(
     provisional: NodeProcess, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), tmp_path / "last") as last:
@@ -144,7 +144,7 @@ def test_client_fails_over_from_provisional_node_to_minority_node(
         assert command(last, tmp_path)("backup", "copy").code == 0
 
 
-def test_node_behind_due_to_quota_lists_and_deletes_but_export_fails(
+def test_node_too_full_to_replicate_all_keys_allows_list_and_delete_but_export_fails(
     tmp_path: Path,
 ) -> None:
     async def read_missing() -> object:

@@ -183,7 +183,7 @@ def test_wsgi_runserver_on_other_port_reads_keys_written_in_shell(site, case):
         assert bool(named) == (case == "an older store")
 
 
-def test_development_allows_cluster_name_and_deleted_marker_is_not_recreated(site):
+def test_deleting_development_marker_file_allows_data_to_be_used_in_production(site):
     site.settings["GOSSIP_CLUSTER"] = "production"
     site.try_a_value()
     assert site.evaluate(WRITE) == "laptop"
@@ -217,7 +217,7 @@ def test_following_first_deployment_error_messages_leads_to_working_site(site):
     assert "will lose this store" not in error
 
 
-def test_found_after_never_disables_development_mode(site):
+def test_shell_starts_no_development_node_if_cluster_bootstrapping_is_disabled(site):
     site.settings["GOSSIP_FOUND_AFTER"] = "never"
     with site.shell() as shell:
         assert [str(shell(code))[:8] for code in ("value('k')", WRITE)] == ["NoEngine"] * 2
@@ -244,7 +244,9 @@ def test_development_data_warning_includes_postgres_database_name(site, postgres
         assert re.search(f"{name}.*another database", advice)
 
 
-def test_debug_write_explains_that_stored_members_prevent_starting_node(site, tmp_path):
+def test_write_in_development_explains_that_no_node_starts_because_database_lists_peers(
+    site, tmp_path
+):
     joins = {"GOSSIP_BOOTSTRAP_PEERS": site.url}
     with site, NodeProcess(free_port(), tmp_path / "peer", settings=joins) as peer:
         peer.client.set("k", 1)

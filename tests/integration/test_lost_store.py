@@ -83,7 +83,7 @@ def test_idle_node_detects_lost_database_rejects_writes_and_allows_export(tmp_pa
     assert_untouched(node.data_dir)
 
 
-def test_writes_to_replaced_database_are_recoverable_from_lost_file(tmp_path):
+def test_data_is_recoverable_from_rescue_copy_after_database_file_is_replaced(tmp_path):
     node = NodeProcess(free_port(), tmp_path / "node")
     for key in ("before", "later"):
         with node:
@@ -134,7 +134,9 @@ def test_daphne_without_redis_exports_worker_data_after_directory_is_lost(tmp_pa
     ],
     ids=["standby", "site"],
 )
-def test_process_that_lost_election_does_not_open_replaced_file(tmp_path, arguments, event):
+def test_process_other_than_active_worker_refuses_to_open_replaced_database_file(
+    tmp_path, arguments, event
+):
     worker, other = Project(tmp_path, SITE), Project(tmp_path / "other", SITE)
     other.settings |= worker.environment()
     worker.command = lambda: [sys.executable, "-m", "django", "rungossip", "--no-web"]

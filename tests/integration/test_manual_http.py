@@ -159,7 +159,7 @@ def test_http_examples_return_documented_responses(stage: Stage) -> None:
 
 
 @pytest.mark.parametrize("route", sorted(VIEWS.keys() - {"api/docs"}))
-def test_every_method_of_route_has_example(route: str) -> None:
+def test_http_reference_has_example_for_every_method_of_each_route(route: str) -> None:
     url = re.compile(rf"localhost:300\d/{re.sub(r'<.+>', r'[^ ?]+', route)}(?=[?' ]|$)")
     shown = set()
     for command in commands(PAGE):
@@ -176,7 +176,7 @@ def test_member_event_table_lists_every_member_event() -> None:
 
 
 @pytest.mark.full
-def test_guarantees_examples_write_and_double_the_limit(stage: Stage) -> None:
+def test_code_examples_on_guarantees_page_run_and_store_expected_value(stage: Stage) -> None:
     start_cluster(stage)
     page = text_of("docs/reference/guarantees.md")
     code = "".join(re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))

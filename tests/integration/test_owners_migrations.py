@@ -93,7 +93,9 @@ def test_migrate_fakes_existing_project_table_only_with_fake_initial(tmp_path, d
 
 
 @pytest.mark.parametrize("words", [["shop"], ["gossip", "0001"], ["--fake"], ["gossip", "--prune"]])
-def test_migrate_with_target_or_fake_does_not_create_other_gossip_tables(tmp_path, words):
+def test_migrate_with_target_or_fake_does_not_also_apply_remaining_gossip_migrations(
+    tmp_path, words
+):
     shop = Shop(tmp_path)
     shop.manage("migrate", *words)
     assert "no such table" in shop.shell("HistoryRow.objects.count()", status=1)

@@ -76,7 +76,7 @@ def test_differing_settings_are_reported_until_rolling_restart_completes(
     eventually(lambda: web.client.is_ready() and not disagreement(web), within=20)
 
 
-def test_worker_failing_is_logged_after_kill_but_not_after_graceful_stop(start):
+def test_standby_logs_worker_failure_after_kill_but_not_after_graceful_stop(start):
     first, second = start("worker1"), start("worker2")
     logged(second, "carrying_tags")
     first.stop()

@@ -90,7 +90,7 @@ def logged_in(node):
 
 
 @pytest.mark.parametrize("launch", [Launch.RUNGOSSIP, Launch.DAPHNE])
-def test_slow_consumer_does_not_block_receivers_nor_slow_receiver_shutdown(tmp_path, launch):
+def test_blocking_project_code_does_not_hold_up_signal_receivers_or_shutdown(tmp_path, launch):
     with Checkout(tmp_path, {ROUTING: RECEIVERS}, launch=launch) as node:
         wait_logged(node, "the job runs")
         with connect(f"ws://127.0.0.1:{node.port}/sleeps", proxy=None) as link:

@@ -46,7 +46,7 @@ def threads(node):
     return len(list(Path(f"/proc/{node.pid}/task").iterdir()))
 
 
-def test_api_token_passes_jwt_and_basic_auth_but_not_other_checks_or_throttle(tmp_path):
+def test_api_token_works_alongside_project_drf_authentication_and_throttling(tmp_path):
     settings = """
 class Gate:
     def authenticate(self, request):
@@ -66,7 +66,7 @@ REST_FRAMEWORK["DEFAULT_THROTTLE_RATES"] = {"anon": "2/day"}
 
 
 @pytest.mark.parametrize("reads", ["open", "token"])
-def test_node_token_authenticates_as_user_only_within_token_scope(tmp_path, reads):
+def test_api_token_satisfies_drf_permission_class_only_for_keys_it_may_access(tmp_path, reads):
     digest = hashlib.sha256(b"scoped").hexdigest()
     (file := tmp_path / "tokens.toml").touch(0o600)
     file.write_text(f'[shop]\nsha256 = "{digest}"\nread = ["shop"]\nwrite = ["shop"]')
@@ -96,7 +96,7 @@ MIDDLEWARE.append("django.middleware.cache.FetchFromCacheMiddleware")
             assert all("private" in each.headers["Cache-Control"] for each in answers)
 
 
-def test_security_header_settings_apply_without_thread_per_stream(tmp_path):
+def test_security_header_settings_apply_without_costing_a_thread_per_event_stream(tmp_path):
     settings = """
 SECURE_PROXY_SSL_HEADER, SECURE_HSTS_SECONDS = ("HTTP_X_FORWARDED_PROTO", "https"), 60
 X_FRAME_OPTIONS = "SAMEORIGIN"

@@ -42,7 +42,7 @@ def run_in(checkout, *words):
     )
 
 
-def test_added_app_triggers_w012_and_w013_and_following_hints_clears_both(tmp_path):
+def test_following_system_check_hints_clears_warnings_caused_by_adding_an_app(tmp_path):
     checkout = Checkout(tmp_path)
     assert "no issues" in checkout.manage("check")
     checkout.add(APP)
@@ -90,7 +90,7 @@ GOSSIP = replace(GOSSIP, fanout=5, region="north")
     assert "no issues" in Checkout(tmp_path, {SETTINGS: edit}, GOSSIP_FANOUT="4").manage("check")
 
 
-def test_gossip_dict_in_standalone_project_warns_or_fails_if_permissions_are_set(tmp_path):
+def test_system_check_reports_gossip_settings_dict_in_standalone_project(tmp_path):
     checkout = Checkout(tmp_path, {SETTINGS: "GOSSIP = {'GOSSIP_FANOUT': 4}"})
     assert f"GOSSIP_DATA_DIR={checkout.data_dir}" in checkout.manage("check")
     closed = {"DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticated"]}

@@ -342,7 +342,7 @@ def unavailable(message: str) -> bytes:
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 @pytest.mark.parametrize("first", ["lost", "unknown"])
-def test_retried_write_rejected_by_second_process_reports_unknown_outcome(
+def test_proxy_reports_that_write_may_have_happened_if_its_retry_also_fails(
     node: NodeProcess, method: str, first: str
 ) -> None:
     unknown = unavailable("The worker was lost: the write may still happen")

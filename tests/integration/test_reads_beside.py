@@ -155,7 +155,7 @@ child, location.pid, location.descriptor, location.name, location.now
 """
 
 
-def test_change_counters_become_invalid_when_engine_dies_despite_forked_child(
+def test_cache_invalidation_counters_become_invalid_when_node_dies_but_its_child_survives(
     node: NodeProcess,
 ) -> None:
     with shell(node) as engine, shell(node) as reader:
@@ -316,7 +316,7 @@ def test_read_raises_and_creates_no_database_if_node_never_ran(node: NodeProcess
     assert not list(node.data_dir.glob("*.sqlite3"))
 
 
-def test_missing_key_raises_and_is_not_cached_while_node_is_provisional(
+def test_reading_missing_key_raises_and_is_not_cached_until_node_has_synced(
     node: NodeProcess, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), tmp_path / "peer", settings=SETTINGS) as peer:
@@ -366,7 +366,7 @@ block.__enter__()
 """
 
 
-def test_attached_reads_and_writes_node_from_given_settings(
+def test_attached_context_manager_directs_reads_and_writes_to_another_node(
     node: NodeProcess, reader: Shell, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), tmp_path / "other", settings=SETTINGS) as other:

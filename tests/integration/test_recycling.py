@@ -77,7 +77,7 @@ def workers(directory: Path, state: str = "runs") -> set[int]:
     return running
 
 
-def test_tags_survive_process_recycling_and_do_not_delay_shutdown(
+def test_node_tags_survive_when_server_replaces_all_its_processes_at_once(
     instance: Instance, tmp_path: Path
 ) -> None:
     with shell(instance, "shop.settings") as run:

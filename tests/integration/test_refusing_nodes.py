@@ -86,7 +86,7 @@ def test_pages_show_damaged_key_html_escaped_and_set_command_repairs_key(tmp_pat
         assert script("get", key).output == "mended\n"
 
 
-def test_client_gets_503_while_node_catches_up_and_then_value_never_none(
+def test_client_gets_503_instead_of_missing_key_until_new_node_has_synced(
     tmp_path: Path,
 ) -> None:
     newcomer = NodeProcess(free_port(), tmp_path / "newcomer")

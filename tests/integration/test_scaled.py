@@ -12,7 +12,7 @@ from tests.support.scaled import Mixed
 from tests.support.waiting import eventually
 
 
-def test_scaled_and_embedded_nodes_converge(mixed: Mixed) -> None:
+def test_multi_process_and_single_process_nodes_converge(mixed: Mixed) -> None:
     for number, client in enumerate(mixed.clients):
         client.set(f"converge/{number}", number)
     state = mixed.wait_equal()
@@ -37,7 +37,7 @@ def test_a_delete_reaches_every_process_and_the_other_nodes(mixed: Mixed) -> Non
     eventually(lambda: embedded.state()["gone"]["version"] and embedded.read("gone").status == 404)
 
 
-def test_scaled_node_serves_five_hundred_concurrent_reads(mixed: Mixed) -> None:
+def test_multi_process_node_serves_five_hundred_concurrent_reads(mixed: Mixed) -> None:
     # Use a long timeout, because the last request has to wait for all the others.
     client = Client(mixed.scaled.clients[0].port, timeout=60)
     client.set("k", 1)
@@ -48,7 +48,7 @@ def test_scaled_node_serves_five_hundred_concurrent_reads(mixed: Mixed) -> None:
 
 
 @pytest.mark.full
-def test_a_scaled_node_applies_1_000_concurrent_writes_once_each(mixed: Mixed) -> None:
+def test_multi_process_node_applies_1_000_concurrent_writes_once_each(mixed: Mixed) -> None:
     clients = mixed.scaled.clients
 
     def write_and_read(number: int) -> tuple[int, int]:
@@ -108,7 +108,7 @@ def test_peers_connected_to_different_web_processes_see_same_node_id(mixed: Mixe
         eventually(lambda: {"peer-one", "peer-two"} <= mixed.scaled.clients[2].statuses().keys())
 
 
-def test_attached_program_reads_and_writes_through_scaled_node(mixed: Mixed) -> None:
+def test_separate_script_reads_and_writes_through_multi_process_node(mixed: Mixed) -> None:
     program = """
 import django
 django.setup()

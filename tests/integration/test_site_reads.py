@@ -56,7 +56,7 @@ urlpatterns = [path("<keys>", plain)]
 """
 
 
-def test_sync_read_in_async_view_asks_node_and_waits_once_if_node_is_frozen(tmp_path):
+def test_synchronous_reads_in_async_view_use_node_and_fall_back_to_database_if_it_hangs(tmp_path):
     project, web = Project(tmp_path, SITE), NodeProcess(free_port(), tmp_path / "unused")
     project.add({"urls.py": PLAIN})
     command = [sys.executable, "-m", "uvicorn", "--port", str(web.port), "shop.asgi:application"]

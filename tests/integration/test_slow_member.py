@@ -24,7 +24,7 @@ def numbers(messages, last: int) -> list[int | None]:
     return list(takewhile(lambda number: number != last, heard))
 
 
-def test_slow_member_receives_gaps_while_other_member_receives_every_message(
+def test_slow_member_is_told_of_dropped_messages_while_fast_member_receives_all(
     tmp_path: Path,
 ) -> None:
     *ports, proxy = free_ports(4)

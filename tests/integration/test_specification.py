@@ -347,13 +347,13 @@ def test_paused_node_is_suspected_after_timeout_and_crashed_node_sooner(tmp_path
 # The specification's seven HTTP endpoints, except `/gossip/health`, which is tested below
 
 
-def test_peers_lists_the_active_nodes(first: Client) -> None:
+def test_peers_endpoint_lists_active_nodes(first: Client) -> None:
     peers = listed(first)
     assert peers.keys() >= {"first", "second"}
     assert {peer["status"] for peer in peers.values()} == {"active"}
 
 
-def test_stats_counts_peers_messages_and_rounds(first: Client) -> None:
+def test_stats_endpoint_counts_peers_messages_and_gossip_rounds(first: Client) -> None:
     before = first.stats()
     assert before["totalPeers"] >= before["activePeers"] >= 1
     counters = "messagesSent", "messagesReceived", "gossipRounds", "lastGossipTime"
@@ -380,7 +380,9 @@ def test_posted_key_appears_in_data_and_state_endpoints_of_other_node(
 # The specification's three health states
 
 
-def test_health_is_isolated_then_healthy_then_degraded(tmp_path: Path) -> None:
+def test_health_goes_from_isolated_to_healthy_to_degraded_as_peers_join_and_crash(
+    tmp_path: Path,
+) -> None:
     began = time.time()
     # The suspicion timeout is longer than the default cleanup timeout, and too long to expire
     # during the test. Only a crashed peer can therefore become suspected.

@@ -192,7 +192,7 @@ def test_rungossip_runs_as_worker_when_daphne_has_same_port(clone):
 
 @on_default_ports
 @pytest.mark.parametrize("order", [(DAPHNE, WORKER), (WORKER, DAPHNE)])
-def test_worker_and_default_daphne_log_which_url_variables_to_set(clone, order):
+def test_daphne_and_worker_with_different_public_urls_log_which_variables_to_set(clone, order):
     first, second = map(clone.start, order)
     [line] = second.lines("urls_differ")
     second.stop()
@@ -206,7 +206,7 @@ def test_worker_and_default_daphne_log_which_url_variables_to_set(clone, order):
 
 
 @on_default_ports
-def test_process_bootstrapping_from_other_process_needs_own_data_directory(clone):
+def test_process_refuses_to_share_data_directory_with_its_bootstrap_peer(clone):
     daphne = clone.start(DAPHNE)
     joining = "GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{}/ws".format
     assert "another GOSSIP_DATA_DIR" in clone.run(f"{joining(8000)} {RUNGOSSIP}", status=1)

@@ -50,7 +50,7 @@ def walled(node_id: str, seed: NodeProcess) -> Double:
     return signer(node_id, seed, gossip_endpoint=NOWHERE, timers=timers)
 
 
-async def test_cosign_and_leave_messages_from_signers_are_not_counted_as_refused(
+async def test_cosign_and_leave_messages_from_legacy_1_13_nodes_are_not_counted_as_refused(
     ours: Pair,
 ) -> None:
     client = ours[0].client
@@ -71,7 +71,7 @@ async def test_cosign_and_leave_messages_from_signers_are_not_counted_as_refused
 
 
 @pytest.mark.parametrize("seed", [0, 1], ids=["one seed", "two seeds"])
-async def test_signed_heartbeats_are_relayed_between_signers_through_native_nodes(
+async def test_native_nodes_relay_signed_heartbeats_between_legacy_nodes(
     ours: Pair, seed: int
 ) -> None:
     a, b = f"a{seed}", f"b{seed}"
@@ -80,7 +80,7 @@ async def test_signed_heartbeats_are_relayed_between_signers_through_native_node
         assert (one.node.auth[b]["by"], other.node.auth[a]["by"]) == (b, a)
 
 
-async def test_write_reaches_signer_connected_only_to_another_native_node(ours: Pair) -> None:
+async def test_write_reaches_legacy_1_13_node_through_another_native_node(ours: Pair) -> None:
     async with walled("far", ours[0]) as far:
         await soon(lambda: "far" in active(ours[0].client))
         await asyncio.to_thread(ours[1].client.set, "far", 1)

@@ -26,7 +26,7 @@ overlay.SETTLED = float("inf")
 
 
 @pytest.mark.parametrize("release", [None, RELEASE_0_6, RELEASE_0_3])
-def test_node_redirected_by_full_bootstrap_peer_stays_unready_until_it_can_sync(tmp_path, release):
+def test_new_node_stays_unready_while_bootstrap_peer_is_at_its_connection_limit(tmp_path, release):
     # Use long timeouts, because the fake members don't answer pings.
     patient = {"GOSSIP_SUSPICION_TIMEOUT": "300000", "GOSSIP_CLEANUP_TIMEOUT": "300000"}
     # Stop the bootstrap peer from closing its surplus connections after ten seconds. Otherwise, it

@@ -25,7 +25,7 @@ class Wire:
 # The history of message IDs
 
 
-def test_history_removes_old_ids_only_when_over_limit() -> None:
+def test_legacy_message_history_removes_old_ids_only_when_over_size_limit() -> None:
     history = History(1_000, max_age=60_000)
     for index in range(1_000):
         history.add(index, 0, now=100_000)
@@ -34,7 +34,7 @@ def test_history_removes_old_ids_only_when_over_limit() -> None:
     assert len(history) == 1
 
 
-def test_history_expires_ids_by_sender_timestamp() -> None:
+def test_legacy_message_history_expires_ids_by_sender_timestamp() -> None:
     history = History(0, max_age=60_000)
     history.add("kept", 40_000, now=100_000)
     history.add("old", 39_999, now=100_000)
@@ -43,7 +43,7 @@ def test_history_expires_ids_by_sender_timestamp() -> None:
 
 
 @pytest.mark.parametrize("timestamp", [10**15, "soon", UNDEFINED, {}])
-def test_history_keeps_ids_with_future_or_invalid_timestamp(timestamp: Any) -> None:
+def test_legacy_message_history_keeps_ids_with_future_or_invalid_timestamp(timestamp: Any) -> None:
     history = History(0, max_age=60_000)
     history.add("id", timestamp, now=10**12)
     assert "id" in history
@@ -84,7 +84,7 @@ def test_closing_inbound_socket_removes_only_its_own_endpoints() -> None:
     assert connections.sockets() == [spare]
 
 
-def test_excluded_socket_is_omitted_for_all_its_endpoints() -> None:
+def test_legacy_socket_list_omits_excluded_socket_even_if_it_serves_several_endpoints() -> None:
     connections, both, other = Connections(), Wire(), Wire()
     connections.came_in("ws://a", both)
     connections.came_in("ws://b", both)
@@ -135,7 +135,7 @@ def merged(state: State, version: Any, value: Any = "new") -> bool:
 
 
 @pytest.mark.parametrize("version", [1, "1", True, 1e300, float("inf"), 0.5, [1]])
-def test_state_accepts_any_version_that_is_positive_in_javascript(version: Any) -> None:
+def test_legacy_store_accepts_any_version_that_javascript_considers_positive(version: Any) -> None:
     assert merged(State(), version)
 
 

@@ -43,7 +43,7 @@ from tests.interop.double.jsontext import parse, stringify
         ("0x10", 15, True),
     ],
 )
-def test_greater_compares_like_javascript(left: Any, right: Any, expected: bool) -> None:
+def test_greater_than_comparison_matches_javascript(left: Any, right: Any, expected: bool) -> None:
     assert greater(left, right) is expected
 
 

@@ -12,7 +12,9 @@ pytestmark = pytest.mark.full
 
 
 @pytest.mark.parametrize("old", ["web", "worker", "neither"])
-def test_delete_responses_are_same_with_0_8_web_process_or_worker(tmp_path: Path, old: str) -> None:
+def test_delete_responses_are_unchanged_if_web_process_or_worker_runs_release_0_8(
+    tmp_path: Path, old: str
+) -> None:
     node = ScaledNode(tmp_path / "node", web=1, workers=1)
     for process in {"web": node.web, "worker": node.workers, "neither": []}[old]:
         run_from(process, checkout(tmp_path / "old", RELEASE_0_8))

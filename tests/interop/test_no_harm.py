@@ -61,7 +61,9 @@ async def test_legacy_node_receives_only_updates_to_known_keys_when_data_exceeds
             assert reason.startswith("legacy-state: 'signer': ")
 
 
-async def test_slowly_signed_heartbeats_cause_no_clock_skew_warning(tmp_path: Path) -> None:
+async def test_legacy_node_that_is_slow_to_sign_heartbeats_causes_no_clock_skew_warning(
+    tmp_path: Path,
+) -> None:
     node = native(tmp_path)
     async with running(node), Double(replace(signer_for(node), signing=5.0)) as signer:
         await soon(lambda: "signer" in active(node.client))

@@ -190,7 +190,7 @@ def assert_named(node: NodeProcess, keys: Values) -> None:
 
 
 @pytest.mark.parametrize("first", [True, False], ids=["first", "last"])
-def test_keys_withheld_by_0_3_node_replicate_once_that_node_is_upgraded(
+def test_keys_that_release_0_3_stopped_replicating_after_long_absence_replicate_on_upgrade(
     site: Site, first: bool
 ) -> None:
     hub, edge, _ = site.nodes
@@ -209,7 +209,7 @@ def test_keys_withheld_by_0_3_node_replicate_once_that_node_is_upgraded(
 
 
 @pytest.mark.parametrize("old", CODE)
-def test_returning_old_node_withholds_keys_until_upgraded_and_revives_no_deleted_key(
+def test_upgrading_long_offline_node_replicates_its_keys_without_reviving_deleted_ones(
     site: Site, old: str
 ) -> None:
     hub, edge, _ = site.nodes
@@ -220,14 +220,16 @@ def test_returning_old_node_withholds_keys_until_upgraded_and_revives_no_deleted
     assert_named(hub, READINGS)
 
 
-def test_returning_current_node_replicates_all_keys_to_0_3_cluster(site: Site) -> None:
+def test_long_offline_current_node_replicates_all_its_keys_to_release_0_3_cluster(
+    site: Site,
+) -> None:
     return_after_a_week(site, stayed="0.3.0", away="present")
     site.settle(CONFIG | READINGS | REVOKED)
     assert_none_withheld(site)
 
 
 @pytest.mark.parametrize("old", CODE)
-def test_hash_of_discarded_tombstone_deletes_value_on_old_release_node(
+def test_delete_reaches_node_of_earlier_release_even_after_tombstone_is_discarded(
     site: Site, old: str
 ) -> None:
     hub, edge, _ = site.nodes
@@ -241,7 +243,9 @@ def test_hash_of_discarded_tombstone_deletes_value_on_old_release_node(
 
 
 @pytest.mark.parametrize("old", CODE)
-def test_mixed_cluster_discards_old_tombstones_and_keeps_older_values(site: Site, old: str) -> None:
+def test_discarding_old_tombstones_in_mixed_release_cluster_loses_no_live_values(
+    site: Site, old: str
+) -> None:
     hub, edge, third = site.nodes
     site.start_with(old, hub, CONFIG, days=7)
     site.start(old, edge, third, joining=hub)

@@ -31,7 +31,9 @@ def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]
         yield cluster
 
 
-def test_mixed_cluster_reports_stop_restart_and_crash(cluster: Cluster) -> None:
+def test_nodes_of_different_releases_detect_when_the_other_stops_restarts_or_crashes(
+    cluster: Cluster,
+) -> None:
     old, new, _ = cluster.nodes
     ids = {node: node.client.node_id() for node in cluster}
 

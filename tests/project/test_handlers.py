@@ -101,7 +101,7 @@ async def test_only_embedded_node_ignores_x_forwarded_host(settings, embedded, s
     ("path", "at_once"),
     [(LOGIN, LOGINS_AT_ONCE), (b"/admin/", AT_ONCE), (b"/gossip/data", AT_ONCE), (b"/no", AT_ONCE)],
 )
-async def test_concurrent_requests_are_limited_per_queue(
+async def test_each_request_queue_limits_how_many_views_run_concurrently(
     monkeypatch: pytest.MonkeyPatch, path, at_once
 ) -> None:
     under_way = most = 0
@@ -229,7 +229,7 @@ async def test_view_that_waits_for_change_is_not_logged_as_stalled(monkeypatch):
     assert logs == []
 
 
-async def test_view_that_outlives_request_holds_no_queue_slot():
+async def test_view_still_running_after_its_request_ends_does_not_count_toward_concurrency_limit():
     turn = turns.Turn(lane := turns.Lane("clients", 1))
     await turn.begin()
 

@@ -114,7 +114,7 @@ async def test_standby_acquires_released_lease_at_next_poll(active: Lease, stand
     assert await standby.try_acquire()
 
 
-async def test_worker_counts_as_standby_only_after_seeing_lease_renewed(
+async def test_worker_counts_as_standby_only_after_seeing_active_worker_renew_lease(
     redis: Redis, active: Lease, standby: Lease
 ) -> None:
     await active.acquire()
@@ -143,7 +143,7 @@ async def test_late_renewal_does_not_reacquire_released_lease(
     assert await standby.acquire()
 
 
-async def test_renewal_reacquires_lease_marked_released_in_old_redis_snapshot(
+async def test_worker_regains_lease_after_redis_restores_snapshot_from_before_it_was_acquired(
     redis: Redis, active: Lease
 ) -> None:
     await active.acquire()
@@ -154,7 +154,7 @@ async def test_renewal_reacquires_lease_marked_released_in_old_redis_snapshot(
     assert not await active.renew(b"", 2)
 
 
-async def test_lease_age_counts_from_when_request_was_sent(
+async def test_lease_age_is_measured_from_start_of_last_successful_redis_request(
     server: Valkey, clock: Clock, active: Lease
 ) -> None:
     assert (active.age, active.held) == (inf, False)
@@ -221,7 +221,7 @@ async def test_acquiring_lease_deletes_obsolete_keys_of_version_0_1(
     assert await redis.keys("*") == [LEASE.encode()]
 
 
-async def test_standby_waits_two_terms_after_redis_loses_all_data(
+async def test_standby_waits_twice_the_lease_duration_after_redis_loses_all_data(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     await hold(active, standby)
@@ -233,7 +233,7 @@ async def test_standby_waits_two_terms_after_redis_loses_all_data(
     assert await standby.try_acquire()
 
 
-async def test_active_worker_keeps_lease_by_renewing_within_two_terms_of_redis_data_loss(
+async def test_active_worker_keeps_lease_if_it_renews_soon_after_redis_loses_all_data(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     await hold(active, standby)
@@ -248,7 +248,7 @@ async def test_active_worker_keeps_lease_by_renewing_within_two_terms_of_redis_d
     assert await standby.try_acquire()
 
 
-async def test_standby_waits_two_terms_after_redis_loses_only_lease(
+async def test_standby_waits_twice_the_lease_duration_if_lease_key_disappears_early(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     """This can happen if Redis loads an old snapshot, or fails over to another server."""
@@ -260,7 +260,7 @@ async def test_standby_waits_two_terms_after_redis_loses_only_lease(
     assert await standby.try_acquire()
 
 
-async def test_standby_waits_two_terms_after_redis_outage(
+async def test_standby_waits_twice_the_lease_duration_after_redis_outage(
     redis: Redis, server: Valkey, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     await hold(active, standby)
@@ -306,7 +306,7 @@ async def test_lease_works_normally_after_redis_restart(
     assert await standby.try_acquire()
 
 
-async def test_lease_that_disappears_near_end_of_term_counts_as_expired(
+async def test_standby_immediately_acquires_lease_that_disappears_shortly_before_expiry(
     redis: Redis, clock: Clock, active: Lease, standby: Lease
 ) -> None:
     """A standby knows the expiry time only roughly, and a healthy worker renews earlier."""

@@ -95,7 +95,7 @@ async def world(
         await made.finish()
 
 
-async def test_other_processes_find_worker_and_receive_its_vitals(world: World) -> None:
+async def test_other_processes_find_active_worker_and_receive_its_status(world: World) -> None:
     upstream = RpcClient(world.find)
     await upstream.begin()
     vitals = upstream.last(RemotePort.vitals)
@@ -107,7 +107,7 @@ async def test_other_processes_find_worker_and_receive_its_vitals(world: World) 
 
 
 @pytest.mark.parametrize("how", ["lease", "epoch"])
-async def test_worker_fails_with_taken_over_when_lease_or_epoch_changes(
+async def test_worker_fails_if_another_worker_overwrites_its_lease_or_epoch_in_redis(
     world: World, how: str
 ) -> None:
     if how == "lease":

@@ -30,7 +30,7 @@ def test_prolonged_absence_of_standby_causes_health_warning() -> None:
     assert (monitor.since, monitor.reasons) == (10_000, ())
 
 
-def test_former_standby_reports_missing_standby_until_new_one_appears() -> None:
+def test_standby_that_took_over_warns_until_node_has_another_standby() -> None:
     lease = Standby()
     monitor = StandbyMonitor(lease, stood_by=True, wall=lease.wall)
     assert len(monitor.reasons) == 1

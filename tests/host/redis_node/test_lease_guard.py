@@ -59,7 +59,9 @@ async def world(redis: Redis) -> World:
     return made
 
 
-async def test_ownership_check_is_due_after_third_of_lease_term(world: World) -> None:
+async def test_worker_must_recheck_that_it_is_active_after_a_third_of_lease_duration(
+    world: World,
+) -> None:
     late = []
     for passed in (0, TERM / TRUSTED, 0.1):
         world.now += passed
@@ -68,7 +70,7 @@ async def test_ownership_check_is_due_after_third_of_lease_term(world: World) ->
     assert [*late, world.guard.late] == [False, False, True, False]
 
 
-async def test_lease_renewal_confirms_ownership_while_database_hangs(
+async def test_worker_confirms_through_redis_that_it_is_still_active_while_database_hangs(
     world: World, redis: Redis
 ) -> None:
     world.database.clear()
@@ -78,7 +80,7 @@ async def test_lease_renewal_confirms_ownership_while_database_hangs(
     assert await redis.get("{p}:place") == b"place"
 
 
-async def test_database_epoch_confirms_ownership_while_redis_hangs(
+async def test_worker_confirms_through_database_that_it_is_still_active_while_redis_hangs(
     world: World, server: Valkey
 ) -> None:
     with server.paused():
@@ -104,7 +106,9 @@ async def test_cancelling_one_check_does_not_cancel_concurrent_check(world: Worl
     assert impatient.cancelled()
 
 
-async def test_check_ignores_confirmation_requested_before_pause(world: World) -> None:
+async def test_check_after_process_pause_does_not_wait_for_database_query_from_before_pause(
+    world: World,
+) -> None:
     world.database.clear()
     world.now += TERM
     first = asyncio.create_task(world.guard.check())
@@ -136,7 +140,7 @@ async def test_worker_with_old_epoch_stops(world: World, redis: Redis) -> None:
         await world.guard.run()
 
 
-async def test_database_epoch_decides_ownership_while_redis_is_down(
+async def test_worker_detects_takeover_through_database_while_redis_is_down(
     world: World, server: Valkey
 ) -> None:
     server.kill()

@@ -101,7 +101,9 @@ async def test_worker_that_may_have_been_replaced_writes_no_snapshot(engine: Eng
     assert caches["node"].get("view") is None
 
 
-async def test_node_without_redis_polls_slowly_after_first_snapshot(engine, monkeypatch) -> None:
+async def test_node_without_redis_checks_for_changes_less_often_after_first_snapshot(
+    engine, monkeypatch
+) -> None:
     monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 600.0)
     monkeypatch.setattr(snapshot_cache, "REST", 0)
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, polls := PollCounter()):

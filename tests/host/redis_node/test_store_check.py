@@ -64,7 +64,7 @@ async def connected(redis, settings, store):
     [(("a", 5), True), (("a", 6), True), (None, True), (("a", 4), False), (("b", 5), False)],
     ids=["same", "takeover", "no store", "old copy", "another node"],
 )
-async def test_worker_is_refused_if_local_database_has_other_node_id_or_older_incarnation(
+async def test_web_process_refuses_worker_that_uses_a_different_database(
     redis, ours, store, alias, monkeypatch, last_start, serves
 ):
     monkeypatch.setattr(registry, "has_own_node", lambda: True)
@@ -76,7 +76,7 @@ async def test_worker_is_refused_if_local_database_has_other_node_id_or_older_in
 
 
 @pytest.mark.parametrize("is_server", [True, False], ids=["server", "shell"])
-async def test_process_with_unreadable_database_trusts_worker_and_only_server_warns(
+async def test_process_that_cannot_read_its_database_still_connects_to_worker(
     redis, ours, store, tmp_path, monkeypatch, is_server
 ):
     monkeypatch.setattr(registry, "has_own_node", lambda: is_server)
@@ -160,7 +160,7 @@ async def test_reads_do_not_fall_back_to_leftover_sqlite_file(
             await node.get("key")
 
 
-async def test_refusal_ends_when_worker_with_same_database_takes_over(
+async def test_web_process_stops_reporting_mismatch_once_worker_with_same_database_starts(
     redis, ours, store, leftover, web_server
 ):
     async with connected(redis, ours, store) as node:
@@ -186,7 +186,7 @@ def repair_database(alias, tmp_path, monkeypatch):
     return lambda: intact.replace(file)
 
 
-async def test_worker_of_other_node_is_disconnected_once_database_is_back(
+async def test_web_process_disconnects_from_wrong_worker_once_it_can_compare_databases(
     redis, ours, store, web_server, repair_database
 ):
     with capture_logs() as logs:
@@ -203,7 +203,7 @@ async def test_worker_of_other_node_is_disconnected_once_database_is_back(
     assert len(events(logs, "store_unchecked")) == len(events(logs, "store_differs")) == 1
 
 
-async def test_worker_of_same_node_stays_connected_once_database_is_back(
+async def test_web_process_stays_connected_to_correct_worker_after_comparing_databases(
     redis, ours, store, web_server, repair_database
 ):
     with capture_logs() as logs:

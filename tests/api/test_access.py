@@ -77,7 +77,7 @@ async def test_an_exposed_node_refuses_writes_without_a_token(
     assert "GOSSIP_API_TOKENS" in answer.json()["message"]
 
 
-async def test_tokenless_local_write_under_external_server_requires_host_setting(
+async def test_write_without_token_needs_host_setting_if_another_asgi_server_binds_the_port(
     configure: Configure, port: FakePort
 ) -> None:
     message = (await write(configure(binds_itself=False))).json()["message"]
@@ -87,7 +87,7 @@ async def test_tokenless_local_write_under_external_server_requires_host_setting
     assert (await write(configured)).status_code == 201
 
 
-async def test_embedded_node_write_error_suggests_token_instead_of_host_setting(
+async def test_refused_write_on_embedded_node_suggests_api_token_not_host_setting(
     configure: Configure, port: FakePort
 ) -> None:
     message = (await write(configure(binds_itself=False, embedded=True))).json()["message"]

@@ -148,7 +148,7 @@ def test_export_rejects_limit_parameter(http: httpx.Client) -> None:
     assert http.get("/gossip/export?limit=1").status_code == 400
 
 
-async def test_export_fails_if_node_is_behind_or_has_damaged_keys(
+async def test_export_fails_if_node_has_not_caught_up_or_has_damaged_keys(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.set_overview(damaged=1)

@@ -45,7 +45,7 @@ async def write(client: httpx.AsyncClient, kind: str, **copies: Any) -> httpx.Re
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("asked", "stated"), [(1, 1), (3, 3), ("all", 2)])
-async def test_write_response_includes_number_of_copies(
+async def test_write_response_says_how_many_nodes_stored_the_write(
     client: httpx.AsyncClient, kind: str, asked: object, stated: int
 ) -> None:
     answer = await write(client, kind, copies=asked)
@@ -83,7 +83,7 @@ async def test_invalid_copies_get_400_and_nothing_is_written(
         ("GET", "/gossip/data/k?copies=2", None),
     ],
 )
-async def test_misplaced_copies_option_gets_400(
+async def test_copies_option_gets_400_where_it_is_not_supported(
     client: httpx.AsyncClient, method: str, path: str, body: object
 ) -> None:
     answer = await client.request(method, path, json=body)
@@ -92,7 +92,7 @@ async def test_misplaced_copies_option_gets_400(
 
 
 @pytest.mark.parametrize("kind", KINDS)
-async def test_too_few_peers_gets_503_with_retry_after_but_timeout_gets_504_without(
+async def test_write_gets_503_if_too_few_peers_exist_and_504_if_copies_time_out(
     client: httpx.AsyncClient, port: FakePort, kind: str
 ) -> None:
     port.refusal = WriteRefused("copies", "too few peers")

@@ -97,7 +97,7 @@ async def test_no_change_during_the_listing_is_missed(
     assert follower.values == {entry.key: int(entry.value) for entry in held if entry.value}
 
 
-async def test_slow_reader_reaches_synced_although_total_changes_exceed_queue_limit(
+async def test_slow_client_finishes_initial_listing_despite_continuous_writes(
     port: FakePort,
 ) -> None:
     value = b'"%b"' % (b"x" * 500)
@@ -119,7 +119,7 @@ async def test_continuously_added_keys_do_not_block_synced_event(port: FakePort)
     assert "synced" in {event.kind for event in follower.events}
 
 
-async def test_stalled_listing_is_reopened_and_omits_key_deleted_meanwhile(
+async def test_key_deleted_while_initial_listing_is_stalled_is_not_listed(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("gossip.api.events.RENEW_AFTER", -1)
@@ -184,7 +184,7 @@ async def test_a_listing_that_fails_ends_the_stream(port: FakePort) -> None:
 
 
 @pytest.mark.parametrize(("stale", "word"), [("minority", "minority"), (None, "partial")])
-async def test_synced_event_includes_gossip_stale_value(
+async def test_event_that_ends_initial_listing_says_why_data_may_be_stale(
     port: FakePort, stale: str | None, word: str
 ) -> None:
     port.stale, port.partial = stale, True
@@ -192,7 +192,7 @@ async def test_synced_event_includes_gossip_stale_value(
 
 
 @pytest.mark.parametrize("query", ["current=true&types=peer_left", "current=", "beats=maybe"])
-async def test_invalid_current_or_beats_option_gets_400(
+async def test_invalid_value_of_current_or_beats_query_parameter_gets_400(
     client: httpx.AsyncClient, query: str
 ) -> None:
     assert (await client.get(f"/gossip/events?{query}")).status_code == 400

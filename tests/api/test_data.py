@@ -358,7 +358,7 @@ async def test_a_body_without_a_content_length_is_accepted(
     assert await port.get("k") is not None
 
 
-async def test_unanswered_write_gets_503_saying_write_may_still_happen(
+async def test_write_with_unknown_outcome_gets_503_saying_it_may_still_happen(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.refusal = WriteUnanswered("the node is stopping")

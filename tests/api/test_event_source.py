@@ -43,7 +43,7 @@ REASONS = ["is stopping", "does not start the node", "GOSSIP_TOKENS_FILE"]
 
 @pytest.mark.parametrize("path", [b"/gossip/events", b"/gossip/events/", b"/gossip/messages"])
 @pytest.mark.parametrize("why", REASONS)
-async def test_cross_origin_event_source_gets_retry_stream_instead_of_503(
+async def test_refused_cross_origin_event_source_gets_200_with_retry_delay_instead_of_503(
     configure: Configure, tmp_path: Path, why: str, path: bytes
 ) -> None:
     request = scope("GET", path, headers={"accept": STREAM, "origin": APP})

@@ -158,7 +158,7 @@ async def test_request_cancelled_at_server_shutdown_gets_503(
     assert (b"the write may still happen" in sent.get_nowait()["body"]) == (method == "PUT")
 
 
-async def test_exhausted_upload_budget_rejects_large_bodies_but_not_small_ones(
+async def test_only_small_bodies_are_accepted_while_other_uploads_fill_memory_limit(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("gossip.api.handler.BODIES", 100_000 - SMALL)

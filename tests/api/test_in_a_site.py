@@ -141,7 +141,7 @@ def test_site_openapi_document_excludes_node_endpoints(shop: Any) -> None:
     assert (shop["document"]["info"]["title"], shop["document"]["paths"]) == ("Shop", {})
 
 
-def test_node_openapi_server_url_is_prefix_of_included_urls(plain: Any) -> None:
+def test_openapi_server_url_is_the_path_where_the_site_includes_the_api(plain: Any) -> None:
     assert json.loads(plain["answers"]["GET /api/schema"][2])["servers"] == [{"url": "/cluster"}]
 
 

@@ -19,7 +19,7 @@ SAFE = {
 }
 
 
-async def test_local_access_mode_allows_tokenless_local_write_on_public_interface(
+async def test_local_client_may_write_without_token_even_if_node_listens_on_all_interfaces(
     configure: Configure, port: FakePort
 ) -> None:
     client = configure(local_http=True, host="0.0.0.0")
@@ -61,7 +61,7 @@ def test_local_access_mode_with_cluster_keys_has_no_startup_warnings(tmp_path: P
         ),
     ],
 )
-def test_open_access_or_wrong_public_url_causes_startup_warning(
+def test_startup_warns_if_http_access_is_open_or_public_url_is_wrong(
     tmp_path: Path, change: dict[str, str], warned: str
 ) -> None:
     assert any(warned in warning for warning in load(SAFE | change, tmp_path).warnings)

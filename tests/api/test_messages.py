@@ -25,7 +25,7 @@ def named(body: bytes) -> list[Any]:
     return [event for event in parse(body) if event.kind != ":"]
 
 
-async def test_listener_receives_messages_matching_prefix_and_all_gap_events(
+async def test_listener_receives_messages_matching_its_prefix_and_notices_of_lost_messages(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     async with browsing(b"prefix=new", path=PATH.encode()) as listener:
@@ -111,7 +111,7 @@ async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient
         ('{"\\n\x7f€":1,"\\n\x7f€":9007199254740993}', ["rounded", "repeated_name"]),
     ],
 )
-async def test_query_with_altered_value_returns_warnings_in_header(
+async def test_warnings_about_value_of_query_message_are_returned_in_response_header(
     client: httpx.AsyncClient, value: str, reasons: list[str]
 ) -> None:
     body = f'{{"topic":"t","wait":0.01,"value":{value}}}'

@@ -38,7 +38,7 @@ async def get(client: httpx.AsyncClient, host: str, path: str = "/gossip/stats")
         "[2001:db8::1]:3001",
     ],
 )
-async def test_a_request_to_a_name_of_this_node_is_accepted(
+async def test_host_header_with_a_configured_host_name_is_accepted(
     configure: Configure, port: FakePort, host: str
 ) -> None:
     client = configure(

@@ -71,7 +71,7 @@ async def test_put_and_delete_with_if_version_need_the_current_version(
         ("DELETE", "/gossip/aside/k?ifVersion=1"),
     ],
 )
-async def test_an_option_that_belongs_to_another_request_is_refused(
+async def test_option_meant_for_another_endpoint_or_method_gets_400(
     client: httpx.AsyncClient, port: FakePort, method: str, path: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
@@ -126,7 +126,7 @@ async def test_an_option_with_two_values_is_refused(
 
 
 @pytest.mark.parametrize("path", ["data?limit=1&limit=1", "data?_=1&_=2", "peers?tag=a&tag=b"])
-async def test_repeated_parameter_is_accepted_if_identical_unknown_or_list(
+async def test_query_parameter_may_repeat_if_values_are_equal_or_it_is_unknown_or_a_list(
     client: httpx.AsyncClient, path: str
 ) -> None:
     assert (await client.get(f"/gossip/{path}")).is_success
@@ -180,7 +180,7 @@ async def test_misspelt_parameter_gets_400_suggesting_correct_name(
 
 
 @pytest.mark.parametrize("route", [each for each, view in VIEWS.items() if hasattr(view, "query")])
-async def test_every_query_parameter_is_suggested_for_common_typos(
+async def test_common_typos_of_every_query_parameter_get_a_did_you_mean_error(
     client: httpx.AsyncClient, route: str
 ) -> None:
     fields = vars(VIEWS[route])["query"].fields

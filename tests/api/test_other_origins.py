@@ -68,7 +68,7 @@ async def test_read_responses_have_cross_origin_isolation_headers(
     ],
     ids=str,
 )
-async def test_browser_reads_are_allowed_only_for_links_own_origin_and_cors_origins(
+async def test_browser_may_read_only_by_navigation_or_from_same_or_allowed_origin(
     configure: Configure, port: FakePort, headers: dict[str, str], status: int
 ) -> None:
     client = configure(cors_origins=frozenset({APP}))
@@ -76,7 +76,7 @@ async def test_browser_reads_are_allowed_only_for_links_own_origin_and_cors_orig
         assert (await client.get(path, headers=headers)).status_code == status, path
 
 
-async def test_embedded_node_leaves_cors_reads_to_site_but_blocks_script_loads(
+async def test_embedded_node_allows_cross_origin_fetch_but_not_cross_origin_script_tag(
     configure: Configure, port: FakePort
 ) -> None:
     client = configure(embedded=True)

@@ -20,7 +20,7 @@ def cluster(port: FakePort) -> None:
 
 
 @pytest.mark.usefixtures("cluster")
-async def test_peer_list_is_empty_for_own_record_query_of_connecting_node(
+async def test_peer_list_is_empty_for_query_that_nodes_use_to_identify_legacy_peers(
     client: httpx.AsyncClient,
 ) -> None:
     assert (await client.get(OWN_RECORD)).json()["peers"] == []
@@ -137,7 +137,9 @@ async def test_other_requests_are_answered_while_thousands_of_members_are_listed
 
 
 @pytest.mark.usefixtures("cluster")
-async def test_forgetting_member_fails_if_unknown_or_connected(client: httpx.AsyncClient) -> None:
+async def test_deleting_unknown_member_gets_404_and_connected_member_gets_409(
+    client: httpx.AsyncClient,
+) -> None:
     answers = [await client.delete(f"/gossip/peers/{name}") for name in ("0xd/", "0xd", "0xa")]
     assert [answer.status_code for answer in answers] == [200, 404, 409]
     assert (await client.get("/gossip/peers?status=lost")).json()["peers"] == []

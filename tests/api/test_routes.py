@@ -166,7 +166,7 @@ async def test_each_token_can_make_only_requests_allowed_by_scope(
 
 
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
-async def test_local_access_mode_allows_remote_clients_only_probes(
+async def test_remote_clients_reach_only_health_probes_if_http_access_is_local(
     configure: Configure, port: FakePort, tokens: dict[str, Any], kind: type[ASGIHandler]
 ) -> None:
     configure(**tokens, local_http=True)
@@ -178,7 +178,7 @@ async def test_local_access_mode_allows_remote_clients_only_probes(
 
 @pytest.mark.parametrize("setting", ["read_tokens", "tokens_file"])
 @pytest.mark.parametrize("closed", [True, False])
-async def test_read_tokens_or_empty_tokens_file_disable_tokenless_local_writes(
+async def test_writes_need_a_token_once_read_tokens_or_a_tokens_file_are_configured(
     configure: Configure, port: FakePort, tokens: dict[str, Any], setting: str, *, closed: bool
 ) -> None:
     tokens["tokens_file"].write_text("")

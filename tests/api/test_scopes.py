@@ -119,7 +119,7 @@ async def test_listing_or_watch_of_prefix_outside_scope_gets_403(
 
 
 @pytest.mark.parametrize("types", [b"", b"&types=data_set,peer_joined"])
-async def test_stream_with_member_events_accepts_prefix_outside_scope(
+async def test_prefix_outside_token_scope_is_accepted_if_stream_includes_member_events(
     shop: httpx.AsyncClient, types: bytes
 ) -> None:
     async with streaming(b"/gossip/events", query=b"prefix=c&current=true" + types) as watcher:
@@ -217,7 +217,7 @@ async def test_write_gets_503_if_tokens_file_is_missing(
     assert (await client.put("/gossip/data/k", json=1)).status_code == 503
 
 
-def test_tokens_file_without_token_read_access_causes_warning(tmp_path: Path) -> None:
+def test_configuring_tokens_file_warns_if_reads_need_no_token(tmp_path: Path) -> None:
     [warning] = load({"GOSSIP_TOKENS_FILE": "tokens"}, tmp_path).warnings
     assert "GOSSIP_READ_ACCESS=token" in warning
 
@@ -264,7 +264,7 @@ async def test_health_and_readiness_hide_key_names_from_scoped_token(
     assert "a/1" not in (await shop.get("/readyz")).text
 
 
-async def test_stream_with_current_entries_is_limited_to_token_scope(
+async def test_event_stream_lists_only_existing_entries_within_token_scope(
     shop: httpx.AsyncClient, port: FakePort
 ) -> None:
     tokens = tokens_file(settings.GOSSIP)

@@ -152,7 +152,7 @@ async def test_blocking_calls_in_the_nodes_own_event_loop_are_refused(port: Fake
     assert services.get("k") == services.get_many(["k", "other"])["k"] == Entry("k", 1, b"1")
 
 
-def test_no_engine_error_suggests_rungossip() -> None:
+def test_calls_without_running_node_raise_error_that_suggests_rungossip_command() -> None:
     for call in (services.overview, services.members, services.slices, services.health):
         with pytest.raises(NoEngine, match="rungossip"):
             call()
@@ -276,7 +276,7 @@ async def test_deleting_a_missing_key_raises_a_key_error(port: FakePort) -> None
         assert str(unknown.value) == f"Key '{key}' not found"
 
 
-async def test_only_unconditional_delete_of_valid_missing_key_writes_tombstone(
+async def test_deleting_missing_key_writes_tombstone_only_if_key_is_valid_and_no_version_is_given(
     port: FakePort,
 ) -> None:
     for key, version in ("plain", None), ("conditional", 7), ("", None), ("x" * 513, None):
@@ -286,7 +286,7 @@ async def test_only_unconditional_delete_of_valid_missing_key_writes_tombstone(
 
 
 @pytest.mark.parametrize(("reason", "error"), [("owner", UnknownKey), ("journal", WriteRefused)])
-async def test_refused_delete_of_missing_key_raises_unknown_key_only_for_other_owner(
+async def test_deleting_missing_key_owned_by_another_node_raises_unknown_key(
     port: FakePort, reason: str, error: type[Exception]
 ) -> None:
     port.refusal = WriteRefused(reason)

@@ -36,7 +36,7 @@ async def test_key_and_member_responses_have_stale_header_if_node_is_stale(
     assert await marks(client, "/healthz", "/api/schema") == {None}
 
 
-async def test_partial_applies_only_to_listings_and_other_stale_values_override_it(
+async def test_stale_header_says_partial_only_on_listings_and_if_no_other_reason_applies(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.partial = True
@@ -57,7 +57,7 @@ async def test_unauthorized_response_has_no_stale_header(
 
 
 @pytest.mark.parametrize("kind", ["events", "messages"])
-async def test_heartbeat_comment_contains_current_stale_value(port: FakePort, kind: str) -> None:
+async def test_stream_heartbeat_says_why_node_is_currently_stale(port: FakePort, kind: str) -> None:
     changes = events.stream(frozenset(ChangeKind), "", None, 0.0)
     stream = changes if kind == "events" else messages.stream("", 0.0)
     await anext(stream)

@@ -11,7 +11,7 @@ from gossip.utils.texts import camel_case
 from tests.support.fake_port import NOW, FakePort
 
 
-async def test_the_stats_begin_with_the_seven_fields_of_legacy_nodes(
+async def test_stats_begin_with_the_seven_fields_that_legacy_nodes_also_return(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     for number, status in enumerate(["active", "active", "suspected", "inactive"]):

@@ -9,7 +9,7 @@ from gossip.api import throttling
 from gossip.services import SendRefused
 
 
-async def test_other_tasks_run_between_large_requests_and_small_ones_do_not_wait() -> None:
+async def test_large_requests_yield_to_other_tasks_and_small_requests_are_not_throttled() -> None:
     order: list[str] = []
 
     async def request(name: str, size: int) -> None:

@@ -40,7 +40,7 @@ async def write(client: httpx.AsyncClient, way: str, value: str) -> Any:
 
 
 @pytest.mark.parametrize("way", WAYS)
-async def test_rounded_integer_and_duplicate_name_are_stored_with_warnings(
+async def test_write_warns_if_integer_is_rounded_or_json_field_is_duplicated(
     client: httpx.AsyncClient, way: str
 ) -> None:
     body = await write(client, way, '{"a": 1, "a": 2, "id": 9007199254740993}')
@@ -61,7 +61,7 @@ async def test_rounded_integer_and_duplicate_name_are_stored_with_warnings(
 
 
 @pytest.mark.parametrize("way", WAYS)
-async def test_unconfirmed_write_response_includes_warnings(
+async def test_response_includes_warnings_even_if_replication_times_out(
     client: httpx.AsyncClient, port: FakePort, way: str
 ) -> None:
     port.refusal = services.WriteUnconfirmed(1)
@@ -74,7 +74,7 @@ async def test_unconfirmed_write_response_includes_warnings(
 
 
 @pytest.mark.parametrize("way", WAYS)
-async def test_response_has_no_warnings_if_value_is_unchanged(
+async def test_response_has_no_warnings_if_value_is_stored_as_sent(
     client: httpx.AsyncClient, way: str
 ) -> None:
     assert "warnings" not in await write(client, way, '{"a": 1.0, "id": "9007199254740993"}')
@@ -96,7 +96,9 @@ async def test_truncated_warning_list_reports_number_omitted(
     assert warnings[MAX_WARNINGS:] == ([{"reason": "rounded", "message": message}] if more else [])
 
 
-async def test_services_runtime_warning_points_to_calling_file(port: FakePort) -> None:
+async def test_rounded_integer_warning_from_python_api_points_to_calling_file(
+    port: FakePort,
+) -> None:
     with pytest.warns(RuntimeWarning, match="rounded") as caught:
         await services.aset("k", {"id": 2**53 + 1})
     with pytest.warns(RuntimeWarning, match="rounded") as more:

@@ -463,7 +463,9 @@ async def ended(journal: Journal) -> EpochOver:
     return over.value
 
 
-async def test_journal_cannot_modify_database_after_takeover(store: Store) -> None:
+async def test_old_journal_cannot_modify_database_after_another_process_takes_over(
+    store: Store,
+) -> None:
     await (await with_a_past(store)).journal.close()
     old = {deed: Writers(store) for deed in DEEDS}
     await store.take_over()

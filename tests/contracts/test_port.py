@@ -358,7 +358,7 @@ async def test_concurrent_writes_all_succeed(port: NodePort) -> None:
     assert len(await held(port)) == 200
 
 
-async def test_other_threads_can_read_ready_stale_for_and_watch_counts(port: NodePort) -> None:
+async def test_status_properties_can_be_read_from_another_thread(port: NodePort) -> None:
     def poll() -> tuple[bool, bool, int]:
         return port.ready, port.stale_for < 1, port.watch_counts.watching
 
@@ -391,7 +391,7 @@ async def test_watcher_receives_write_only_after_commit(subject: Subject, port: 
     watch.close()
 
 
-async def test_new_node_has_no_absent_members(port: NodePort) -> None:
+async def test_list_of_departed_members_is_empty_on_new_node(port: NodePort) -> None:
     assert await port.absent() == []
 
 
@@ -406,7 +406,9 @@ async def test_batch_is_atomic_and_error_includes_failing_key(port: NodePort) ->
     assert await held(port) == [a, b]
 
 
-async def test_batch_stores_tombstone_of_missing_key_without_returning_it(port: NodePort) -> None:
+async def test_batch_delete_of_missing_key_stores_tombstone_but_returns_no_entry(
+    port: NodePort,
+) -> None:
     assert (await port.batch([KeyWrite.delete("missing")])).result == []
     assert [(entry.key, entry.deleted) for entry in await held(port)] == [("missing", True)]
 
@@ -424,7 +426,7 @@ async def test_many_concurrent_megabyte_batches_all_succeed(port: NodePort) -> N
     assert {len(written.result) for written in results} == {8}
 
 
-async def test_in_process_listing_excludes_key_written_after_entries_call() -> None:
+async def test_listing_excludes_key_written_after_the_listing_was_requested() -> None:
     async with in_process() as made:
         await made.port.write("a", b"1")
         reading = made.port.entries()
@@ -451,7 +453,7 @@ async def test_stopped_node_rejects_writes_and_is_not_ready() -> None:
     assert refusal.value.reason == "stopping"
 
 
-async def test_idle_node_vitals_show_healthy_journal_and_empty_queues(
+async def test_metrics_of_idle_node_show_no_storage_failure_and_empty_queues(
     subject: Subject,
 ) -> None:
     port = subject.port
@@ -465,7 +467,7 @@ async def test_forgetting_unknown_member_does_nothing(port: NodePort) -> None:
     assert await port.members() == []
 
 
-async def test_listeners_receive_matching_messages_in_order_and_none_from_rejected_send(
+async def test_listeners_receive_matching_messages_in_order(
     port: NodePort,
 ) -> None:
     me = (await port.overview()).me.node_id

@@ -318,7 +318,7 @@ async def test_malformed_request_closes_only_its_own_connection(world: World) ->
     assert await world.client.call(*WRITE)
 
 
-async def test_client_switches_only_to_worker_with_later_epoch(
+async def test_client_switches_to_newer_worker_and_never_back_to_replaced_one(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The connections to the former worker stay open, as if that worker were paused."""

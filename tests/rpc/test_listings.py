@@ -12,7 +12,9 @@ from tests.support.runtime import until
 __all__ = ["socket_path"]
 
 
-async def test_stalled_listings_share_limited_streams_and_return_all_keys(socket_path: str) -> None:
+async def test_concurrent_listings_keep_limited_rpc_streams_open_and_still_return_all_keys(
+    socket_path: str,
+) -> None:
     keys = [f"{number:04}" for number in range(2 * STEP)]
     async with same_machine(socket_path) as made:
         await made.port.batch([KeyWrite(key, b"1") for key in keys])

@@ -90,9 +90,7 @@ async def test_reads_and_writes_go_to_connected_worker(world: World) -> None:
     await world.stop()
 
 
-async def test_get_now_reads_database_if_no_other_thread_is_available(
-    world: World, alias: str
-) -> None:
+async def test_blocking_read_gets_entries_directly_from_database(world: World, alias: str) -> None:
     assert [world.remote.get_now([entry.key])[0] for entry in STORED] == STORED
     await asyncio.to_thread(in_database, alias, SyncStatus(complete=False))
     with pytest.raises(Unavailable, match="has not caught up"):
@@ -192,7 +190,7 @@ async def test_cached_overview_and_members_are_served_after_worker_stops(
         await world.remote.history("", None, None)
 
 
-async def test_newer_of_snapshot_and_last_response_is_served_without_worker(world: World) -> None:
+async def test_most_recent_cached_member_list_is_served_while_worker_is_down(world: World) -> None:
     await world.stop()
     world.node.know("0xlater")
     plain = await take(world.node)
@@ -259,7 +257,9 @@ async def test_copies_count_and_unconfirmed_write_error_are_passed_over_rpc(worl
     await world.stop()
 
 
-async def test_responses_update_stale_and_partial_flags(world: World) -> None:
+async def test_client_learns_from_each_response_whether_data_is_stale_or_incomplete(
+    world: World,
+) -> None:
     for world.node.stale in ("minority", None):
         await world.remote.get("k")
         assert world.remote.stale == world.node.stale
@@ -315,7 +315,7 @@ async def test_idle_or_closed_database_reader_closes_its_connection(
 
 
 @pytest.mark.parametrize("worker", ["present", "of an earlier release", "away"])
-async def test_find_members_works_with_current_older_or_stopped_worker(
+async def test_member_search_works_even_if_worker_is_stopped_or_runs_older_release(
     world: World, monkeypatch: pytest.MonkeyPatch, worker: str
 ) -> None:
     monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)

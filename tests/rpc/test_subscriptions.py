@@ -28,7 +28,9 @@ async def test_watchers_share_one_copy_of_a_change(world: World) -> None:
     await world.stop()
 
 
-async def test_listeners_share_one_message_copy_and_end_when_worker_is_lost(world: World) -> None:
+async def test_listeners_receive_same_message_object_and_end_when_worker_stops(
+    world: World,
+) -> None:
     first, second = [await world.remote.listen(Topics(), world.remote.loop) for _ in range(2)]
     world.node.listeners.deliver(
         [user_messages.DeliveredMessage("b", "a", b"1"), user_messages.DeliveryGap("b")]

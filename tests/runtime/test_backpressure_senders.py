@@ -92,7 +92,7 @@ async def test_blocked_destinations_are_served_round_robin() -> None:
     await asyncio.gather(*waiting)
 
 
-async def test_send_is_rejected_when_total_of_blocked_sends_exceeds_limit() -> None:
+async def test_send_is_rejected_if_total_size_of_waiting_messages_exceeds_limit() -> None:
     node = Node()
     node.congested = True
     third = b"1" * (backpressure.ALL_WAITING // 3)

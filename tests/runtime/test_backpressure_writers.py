@@ -75,7 +75,7 @@ async def test_large_batches_wait_for_replication_concurrently() -> None:
     assert late.value.copies == 2
 
 
-async def test_shutdown_error_type_depends_on_progress_of_each_write() -> None:
+async def test_shutdown_fails_each_pending_write_with_error_showing_how_far_it_got() -> None:
     asked: list[WriteRequested] = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10, copies="all")
     tasks = [asyncio.create_task(writers.write(LARGE[:1])) for _ in range(3)]
@@ -88,7 +88,7 @@ async def test_shutdown_error_type_depends_on_progress_of_each_write() -> None:
     assert list(map(type, errors)) == [WriteUnconfirmed, WriteUnanswered, WriteRefused]
 
 
-async def test_cancelled_write_counts_towards_pending_byte_limit_until_reply(monkeypatch):
+async def test_cancelled_write_counts_towards_memory_limit_until_node_has_handled_it(monkeypatch):
     monkeypatch.setattr(backpressure, "SUBMITTED", 2_000)
     asked = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10)

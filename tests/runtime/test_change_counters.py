@@ -52,7 +52,7 @@ async def test_all_changed_keys_are_invalidated_before_first_watcher_notificatio
 
 
 @pytest.mark.parametrize(("doubt", "value"), [("catching_up", True), ("stale", "minority")])
-async def test_becoming_stale_or_catching_up_invalidates_all_cached_keys(
+async def test_read_caches_are_invalidated_when_node_becomes_stale_or_starts_syncing(
     world: World, doubt: str, value: object
 ) -> None:
     before = world.count("any")

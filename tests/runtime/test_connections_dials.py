@@ -76,7 +76,7 @@ async def test_dialer_returning_without_connection_reports_dial_failed() -> None
     assert failures == [DialFailed(DIAL.url, refused=False)]
 
 
-async def test_dialer_exception_after_connecting_does_not_report_dial_failed() -> None:
+async def test_exception_after_connecting_is_not_reported_as_failed_connection_attempt() -> None:
     async def dialer(dial: Dial, hub: Hub) -> None:
         hub.opened(MemoryWire(), dialed=dial.url)
         raise ValueError("a bug, later")

@@ -193,7 +193,7 @@ async def test_driver_yields_to_event_loop_during_frame_flood() -> None:
     assert max(after - before for before, after in itertools.pairwise(seen)) <= SLICE_EVENTS
 
 
-async def test_full_send_queue_reports_link_blocked_then_writable_after_draining() -> None:
+async def test_node_is_told_when_send_queue_fills_up_and_when_it_drains() -> None:
     def script(event: Event) -> list[Effect]:
         frame = b"x" * (HIGH_WATER + 1)
         return [Send((LinkId(1),), frame)] if isinstance(event, LinkOpened) else []
@@ -256,7 +256,7 @@ async def test_unfinished_work_from_one_connection_does_not_pause_another(monkey
         assert node.events[-1] == Resumed()
 
 
-async def test_rescheduled_timer_fires_with_latest_generation() -> None:
+async def test_timer_that_is_set_twice_fires_for_the_second_setting() -> None:
     node = ScriptedNode(once([SetTimer("round", 1, 0.0), SetTimer("round", 2, 0.0)]))
     driver = make(node)
     driver.start(STARTED)
@@ -360,7 +360,7 @@ async def test_write_beyond_pending_limit_is_rejected_as_overloaded() -> None:
         await write_one(driver)
 
 
-async def test_settle_waits_for_pending_writes_and_refuses_new_ones() -> None:
+async def test_preparing_to_stop_waits_for_pending_writes_and_refuses_new_ones() -> None:
     journal = MemoryJournal()
     journal.held = True
     async with running(driver := make(ScriptedNode(writing), journal)):
@@ -544,7 +544,7 @@ class Guard:
             raise self.over
 
 
-async def test_events_are_paused_during_ownership_check() -> None:
+async def test_events_wait_while_driver_checks_whether_another_process_took_over() -> None:
     node = ScriptedNode()
     driver, guard = make(node), Guard()
     driver.guard = guard
@@ -565,7 +565,7 @@ async def test_events_are_paused_during_ownership_check() -> None:
         assert guard.checks == 1
 
 
-async def test_takeover_found_by_ownership_check_stops_driver() -> None:
+async def test_driver_stops_if_it_finds_that_another_process_took_over() -> None:
     node = ScriptedNode()
     driver, guard = make(node), Guard()
     driver.guard = guard

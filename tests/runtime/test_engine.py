@@ -133,7 +133,7 @@ async def test_duplicate_health_reason_is_listed_once(world: World) -> None:
     ("stored", "behind"),
     [(SyncStatus(), False), (SyncStatus(complete=False), True), (SyncStatus(shortfall=True), True)],
 )
-async def test_node_serving_incomplete_backup_reports_behind(
+async def test_node_serving_incomplete_backup_reports_health_problem(
     world: World, stored: SyncStatus, behind: bool
 ) -> None:
     world.stored_state.sync_status = stored
@@ -189,7 +189,7 @@ async def test_shutdown_finishes_writes_then_leaves_then_closes_connections_and_
     assert running() is None
 
 
-async def test_finish_is_idempotent_at_every_startup_stage() -> None:
+async def test_stopping_engine_repeatedly_is_safe_at_every_startup_stage() -> None:
     for steps in range(3):
         world = World()
         if steps > 0:
@@ -261,7 +261,7 @@ async def test_journal_crash_stops_node() -> None:
     assert StopRequested() in world.node.events
 
 
-async def test_takeover_stops_engine_without_leaving_cluster_and_logs_once() -> None:
+async def test_engine_stops_without_leaving_cluster_if_another_process_takes_over() -> None:
     world = World()
     await world.start()
     wire = MemoryWire()
@@ -343,7 +343,7 @@ async def start_shared(world: World) -> Sharing:
     return sharing
 
 
-async def test_finish_with_leave_false_completes_writes_without_leaving_cluster(
+async def test_stopping_without_leaving_cluster_still_completes_pending_writes(
     world: World,
 ) -> None:
     wire, late = MemoryWire(), MemoryWire()
@@ -363,7 +363,9 @@ async def test_finish_with_leave_false_completes_writes_without_leaving_cluster(
     assert None not in (wire.closed_with, late.closed_with)
 
 
-async def test_share_before_prepare_raises(world: World) -> None:
+async def test_sharing_engine_with_other_processes_fails_before_engine_is_prepared(
+    world: World,
+) -> None:
     with pytest.raises(RuntimeError, match="not prepared"):
         world.engine.share(Sharing())
 

@@ -71,7 +71,7 @@ async def test_member_change_contains_copy_of_tags() -> None:
     assert change.tags is not tags
 
 
-async def test_filter_selects_by_kind_and_prefix_does_not_affect_member_changes() -> None:
+async def test_kind_filter_applies_to_all_changes_but_prefix_filter_only_to_keys() -> None:
     feed = Feed()
     kinds = frozenset({ChangeKind.DATA_SET, ChangeKind.PEER_JOINED})
     watch = begin(feed, ChangeFilter(kinds, "k1"))
@@ -267,7 +267,9 @@ async def test_closing_feed_delivers_queued_changes_then_ends_watches() -> None:
     assert not feed.watched
 
 
-async def test_recording_starts_with_first_watcher_and_stops_after_linger_time() -> None:
+async def test_changes_are_recorded_from_first_watcher_until_shortly_after_last_one_closes() -> (
+    None
+):
     feed = Feed(linger=0.0)
     recorded = [feed.watched]
     first, second = begin(feed), begin(feed)
@@ -283,7 +285,7 @@ async def test_recording_starts_with_first_watcher_and_stops_after_linger_time()
     assert again.start.partition("-")[0] != first.start.partition("-")[0]
 
 
-async def test_watcher_reconnecting_within_linger_time_resumes() -> None:
+async def test_watcher_that_reconnects_promptly_can_resume() -> None:
     feed = Feed(linger=0.0)
     first = begin(feed)
     first.close()
@@ -333,7 +335,7 @@ async def test_watcher_with_closed_event_loop_is_dropped_when_queue_overflows() 
     assert feed.counts.dropped == 1
 
 
-async def test_batch_deadline_is_unaffected_by_earlier_deadlines() -> None:
+async def test_waiting_for_changes_times_out_at_its_own_deadline_not_that_of_earlier_call() -> None:
     feed, now = Feed(), asyncio.get_running_loop().time
     watch = begin(feed)
     for earlier, seconds in ((0.02, 0.1), (60.0, 0.02)):

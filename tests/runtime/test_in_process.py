@@ -10,7 +10,7 @@ from tests.contracts.test_port import in_process
 CROWD = 10 * STEPS_AT_ONCE
 
 
-async def test_concurrent_listings_yield_limited_chunks_per_loop_iteration() -> None:
+async def test_concurrent_listings_read_limited_number_of_chunks_per_event_loop_iteration() -> None:
     async with in_process() as made:
         await made.port.batch([KeyWrite(str(number), b"1") for number in range(2 * STEP)])
         steps: list[int] = []
@@ -39,7 +39,7 @@ async def test_stalled_or_cancelled_listings_do_not_block_new_listings() -> None
         assert len([step async for step in made.port.entries()]) == 1
 
 
-async def test_throttled_chunk_excludes_writes_committed_while_waiting() -> None:
+async def test_throttled_listing_excludes_writes_committed_while_it_waits() -> None:
     async with in_process() as made:
         await made.port.write("b", b"1")
         firsts = [asyncio.ensure_future(anext(made.port.entries())) for _ in range(20 * CROWD)]

@@ -100,7 +100,7 @@ def test_local_writes_alternate_with_received_frames() -> None:
     assert kinds == ["W", "F", "W", "F", "W", "F"]
 
 
-def test_enlisting_source_twice_does_not_duplicate_events() -> None:
+def test_adding_same_connection_twice_does_not_duplicate_its_events() -> None:
     inbox = Inbox()
     source = Frames(1, 2)
     inbox.enlist(source)
@@ -122,7 +122,7 @@ def test_writes_and_urgent_events_are_delivered_while_connections_are_paused() -
     assert links(drain(inbox)) == [1]
 
 
-def test_hold_suspends_one_connection_while_others_continue() -> None:
+def test_suspending_one_connection_does_not_stop_events_of_others() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 3))
     inbox.enlist(Frames(2, 2))
@@ -146,7 +146,7 @@ def test_frame_arriving_on_suspended_connection_is_delivered_after_release() -> 
     assert links(drain(inbox)) == [1]
 
 
-def test_hold_after_urgent_event_suspends_no_connection() -> None:
+def test_suspending_does_nothing_if_last_event_came_from_no_connection() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 2))
     inbox.next()

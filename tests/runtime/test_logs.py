@@ -154,7 +154,7 @@ def test_process_exits_even_if_stderr_is_never_read(closes):
         assert int(process.stdout.read()) > 0
 
 
-def test_info_notice_does_not_block_on_stderr_but_warning_does():
+def test_logging_waits_for_blocked_stderr_for_warnings_but_not_for_info_events():
     joined, removed = logged(
         "import os, threading; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
         "from gossip.core.effects import Notice, NoticeKind\n"
@@ -176,7 +176,7 @@ def test_last_log_line_is_written_before_abrupt_exit():
     assert line.endswith("event=last")
 
 
-def test_manual_logging_configuration_keeps_handlers_and_levels():
+def test_project_that_configures_logging_itself_keeps_its_handlers_and_levels():
     done = run(
         "logs.settings.LOGGING_CONFIG = None\n"
         "logging.basicConfig(format='own: %(message)s')\n"

@@ -19,7 +19,7 @@ async def test_only_one_node_can_be_registered_at_once() -> None:
     assert registry.running() is None
 
 
-async def test_draining_flag_persists_when_another_node_registers(
+async def test_draining_process_keeps_draining_after_its_node_is_replaced(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(registry, "_draining", False)

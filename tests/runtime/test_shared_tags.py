@@ -19,7 +19,7 @@ def begun(carried: TagTable) -> SharedTags:
     return shared
 
 
-def test_newest_offered_tag_table_of_earlier_engine_is_adopted() -> None:
+def test_new_engine_adopts_newest_tags_that_other_processes_kept_from_its_predecessor() -> None:
     shared = begun(table((3, 9), "removed", "kept"))
     for offered in table((4, 2), "kept", "new", "refused"), table((4, 1), "removed"):
         shared.offer(offered)
@@ -27,7 +27,7 @@ def test_newest_offered_tag_table_of_earlier_engine_is_adopted() -> None:
     assert shared.table.tags.keys() == {"kept", "new"}
 
 
-async def test_offered_tags_do_not_override_changes_made_after_takeover() -> None:
+async def test_tags_of_previous_engine_do_not_override_changes_made_by_new_engine() -> None:
     shared = begun(TagTable())
     await shared.changed(TagRequested("removed", None, None))
     await shared.changed(TagRequested("changed", "ours", None))
@@ -40,7 +40,7 @@ def test_tag_that_expired_during_takeover_is_not_restored() -> None:
     assert begun(TagTable((4, 1), {"over": ("v", monotonic() - 1)})).table.tags == {}
 
 
-def test_engine_may_exit_only_after_follower_confirms_orphaned_tag_table() -> None:
+def test_engine_may_exit_only_after_another_process_confirms_it_will_keep_the_tags() -> None:
     shared = begun(table((4, 1), "kept"))
     assert not shared.release()
     with shared.copy() as copy:
@@ -51,7 +51,7 @@ def test_engine_may_exit_only_after_follower_confirms_orphaned_tag_table() -> No
         assert shared.release()
 
 
-async def test_engine_delays_exit_only_if_it_has_tags_and_follower_left_recently(
+async def test_engine_with_tags_delays_exit_only_if_another_process_recently_disconnected(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     assert begun(table((4, 1))).release()
@@ -65,12 +65,14 @@ async def test_engine_delays_exit_only_if_it_has_tags_and_follower_left_recently
     assert shared.release()
 
 
-def test_tags_offered_after_deadline_are_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tags_of_previous_engine_are_ignored_if_they_arrive_too_late(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(shared_tags, "OFFERS_WITHIN", -1.0)
     assert begun(table((4, 1), "late")).table.tags == {}
 
 
-async def test_offered_tags_are_ignored_after_too_many_local_tag_changes() -> None:
+async def test_tags_of_previous_engine_are_ignored_after_too_many_local_tag_changes() -> None:
     shared = begun(TagTable())
     for number in range(1_001):
         await shared.changed(TagRequested(f"name{number}", None, None))

@@ -16,7 +16,7 @@ from tests.runtime.test_feed import begin
 VALUE = b"1" * 10_000
 
 
-async def test_watchers_receive_matching_keys_after_others_with_same_filter_close() -> None:
+async def test_closing_a_watcher_does_not_affect_others_with_the_same_filter() -> None:
     feed = Feed()
     wanted = {
         ChangeFilter(): ["a", "ab", "abc", "b"],
@@ -42,7 +42,7 @@ async def test_maximum_size_batch_fits_in_watcher_queue_and_resume_buffer() -> N
     assert begin(feed, after=watch.start).resumed
 
 
-async def test_watchers_with_large_backlogs_are_throttled_per_loop_iteration() -> None:
+async def test_limited_number_of_watchers_read_large_backlogs_per_event_loop_iteration() -> None:
     feed = Feed()
     watches = [begin(feed) for _ in range(5 * AT_ONCE)]
     for number in range(100):

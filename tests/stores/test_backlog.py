@@ -83,7 +83,7 @@ def test_requeued_member_does_not_overwrite_later_change() -> None:
     assert backlog.take(10).peers == {"a": None}
 
 
-def test_sync_status_waits_for_earlier_entries_but_not_later_ones() -> None:
+def test_sync_status_is_saved_after_earlier_entries_without_waiting_for_later_ones() -> None:
     backlog, queued = Backlog(), QueuedSyncStatus(NEW, print)
     for key in "abc":
         backlog.add_entry(entry(key))
@@ -93,7 +93,7 @@ def test_sync_status_waits_for_earlier_entries_but_not_later_ones() -> None:
     assert [backlog.take(2).sync_status for _ in range(3)] == [None, queued, None]
 
 
-def test_sync_status_waits_for_requeued_entries() -> None:
+def test_sync_status_is_not_saved_ahead_of_entries_requeued_after_failed_save() -> None:
     backlog, later = Backlog(), QueuedSyncStatus(SyncStatus(), print)
     for key in "ab":
         backlog.add_entry(entry(key))

@@ -48,7 +48,7 @@ async def test_only_journal_connection_runs_checkpoints(alias: str, file: Path) 
         assert len(await asyncio.to_thread(file.read_bytes)) > SIZE
 
 
-def test_closing_last_connection_empties_write_ahead_log_without_node(
+def test_closing_last_connection_empties_write_ahead_log_if_no_node_is_running(
     alias: str, file: Path
 ) -> None:
     write(alias)

@@ -154,7 +154,7 @@ def test_loading_continues_after_whole_batch_of_damaged_rows(either: str) -> Non
     assert start(either, batch=1) == ([Z], ("a", "k"))
 
 
-def test_row_with_unrecoverable_key_is_quarantined_but_key_is_not_listed(alias: str) -> None:
+def test_row_with_unreadable_key_is_quarantined_without_reporting_a_damaged_key(alias: str) -> None:
     damage(alias, "key = CAST(x'ffff' AS TEXT)")
     assert start(alias) == ([A, Z], ())
     assert DamagedRow.objects.using(alias).count() == 1
@@ -193,7 +193,9 @@ def test_rows_missing_from_sqlite_file_fail_startup(alias: str, file: Path) -> N
         start(alias)
 
 
-async def test_repaired_key_stays_repaired_after_tombstone_is_discarded(either: str) -> None:
+async def test_damaged_key_that_was_deleted_is_not_reported_again_after_tombstone_is_discarded(
+    either: str,
+) -> None:
     await asyncio.to_thread(damage, either)
     await asyncio.to_thread(start, either)
     async with running(either) as (journal, _):
@@ -202,7 +204,9 @@ async def test_repaired_key_stays_repaired_after_tombstone_is_discarded(either: 
     assert await asyncio.to_thread(start, either) == ([A, Z], ())
 
 
-async def test_write_replaces_damaged_row_with_inflated_version(either: str) -> None:
+async def test_write_replaces_row_whose_version_was_corrupted_to_a_higher_number(
+    either: str,
+) -> None:
     def flip() -> None:
         upsert_entries(either, [K])
         execute(either, "UPDATE gossip_entry SET version = 1099511627781")

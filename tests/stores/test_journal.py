@@ -163,7 +163,7 @@ async def test_local_write_also_commits_queued_peer_entries(
         assert set(await stored(alias)) == {"learned", "mine"}
 
 
-async def test_peer_entries_after_burst_are_delayed_until_sync_status_or_close(
+async def test_entries_from_peers_are_buffered_until_sync_status_is_saved_or_journal_closes(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "GATHER", 0.0)
@@ -323,7 +323,7 @@ async def test_a_transaction_that_begins_during_a_takeover_stores_nothing(
     assert await stored(alias) == {}
 
 
-async def test_journal_ends_if_node_row_with_epoch_is_deleted(alias: str) -> None:
+async def test_journal_stops_if_the_nodes_own_database_row_is_deleted(alias: str) -> None:
     async with running(alias) as (journal, answers):
         await asyncio.to_thread(execute, alias, "DELETE FROM gossip_node")
         journal.commit(RequestId(1), Entry("k", 1, b"1"))
@@ -380,7 +380,7 @@ async def test_older_imported_entry_is_stored_after_tombstone_is_discarded(
     assert (answers.committed, await stored(alias)) == ([1], {"k": imported})
 
 
-async def test_member_updates_and_history_are_deferred_until_urgent_change(
+async def test_member_updates_and_history_are_saved_along_with_next_urgent_change(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "BOOKKEEPING", 3_600)
@@ -417,7 +417,7 @@ async def test_forgotten_member_that_returns_is_saved_without_delay(
         await until(lambda: journal.backlog == 0)
 
 
-async def test_peer_entry_does_not_shorten_retry_backoff(
+async def test_new_entry_from_peer_does_not_trigger_early_retry_after_database_failure(
     alias: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "RETRY_FIRST", 3_600.0)

@@ -103,7 +103,7 @@ class Thread:
         lookout.stop()
 
 
-async def test_busy_thread_whose_calls_return_is_not_reported_as_hanging() -> None:
+async def test_busy_database_thread_is_not_reported_as_hanging_while_it_makes_progress() -> None:
     thread = Thread(answered=True)
     await thread.watched(3 * HANG_POLLS)
     assert thread.found == []

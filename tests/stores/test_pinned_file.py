@@ -16,7 +16,9 @@ from tests.support.process import migrated
 
 
 @pytest.mark.parametrize("remember_loss", [False, True])
-def test_next_attempt_accepts_new_file_unless_loss_is_remembered(alias, file, remember_loss):
+def test_replaced_database_file_is_accepted_on_next_start_attempt_unless_configured_not_to(
+    alias, file, remember_loss
+):
     with pinned(alias, remember_loss=remember_loss):
         assert not is_lost(file)
         file.with_name("new").write_bytes(migrated())
@@ -44,7 +46,7 @@ def connection(link, django_db_blocker):
         yield connections[alias]
 
 
-def test_returned_file_is_accepted_if_connection_stayed_open(link, connection):
+def test_database_is_accepted_after_symlink_is_restored_if_connection_stayed_open(link, connection):
     connection.ensure_connection()
     link.unlink()
     assert is_lost(link / "gossip.sqlite3")
@@ -53,7 +55,9 @@ def test_returned_file_is_accepted_if_connection_stayed_open(link, connection):
 
 
 @pytest.mark.parametrize("was_open", [False, True])
-def test_returned_file_is_refused_without_open_connection(link, connection, was_open):
+def test_database_is_refused_after_symlink_is_restored_if_no_connection_stayed_open(
+    link, connection, was_open
+):
     if was_open:
         connection.ensure_connection()
     link.unlink()
@@ -64,7 +68,7 @@ def test_returned_file_is_refused_without_open_connection(link, connection, was_
         connection.ensure_connection()
 
 
-def test_different_file_behind_returned_symlink_is_refused(link, connection):
+def test_database_is_refused_if_restored_symlink_leads_to_a_different_file(link, connection):
     connection.ensure_connection()
     link.unlink()
     assert is_lost(link / "gossip.sqlite3")
@@ -74,7 +78,9 @@ def test_different_file_behind_returned_symlink_is_refused(link, connection):
     assert is_lost(link / "gossip.sqlite3")
 
 
-def test_writes_do_not_resume_if_only_the_file_was_moved_away_and_back(alias, file):
+def test_writes_keep_failing_if_database_file_is_moved_back_without_its_write_ahead_log(
+    alias, file
+):
     epoch, nothing = begin_epoch("me", 1_000, alias=alias).epoch, Backlog().take(1, ())
     with pinned(alias, remember_loss=False), closing(sqlite.Connection(file)) as reader:
         writer = Transactions(alias, epoch)

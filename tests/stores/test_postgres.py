@@ -188,7 +188,7 @@ def _second_attempt_waits(monkeypatch: pytest.MonkeyPatch, thread: threading.Thr
     monkeypatch.setattr(Transactions, "commit", waiting)
 
 
-async def test_write_with_unknown_outcome_gets_no_response_after_takeover(
+async def test_write_with_unknown_outcome_is_neither_confirmed_nor_failed_after_takeover(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with running(alias) as (journal, answers):
@@ -226,7 +226,7 @@ async def test_a_process_stopped_in_a_transaction_does_not_block_a_takeover(
     assert await stored(alias) == {}
 
 
-async def test_a_transaction_that_waits_for_a_takeover_stores_nothing(
+async def test_transaction_stores_nothing_if_another_process_takes_over_while_it_waits(
     alias: str, postgres_url: str
 ) -> None:
     async with running(alias) as (journal, answers):

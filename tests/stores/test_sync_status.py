@@ -36,7 +36,7 @@ def test_database_from_earlier_release_counts_as_complete_and_joined(either: str
     assert [started(either), started(either)] == [SyncStatus(contact=900)] * 2
 
 
-def test_temporary_downgrade_updates_contact_and_resets_inherited(either: str) -> None:
+def test_sync_status_is_adjusted_if_an_older_release_has_run_on_the_database(either: str) -> None:
     started(either)
     write_sync_status(either, SETTLED)
     NodeRow.objects.using(either).update(incarnation=2_000_000)
@@ -61,7 +61,7 @@ def test_damaged_sync_status_marks_database_incomplete_at_startup(
     assert started(alias) == SETTLED
 
 
-def test_withheld_keys_that_did_not_change_are_not_written_again(alias: str) -> None:
+def test_saving_sync_status_does_not_rewrite_its_unchanged_list_of_keys(alias: str) -> None:
     write_sync_status(alias, SETTLED)
     before = connections[alias].connection.total_changes
     write_sync_status(alias, replace(SETTLED, contact=60_005))
@@ -69,7 +69,7 @@ def test_withheld_keys_that_did_not_change_are_not_written_again(alias: str) -> 
     assert StandingRow.objects.using(alias).count() == 2
 
 
-def test_is_complete_is_false_if_first_start_runs_concurrently(
+def test_data_is_not_reported_complete_if_node_first_starts_during_the_check(
     alias: str,
 ) -> None:
     def start_before_the_second(execute, sql, *arguments):

@@ -41,7 +41,9 @@ def test_discarded_tombstone_is_stored_as_hash_unless_signed(either: str) -> Non
     assert (found, found.timestamp, found.signature) == (SIGNED, 7, SIGNED.signature)
 
 
-def test_oldest_hash_block_is_deleted_at_block_limit(either: str, monkeypatch) -> None:
+def test_oldest_tombstone_hashes_are_deleted_when_storage_limit_is_reached(
+    either: str, monkeypatch
+) -> None:
     monkeypatch.setattr(tombstone_hashes, "BLOCKS", 3)
     monkeypatch.setattr(tombstone_hashes, "_AT_ONCE", 2)
     drop(either, SIGNED)

@@ -79,7 +79,7 @@ async def test_connection_carries_frames_in_both_directions() -> None:
     [(Admission.REQUIRE, 2, False), (Admission.REQUIRE, 3, True), (Admission.ACCEPT, 1, True)],
     ids=["greeting and proof", "and then the join", "no proof required"],
 )
-async def test_large_frame_from_peer_is_accepted_only_after_required_authentication(
+async def test_large_frame_is_refused_until_peer_authenticates_if_authentication_is_required(
     admission: Admission, frames: int, arrives: bool
 ) -> None:
     async def respond(connection: ServerConnection) -> None:

@@ -203,7 +203,7 @@ async def test_new_connections_use_renewed_certificate_files(
         (2, -1, "expired"),
     ],
 )
-def test_expiry_warning_covers_last_tenth_of_lifetime_up_to_thirty_days(
+def test_certificate_expiry_warning_starts_in_last_tenth_of_lifetime_at_most_30_days_ahead(
     tmp_path: Path, age: int, left: int, verb: str
 ) -> None:
     file = certified("localhost", tmp_path, age=age, left=left)

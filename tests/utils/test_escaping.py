@@ -18,15 +18,15 @@ from gossip.utils.escaping import literal, visible
         (r"C:\users ü 𝄞 שלום 鍵", r"C:\users ü 𝄞 שלום 鍵"),
     ],
 )
-def test_visible_escapes_only_invisible_or_ambiguous_characters(key: str, shown: str) -> None:
+def test_only_invisible_or_ambiguous_characters_are_escaped(key: str, shown: str) -> None:
     assert visible(key) == shown
 
 
 @given(st.lists(st.sampled_from(["\\", "u", "000a", "d800", " ", "\n"]) | st.text()).map("".join))
-def test_literal_reverses_visible(key: str) -> None:
+def test_unescaping_an_escaped_key_returns_the_original(key: str) -> None:
     assert visible(key).isprintable()
     assert literal(visible(key)) == key
 
 
-def test_literal_leaves_lone_surrogate_escapes_unchanged() -> None:
+def test_unescaping_leaves_lone_surrogate_escapes_unchanged() -> None:
     assert literal(r"\ud800 \udc00") == r"\ud800 \udc00"

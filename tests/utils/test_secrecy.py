@@ -16,16 +16,16 @@ from gossip.utils.secrecy import named_file, without_secrets
         *("${GOSSIP_PUBLIC_URL}", "$GOSSIP_PUBLIC_URL", "production/eu-west-1"),
     ],
 )
-def test_ordinary_mistyped_value_is_not_hidden(slip):
+def test_mistyped_value_that_does_not_look_like_a_secret_is_not_redacted(slip):
     assert without_secrets(slip) == slip
 
 
 @pytest.mark.parametrize("missing", ["secrets/cluster_keys", "gossip_cluster_keys"])
-def test_ordinary_path_of_missing_file_is_not_hidden(tmp_path, missing):
+def test_ordinary_path_of_missing_file_is_not_redacted(tmp_path, missing):
     assert named_file("FILE", tmp_path / missing) == f"FILE={tmp_path / missing}"
 
 
-def test_generated_tokens_stay_hidden(tmp_path):
+def test_random_tokens_are_redacted(tmp_path):
     rng = Random(1)
     for _ in range(2_000):
         raw = rng.randbytes(24)

@@ -33,7 +33,7 @@ def long_path(tmp_path):
 
 
 @pytest.mark.parametrize("hide_proc", [False, True])
-def test_socket_with_long_path_is_reachable_and_leaves_no_link(
+def test_socket_with_long_path_is_reachable_and_temporary_symlink_is_removed(
     long_path, links, request, hide_proc
 ):
     if hide_proc:
@@ -50,14 +50,14 @@ def test_socket_with_long_path_is_reachable_and_leaves_no_link(
 
 
 @pytest.mark.usefixtures("without_proc")
-def test_failed_connection_leaves_no_link(long_path, links):
+def test_temporary_symlink_is_removed_after_failed_connection(long_path, links):
     with pytest.raises(FileNotFoundError):
         connected_socket(str(long_path))
     assert list(links.iterdir()) == []
 
 
 @pytest.mark.usefixtures("without_proc")
-def test_link_is_in_private_directory_regardless_of_umask(long_path, links):
+def test_temporary_symlink_is_in_private_directory_regardless_of_umask(long_path, links):
     previous = os.umask(0)
     try:
         with short_path(long_path) as short:
@@ -69,7 +69,7 @@ def test_link_is_in_private_directory_regardless_of_umask(long_path, links):
 
 
 @pytest.mark.usefixtures("without_proc")
-def test_path_is_only_shortened_above_limit(links):
+def test_socket_path_is_shortened_only_if_it_exceeds_length_limit(links):
     longest = Path("/" + "d" * (LONGEST_PATH - 3), "s")
     with short_path(longest) as short:
         assert short == str(longest)

@@ -55,7 +55,7 @@ def test_opening_and_closing_links_does_not_delay_heartbeats_to_other_peers() ->
     assert 13 in after
 
 
-def test_default_heartbeat_timer_fires_together_with_health_sweep() -> None:
+def test_heartbeat_timer_fires_together_with_periodic_health_check_by_default() -> None:
     subject = with_peers(3)
     for _ in range(20):
         subject.wait(1.0)
@@ -81,7 +81,7 @@ def test_only_peers_with_longer_or_unknown_heartbeat_interval_are_pinged(
     assert kinds(subject.wait(10), 1).count("ping") == pings
 
 
-def test_heartbeat_count_of_peer_includes_heartbeats_but_not_rounds() -> None:
+def test_heartbeat_count_of_peer_ignores_messages_other_than_heartbeats() -> None:
     subject = with_peers(1)
     subject.wait(10)
     subject.receive(1, exchange("peer-1", "round", timestamp=subject.wall))
@@ -91,7 +91,7 @@ def test_heartbeat_count_of_peer_includes_heartbeats_but_not_rounds() -> None:
     assert subject.node.members()[0].heartbeat_count == 1
 
 
-def test_heartbeat_count_of_earlier_release_advances_only_when_peer_responds() -> None:
+def test_heartbeat_count_of_peer_on_older_release_increases_only_when_it_responds() -> None:
     subject = Subject(**PATIENT)
     subject.joined(1, "a")
     subject.wait(20)

@@ -55,7 +55,7 @@ def test_peer_is_not_linked_when_all_links_are_closing_or_closed() -> None:
     assert links.to("b") == []
 
 
-def test_settle_duplicates_returns_none_with_fewer_than_two_native_links() -> None:
+def test_duplicate_resolution_chooses_nothing_with_fewer_than_two_non_legacy_links() -> None:
     links = Links()
     joined(links, 1)
     assert survivor(links) is None
@@ -64,7 +64,7 @@ def test_settle_duplicates_returns_none_with_fewer_than_two_native_links() -> No
     assert survivor(Links()) is None
 
 
-def test_settle_duplicates_ignores_link_before_own_join_is_sent() -> None:
+def test_duplicate_resolution_ignores_link_on_which_node_has_not_sent_join_yet() -> None:
     links = Links()
     joined(links, 1)
     joined(links, 2, anew=True).introduced = False

@@ -62,7 +62,7 @@ def test_stopping_node_pushes_last_writes_before_announcing_departure() -> None:
     assert closed(effects) == {1: 1000, 2: 1000}
 
 
-def test_stopping_node_sends_leave_to_current_peers_and_sync_to_earlier_releases() -> None:
+def test_stopping_node_announces_departure_in_format_that_each_peer_understands() -> None:
     subject = Subject()
     subject.joined(1, "a", heartbeat=10_000)
     subject.joined(2, "earlier")
@@ -72,7 +72,7 @@ def test_stopping_node_sends_leave_to_current_peers_and_sync_to_earlier_releases
     assert [sent(effects, 1)[0]["data"]["row"]] == sent(effects, 2)[0]["data"]["entries"]
 
 
-def test_leave_from_native_peer_is_ignored_without_valid_signed_row() -> None:
+def test_leave_message_from_non_legacy_peer_is_ignored_without_valid_signature() -> None:
     subject = mesh()
     forged = row(later("b", left=WALL + GONE), key=key_of("a"))
     for data in {"reason": "shutdown"}, {"row": wire(forged)}:

@@ -100,7 +100,7 @@ def test_entries_relayed_from_other_senders_are_accepted() -> None:
     assert [entry.key for entry in subject.node.entries()] == ["k", "l"]
 
 
-def test_unknown_exchange_type_is_counted_without_closing_link() -> None:
+def test_unknown_control_message_is_counted_as_refused_without_closing_link() -> None:
     """A newer release may send kinds of exchange that this release doesn't know."""
     subject = mesh(limits=Limits(faults=1))
     assert subject.receive(1, exchange("a", "tomorrow")) == []

@@ -101,7 +101,7 @@ def test_rejected_entry_log_includes_peer_key_and_limit(
     assert (peer, "the-key" in why, named in why) == ("p", True, True), why
 
 
-def test_log_for_entry_without_key_does_not_leak_key_field_of_value() -> None:
+def test_log_about_entry_without_key_does_not_leak_contents_of_its_value() -> None:
     frame = message("gossip", "a", {"version": 1, "value": {"of": "shop", "key": "secret"}})
     [(_, why)] = logged(mesh().receive(1, frame))
     assert ("`key`" in why, "secret" in why) == (True, False)

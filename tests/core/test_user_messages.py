@@ -231,7 +231,7 @@ def test_admission_require_prevents_takeover_of_key_derived_node_id() -> None:
     assert (heard(subject.receive(1, lie)), subject.refused["post-origin"]) == ([], 1)
 
 
-def test_admission_require_rejects_forged_sender_id_without_knowing_real_key() -> None:
+def test_message_with_forged_id_of_unknown_node_is_dropped_if_authentication_is_required() -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules()).acceptor
     victim, liar = bound_id(bytes.fromhex(key_of("b").public)), key_of("liar")
     false = record(victim, node_key=liar.public, gossip_endpoint=None, **ABLE)
@@ -254,7 +254,7 @@ def test_admission_require_protects_custom_node_id_only_with_members_file(listed
     assert heard(subject.receive(1, lie)) == ([] if listed else [1])
 
 
-def test_sending_is_refused_as_unproven_if_own_id_is_derived_from_another_key() -> None:
+def test_node_whose_id_belongs_to_another_key_cannot_send_if_authentication_is_required() -> None:
     bound = bound_id(bytes.fromhex(key_of("b").public))
     assert meeting.node(bound, meeting.rules()).node.unreachable("") == "unproven"
     assert meeting.node(bound, meeting.rules(Admission.ACCEPT)).node.unreachable("") is None
@@ -340,7 +340,7 @@ def test_unresponsive_peer_does_not_block_senders() -> None:
     assert not subject.node.congested
 
 
-def test_full_link_drops_forwarded_messages_but_still_carries_empty_frames() -> None:
+def test_congested_link_drops_forwarded_messages_but_passes_on_last_sequence_number() -> None:
     subject = linked(limits=Limits(posts_behind=250_000))
     subject.handle(LinkBlocked(LinkId(1)))
     frames = [*(post(n, LONG) for n in range(1, 6)), post(5, items=())]
@@ -357,7 +357,7 @@ def test_new_link_receives_last_sequence_number_long_after_last_message() -> Non
     assert [(each["n"], each["to"]) for each in posts(subject.wait(1), 4)] == [(1, "a")]
 
 
-def test_sequence_numbers_are_not_reused_after_stream_is_evicted() -> None:
+def test_sequence_numbers_are_not_reused_after_state_for_recipient_is_evicted() -> None:
     subject = linked(limits=Limits(members=2))
     effects = [each for to in ("a", "b", "", "a") for each in send(subject, to=to)]
     assert [each["n"] for each in posts(effects, 1) if "to" in each] == [1, 2]
@@ -376,7 +376,7 @@ def test_max_ttl_limits_hops_of_sent_and_forwarded_messages(
     assert [each.get("hops", 0) for each in posts(theirs, 1)] == forwarded
 
 
-def test_changed_member_ids_do_not_accumulate_when_no_messages_are_sent() -> None:
+def test_membership_changes_do_not_leak_memory_when_no_messages_are_sent() -> None:
     subject = Subject()
     for link in range(1, 20):
         subject.joined(link, f"container-{link}")

@@ -21,7 +21,7 @@ def test_node_survives_thousands_of_mutated_frames() -> None:
     assert len(stats.refused) > 15
 
 
-def test_fuzzer_memory_check_allows_pull_in_which_every_bucket_differs() -> None:
+def test_fuzzer_memory_check_passes_during_sync_in_which_all_hash_buckets_differ() -> None:
     attack = Attack(101)
     subject = attack._subject
     subject.joined(1, "a")

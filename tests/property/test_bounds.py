@@ -14,7 +14,7 @@ links = st.integers(1, 3).map(LinkId)
 
 
 @given(st.lists(st.tuples(entries, links), max_size=30), st.sets(links))
-def test_broadcast_queue_keeps_one_entry_per_key_and_link_and_detects_overflow(
+def test_broadcast_queue_keeps_one_entry_per_key_for_each_peer(
     added: list[tuple[Entry, LinkId]], writable: set[LinkId]
 ) -> None:
     outbox = BroadcastQueue(Limits(outbox_entries=2, outbox_bytes=100))

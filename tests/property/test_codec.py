@@ -124,7 +124,7 @@ def test_gossip_round_message_round_trips(roots: Roots) -> None:
 
 
 @given(roots, st.booleans())
-def test_root_hash_exchange_round_trips(root: Root, answer: bool) -> None:
+def test_root_hash_message_round_trips(root: Root, answer: bool) -> None:
     assert said(RootExchange(root, answer)) == RootExchange(root, answer)
 
 

@@ -59,7 +59,7 @@ def test_any_shared_cluster_key_allows_join() -> None:
     assert Meeting(rules(REQUIRE, OTHER_KEY), rules(REQUIRE, KEY, OTHER_KEY)).together
 
 
-def test_members_file_admits_nodes_without_cluster_key() -> None:
+def test_nodes_listed_in_members_file_can_join_without_cluster_key() -> None:
     listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
     both = Rules(mode=REQUIRE, members=listed)
     assert Meeting(both, both).together
@@ -167,7 +167,7 @@ def test_cluster_key_mismatch_is_logged_by_both_nodes() -> None:
     ]
 
 
-def test_named_and_unnamed_nodes_join_if_authentication_is_off() -> None:
+def test_nodes_with_and_without_cluster_name_can_join_if_authentication_is_off() -> None:
     assert Meeting(Rules(cluster="a"), NOBODY).together
     assert Meeting(NOBODY, Rules(cluster="a")).together
 
@@ -184,7 +184,7 @@ def test_replayed_handshake_is_refused() -> None:
     assert closed(subject.receive(2, proof)) == {2: CloseCode.NOT_ADMITTED}
 
 
-def test_proof_reflected_to_sender_is_refused() -> None:
+def test_node_refuses_its_own_authentication_proof_when_peer_echoes_it() -> None:
     meeting = Meeting(rules(), rules())
     hello, _, proof, *_ = [frame for _, frame in meeting.frames]
     subject = node(DIALER, rules())
@@ -196,7 +196,7 @@ def test_proof_reflected_to_sender_is_refused() -> None:
     assert closed(subject.receive(LINK, proof)) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_dialer_sends_no_proof_if_dialed_url_is_not_acceptors_public_url() -> None:
+def test_node_does_not_authenticate_to_peer_reached_at_url_other_than_its_public_one() -> None:
     """An attacker at that URL could relay a member's challenge, and pass our proof back to it."""
     meeting = Meeting(rules(), rules(), url="ws://old.example:3001/ws")
     assert not any(b'"proof"' in frame for _, frame in meeting.frames)
@@ -226,7 +226,7 @@ def test_legacy_join_with_different_id_than_authenticated_is_refused() -> None:
     assert subject.statuses() == {}
 
 
-def test_acceptor_sends_empty_proof_to_unauthenticated_dialer() -> None:
+def test_node_does_not_prove_its_identity_to_unauthenticated_incoming_peer() -> None:
     """An attacker could relay a real proof to the dialer, and pose as the acceptor."""
     dialer, subject = node(DIALER, rules(ACCEPT)), node(ACCEPTOR, rules(ACCEPT))
     subject.accept(LINK)
@@ -248,7 +248,7 @@ def test_unauthenticated_node_cannot_use_id_of_authenticated_peer() -> None:
     assert meeting.together
 
 
-def test_empty_proof_does_not_allow_using_id_of_authenticated_peer() -> None:
+def test_node_that_skips_authentication_step_cannot_use_id_of_authenticated_peer() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT))
     subject = meeting.acceptor
     subject.accept(2)
@@ -282,7 +282,7 @@ def test_man_in_the_middle_can_strip_authentication_only_if_optional_on_both_nod
         assert Meeting(*map(rules, modes), between=between).encryption == []
 
 
-def test_row_of_node_missing_from_members_file_is_refused() -> None:
+def test_gossip_about_node_not_listed_in_members_file_is_refused() -> None:
     listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
     meeting = Meeting(rules(members=listed), rules(members=listed))
     row = join("x")["data"]["row"]
@@ -336,7 +336,7 @@ def test_unauthenticated_connections_cannot_evict_member_at_connection_limit() -
 # Addresses
 
 
-def test_accept_mode_joins_at_alias_url_and_also_dials_public_url() -> None:
+def test_node_with_optional_authentication_joins_via_alias_and_also_dials_public_url() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT), url="ws://service.example:3001/ws")
     assert meeting.together
     assert "ws://acceptor.example:3001/ws" in dials(meeting.effects[DIALER])
@@ -426,7 +426,7 @@ def test_member_removed_from_members_file_is_disconnected() -> None:
     assert closed(effects) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_health_reports_nodes_missing_from_members_file_in_accept_mode() -> None:
+def test_health_reports_peers_not_in_members_file_if_authentication_is_optional() -> None:
     listed = frozenset((name, key_of(name).public) for name in (DIALER, ACCEPTOR))
     wanted = Rules(mode=ACCEPT, members=listed)
     meeting = Meeting(wanted, Rules(mode=ACCEPT, members=frozenset()))

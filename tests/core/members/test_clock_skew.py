@@ -169,7 +169,7 @@ def test_health_reports_size_of_local_clock_error() -> None:
     assert reason.startswith("clock: +400.0 s off")
 
 
-def test_stored_clock_readings_are_bounded_under_flood_of_rounds() -> None:
+def test_node_keeps_limited_number_of_clock_readings_when_peer_floods_it() -> None:
     subject = with_skews(0)
     for _ in range(100):
         subject.wait(0.01)

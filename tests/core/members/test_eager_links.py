@@ -72,11 +72,11 @@ def ack_after(subject, seconds, peer):
         ({"meshed": False, "capabilities": (NATIVE, MESH)}, 12),
     ],
 )
-def test_eager_link_count_without_packet_loss(options, count):
+def test_number_of_eager_links_depends_on_topology_and_configuration(options, count):
     assert len(forwarded_on(linked(**options))) == count
 
 
-def test_repeated_eager_messages_from_peer_cause_no_effects_and_last_one_wins():
+def test_last_request_wins_when_peer_repeatedly_switches_link_between_eager_and_lazy():
     subject = linked(meshed=True)
     for chosen in [False, True] * 1_000:
         assert subject.receive(9, exchange("p09", "eager", chosen=chosen)) == []
@@ -123,7 +123,9 @@ def test_eager_link_is_added_for_two_slow_peers_but_not_for_one(meshed):
 
 
 @pytest.mark.parametrize(("silent", "late", "count"), [(1, False, 4), (2, False, 12), (2, True, 4)])
-def test_two_silent_peers_maximize_eager_links_unless_local_node_stalled(silent, late, count):
+def test_node_adds_eager_links_when_two_peers_go_silent_unless_it_stalled_itself(
+    silent, late, count
+):
     subject = linked(meshed=False)
     links = sorted(forwarded_on(subject) - {17, 18})[:silent]
     others = go_silent(subject, *(f"p{link:02}" for link in links))
@@ -145,7 +147,7 @@ def test_late_acks_add_no_eager_links_while_local_timers_lag():
     assert len(forwarded_on(subject)) == 4
 
 
-def test_member_rows_and_writes_are_forwarded_on_same_links():
+def test_membership_updates_and_writes_are_forwarded_on_same_links():
     subject = linked(meshed=False)
     effects = deliver_rows(subject, row("new"), link=17, hops=3) + subject.wait(0.2)
     links = {link for link in subject.open if "new" in pushed_rows(effects, link)}
@@ -200,12 +202,12 @@ def lacking(count, through=5, **changes):
     return subject
 
 
-def test_only_path_to_group_of_unconnected_members_becomes_eager_link():
+def test_link_becomes_eager_if_it_is_the_only_route_to_several_members():
     assert all(link in forwarded_on(lacking(4, through=link)) for link in range(20, 25))
 
 
 @pytest.mark.parametrize(("far", "always"), [(3, False), (4, True)])
-def test_bootstrap_peer_is_always_eager_if_at_least_four_members_are_unconnected(far, always):
+def test_link_to_bootstrap_peer_is_eager_if_node_has_no_link_to_four_members(far, always):
     """After a restart, the peer that reported the members may have no path to them itself."""
     chosen = (
         link in forwarded_on(lacking(far, bootstrap=(endpoint(f"p{link}"),)))

@@ -78,7 +78,7 @@ def test_unauthenticated_connection_is_not_reported_as_encrypted() -> None:
     assert (meeting.together, meeting.encryption) == (True, ["none", "none"])
 
 
-def test_dialer_missing_from_members_file_joins_in_accept_mode_without_rechallenge() -> None:
+def test_node_not_in_members_file_can_join_if_authentication_is_optional() -> None:
     meeting = Meeting(rules(), rules(ACCEPT, members=frozenset()))
     assert (meeting.together, meeting.encryption) == (True, ["keys", "none"])
 
@@ -136,7 +136,7 @@ def test_tampering_with_key_share_fails_handshake(both, numbers, share: bytes) -
     assert set(meeting.codes.values()) == {CloseCode.NOT_ADMITTED}
 
 
-def test_dialer_with_invalid_key_share_is_refused_without_proof() -> None:
+def test_incoming_peer_with_invalid_key_share_is_disconnected_without_reply() -> None:
     subject = node(ACCEPTOR, rules())
     subject.accept(LINK)
     [hello] = frames_of(node(DIALER, rules()).reach(LINK, URL))
@@ -231,7 +231,7 @@ def old_dialer(subject: Subject, link: int, name: str) -> None:
     subject.receive(link, framed(handshake.prove(AS_DIALER, key, KEY)))
 
 
-def test_connection_to_older_acceptor_is_authenticated_but_unencrypted() -> None:
+def test_outgoing_connection_to_older_release_is_authenticated_but_unencrypted() -> None:
     subject, key = node(DIALER, rules()), frames.key_of("old")
     [hello] = frames_of(subject.reach(LINK, URL))
     challenge = framed(Challenge("old", key.public, b"n", "", (URL,), (KEY.name,)))

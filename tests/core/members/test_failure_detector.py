@@ -95,7 +95,7 @@ def test_probes_continue_after_wall_clock_jump(step: int) -> None:
         subject.receive(1, exchange("a", "ack"))
 
 
-def test_single_stall_raises_local_health_score_by_one() -> None:
+def test_single_event_loop_stall_worsens_local_health_score_by_one() -> None:
     subject = probing("a")
     until(subject, "ping", 1)
     subject.receive(1, exchange("a", "ack"))
@@ -160,13 +160,13 @@ def test_indirect_ack_from_unasked_peer_is_ignored() -> None:
     assert (SUSPECTED, "a") in notices(spoken(subject, 1, **OTHERS))
 
 
-def test_failed_probe_does_not_worsen_local_health_if_helpers_send_frames() -> None:
+def test_failed_probe_does_not_worsen_local_health_if_other_peers_keep_sending() -> None:
     subject = helped()
     assert (SUSPECTED, "a") in notices(spoken(subject, 0.6, **OTHERS))
     assert doubt(subject) == 0
 
 
-def test_silent_helpers_worsen_local_health() -> None:
+def test_local_health_worsens_if_peers_asked_for_indirect_probe_stay_silent() -> None:
     subject = helped()
     assert (SUSPECTED, "a") in notices(subject.wait(0.6))
     assert doubt(subject) >= 2
@@ -182,7 +182,7 @@ def test_helper_forwards_indirect_ping_and_ack() -> None:
     assert [frame["data"] for frame in sent(effects)] == [{"x": "ack", "target": "b"}]
 
 
-def test_ack_echoes_asker_field_of_ping() -> None:
+def test_ack_to_indirect_ping_includes_id_of_node_that_requested_it() -> None:
     subject = idle("a")
     [answer] = sent(subject.receive(1, exchange("a", "ping", asker="c")))
     assert answer["data"] == {"x": "ack", "asker": "c"}
@@ -300,7 +300,7 @@ def test_links_request_returns_connected_peer_ids() -> None:
     assert answer["data"] == {"x": "links", "links": ["a", "b"]}
 
 
-def test_helper_measures_target_silence_from_first_relayed_ping() -> None:
+def test_node_relaying_indirect_pings_measures_silence_of_target_from_first_ping() -> None:
     subject = idle("a", "b")
     first = subject.monotonic
     for _ in range(2):
@@ -319,7 +319,7 @@ def test_late_ack_from_suspected_member_is_not_treated_as_packet_loss() -> None:
     assert not subject.node._context.lossy
 
 
-def test_response_only_on_new_connection_is_treated_as_packet_loss() -> None:
+def test_node_assumes_packet_loss_if_probed_peer_responds_only_after_reconnecting() -> None:
     subject = helped()
     subject.reach(9, endpoint("a"))
     subject.receive(9, join("a"))

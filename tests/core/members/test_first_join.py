@@ -40,7 +40,9 @@ OLD = "old"
 
 @pytest.mark.parametrize("dialing", [ACCEPT, REQUIRE])
 @pytest.mark.parametrize("accepting", [ACCEPT, REQUIRE])
-def test_dialer_is_listed_only_after_second_join(dialing: Admission, accepting: Admission) -> None:
+def test_connecting_node_becomes_member_only_after_repeating_join_encrypted(
+    dialing: Admission, accepting: Admission
+) -> None:
     until_then = Meeting(
         rules(dialing), rules(accepting), between=lambda number, frame: [frame] * (number < 4)
     )
@@ -93,7 +95,7 @@ def test_dialer_logs_that_bootstrap_peer_failed_authentication() -> None:
 # In `accept` mode, a dialer of release 0.3.0 or earlier sends only the first `join`.
 
 
-def test_older_dialer_joins_with_signed_record_and_is_asked_for_root_hashes() -> None:
+def test_only_signed_details_are_trusted_when_older_release_joins() -> None:
     subject = node(ACCEPTOR, rules())
     hello = join(OLD)
     hello["data"] |= {"gossipEndpoint": MOVED, "capabilities": ["gx2", "mesh64"]}
@@ -104,7 +106,7 @@ def test_older_dialer_joins_with_signed_record_and_is_asked_for_root_hashes() ->
     assert asked == [{"x": "sketch-req"}, {"set": "members", "x": "sketch-req"}]
 
 
-def test_new_node_waits_for_root_hash_of_older_dialer_before_bootstrapping() -> None:
+def test_new_node_waits_for_root_hash_of_older_release_before_bootstrapping_cluster() -> None:
     subject = node(ACCEPTOR, rules(), bootstrap=(endpoint(OLD),), started=False)
     subject.handle(Started(WALL, sync_status=NEW))
     EarlierDialer(subject, LINK, join(OLD))
@@ -127,7 +129,7 @@ def test_new_node_waits_for_root_hash_of_older_dialer_before_bootstrapping() -> 
     ],
     ids=["verdict", "left", "of another", "unsigned", "long"],
 )
-def test_older_dialer_with_forged_row_is_refused(forged) -> None:
+def test_join_from_older_release_with_forged_membership_entry_is_refused(forged) -> None:
     subject, hello = node(ACCEPTOR, rules(ACCEPT)), join(OLD)
     hello["data"]["row"] = forged
     effects = EarlierDialer(subject, LINK, hello).effects
@@ -136,7 +138,7 @@ def test_older_dialer_with_forged_row_is_refused(forged) -> None:
 
 @pytest.mark.parametrize("anew", [False, True])
 @pytest.mark.parametrize("message_id", ["a", "z"])
-def test_duplicate_connections_from_older_dialer_stay_open_and_newest_is_used(
+def test_duplicate_connections_from_older_release_stay_open_and_newest_is_used(
     anew: bool, message_id: str
 ) -> None:
     subject = node(ACCEPTOR, rules())
@@ -148,7 +150,7 @@ def test_duplicate_connections_from_older_dialer_stay_open_and_newest_is_used(
     assert {each.links for each in subject.write("k", b"1") if isinstance(each, Send)} == {(2,)}
 
 
-def test_authenticated_connection_from_older_dialer_replaces_unauthenticated_one() -> None:
+def test_authenticated_connection_from_older_release_replaces_unauthenticated_one() -> None:
     subject = node(ACCEPTOR, rules(ACCEPT))
     subject.joined(1, OLD)
     EarlierDialer(subject, 2, join(OLD))

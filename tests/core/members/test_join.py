@@ -36,7 +36,7 @@ def test_dialer_sends_join_first_and_acceptor_responds() -> None:
     assert "join" not in kinds(subject.receive(2, join("b")), 2)
 
 
-def test_join_contains_own_row_and_root_hashes_of_data_and_members() -> None:
+def test_join_message_contains_membership_entry_of_sender_and_root_hashes() -> None:
     subject = Subject()
     subject.write("k", b"1")
     [frame] = sent(subject.reach(1, endpoint("a")), 1)

@@ -94,7 +94,7 @@ def test_indirect_probe_uses_at_most_max_helpers() -> None:
     assert sum(ping["target"] == pings[0]["target"] for ping in pings) == MAX_HELPERS
 
 
-def test_full_mesh_is_pruned_only_above_size_limit_plus_slack() -> None:
+def test_node_closes_connections_only_when_full_mesh_limit_is_exceeded_by_a_margin() -> None:
     assert not closed(linked(FULL_MESH_DEGREE + SLACK).wait(15.0))
     assert closed(linked(FULL_MESH_DEGREE + SLACK + 1).wait(15.0))
 
@@ -212,7 +212,7 @@ def test_lost_members_replaced_at_same_address_do_not_cause_minority_status() ->
     assert with_silent(at=endpoint("me")).node.stale is None
 
 
-def test_lost_members_behind_shared_address_still_cause_minority_status() -> None:
+def test_node_still_reports_minority_if_only_some_lost_members_were_replaced() -> None:
     assert with_silent(WALL - HOUR, ago=9 * HOUR).node.stale == "minority"
     # Five nodes shared the address, and only one new node has started there.
     assert with_silent(WALL + 1, ago=9 * HOUR).node.stale == "minority"
@@ -262,7 +262,7 @@ def test_node_with_one_connection_reports_minority_only_after_losing_it() -> Non
     ],
     ids=["lost", "gone", "hidden"],
 )
-def test_lost_departed_and_nat_members_add_no_work_to_ticks_and_reads(member) -> None:
+def test_cpu_cost_does_not_grow_with_number_of_lost_departed_or_nat_members(member) -> None:
     def work(count: int) -> int:
         subject = listening()
         for first in range(0, count, 100):
@@ -288,7 +288,7 @@ def test_node_with_too_many_connections_pushes_new_member_to_only_twelve_peers()
     assert len(told) == SPARSE_DEGREE
 
 
-def test_witness_check_makes_less_than_one_call_per_member_behind_nat() -> None:
+def test_liveness_check_of_members_behind_nat_costs_under_one_function_call_each() -> None:
     def work(count: int) -> int:
         subject = listening()
         hidden = (record(f"m{at}", gossip_endpoint=None, witness="teller") for at in range(count))

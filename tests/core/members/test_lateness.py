@@ -70,7 +70,7 @@ def test_recently_stalled_node_does_not_dial_new_members_when_peers_go_silent() 
 
 
 @pytest.mark.parametrize(("capabilities", "busy"), [((NATIVE,), True), ((NATIVE, MESH), False)])
-def test_slow_response_triggers_busy_acks_only_if_peer_cannot_announce_large_frames(
+def test_slow_reply_counts_as_congestion_only_if_peer_cannot_announce_large_frames(
     capabilities: tuple[str, ...], busy: bool
 ) -> None:
     subject = probing()
@@ -104,7 +104,7 @@ def test_late_probe_timer_is_enough_to_detect_local_stall() -> None:
     assert subject.node._context.late
 
 
-def test_own_stall_does_not_count_towards_fixed_timeout_of_member_behind_nat() -> None:
+def test_local_stall_does_not_count_towards_suspicion_timeout_of_member_behind_nat() -> None:
     subject = Subject(suspicion_timeout=10.0, suspicion_timeout_is_set=True)
     subject.joined(1, "a", gossip_endpoint=None)
     subject.lose(1, CloseCode.SILENT)

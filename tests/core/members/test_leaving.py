@@ -48,7 +48,7 @@ def test_departed_member_can_rejoin_within_one_minute() -> None:
 
 
 @pytest.mark.parametrize("known", [True, False])
-def test_outdated_row_does_not_restore_departed_member(known: bool) -> None:
+def test_outdated_gossip_does_not_restore_departed_member(known: bool) -> None:
     """Such a row can come from a node that was suspended or cut off when the member left."""
     subject = listening()
     if known:
@@ -64,7 +64,7 @@ def test_outdated_row_does_not_restore_departed_member(known: bool) -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_forgotten_node_is_sent_verdict_on_rejoin_and_can_refute_it() -> None:
+def test_node_removed_by_operator_is_told_so_on_rejoin_and_can_become_active_again() -> None:
     subject = listening()
     deliver_rows(subject, death("x", WALL + 3 * DAY))
     subject.handle(ForgetRequested("x"))
@@ -104,7 +104,7 @@ def test_lost_member_is_evicted_from_full_table_for_live_member() -> None:
     assert len(subject.statuses()) == 3
 
 
-def test_row_of_departed_member_expires() -> None:
+def test_membership_entry_of_departed_member_expires() -> None:
     subject = listening()
     deliver_rows(subject, row(later("x", left=WALL + GONE)))
     subject.wait(62.0)

@@ -88,7 +88,9 @@ def test_connected_member_stays_active_despite_received_suspicion() -> None:
 
 
 @pytest.mark.parametrize("said", [suspicion("x"), death("x")])
-def test_verdict_about_connected_member_is_not_forwarded_but_refutation_is(said: Entry) -> None:
+def test_failure_report_about_connected_member_is_not_forwarded_but_refutation_is(
+    said: Entry,
+) -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.joined(3, "other")
@@ -101,7 +103,7 @@ def test_verdict_about_connected_member_is_not_forwarded_but_refutation_is(said:
 @pytest.mark.parametrize(
     "known", [row("x"), row(later("x"))], ids=["missed a refutation", "current"]
 )
-def test_suspicion_is_forwarded_as_delta_without_record(known) -> None:
+def test_suspicion_is_forwarded_in_short_form_without_member_details(known) -> None:
     subject = listening()
     subject.joined(2, "b")
     deliver_rows(subject, row(later("x")))
@@ -133,7 +135,7 @@ def test_refutation_makes_suspected_member_active() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_unreachable_member_is_not_suspected_again_until_after_reconnecting() -> None:
+def test_member_that_refuted_suspicion_is_not_suspected_again_until_it_has_reconnected() -> None:
     """Two nodes that cannot reach each other would otherwise suspect each other for ever."""
     subject = broken()
     deliver_rows(subject, row(later("x")))
@@ -181,7 +183,7 @@ def test_the_overview_counts_members_by_status() -> None:
     assert (seen.listed, seen.active, seen.suspected) == (1, 1, 0)
 
 
-def test_all_nodes_derive_identical_row_for_lost_member() -> None:
+def test_all_nodes_derive_identical_membership_entry_for_lost_member() -> None:
     ends = []
     for node_id, late in (("0xme", 0.0), ("0xother", 7.5)):
         subject = listening(node_id=node_id)
@@ -196,7 +198,7 @@ def test_all_nodes_derive_identical_row_for_lost_member() -> None:
     assert ends[0]["timestamp"] == WALL
 
 
-def test_lost_member_is_forgotten_after_lost_for_timeout() -> None:
+def test_lost_member_is_forgotten_after_configured_retention_time() -> None:
     subject = listening(lost_for=100.0)
     deliver_rows(subject, suspicion("x"))
     subject.wait(158.0)
@@ -245,7 +247,7 @@ def test_health_lists_three_lost_members_and_counts_remainder() -> None:
     assert reason.count("since") == 3
 
 
-def test_health_caps_future_lost_since_time_at_present() -> None:
+def test_health_shows_current_time_if_member_was_reported_lost_at_future_time() -> None:
     subject, said = listening(), death("x")
     ahead = Entry("x", said.version, said.value, said.expires_at, 2**53 - 1)
     deliver_rows(subject, ahead)
@@ -316,7 +318,7 @@ def test_connected_member_is_not_removed_when_dead_verdict_expires() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_row_of_native_node_replaced_by_legacy_node_expires() -> None:
+def test_old_membership_entry_still_expires_after_legacy_node_takes_over_its_id() -> None:
     subject = listening()
     deliver_rows(subject, death("x"))
     subject.legacy(2, "x")
@@ -329,7 +331,7 @@ def test_row_of_native_node_replaced_by_legacy_node_expires() -> None:
 # Clocks
 
 
-def test_suspicion_from_node_with_fast_clock_is_shortened_by_local_suspicion() -> None:
+def test_far_future_suspicion_expiry_is_shortened_when_node_suspects_member_itself() -> None:
     """A node that also fails to reach the member sets the expiry by its own clock."""
     subject = listening()
     subject.joined(2, "x")

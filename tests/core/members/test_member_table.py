@@ -60,7 +60,7 @@ def test_clock_jump_does_not_expire_member_without_endpoint() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_suspicion_of_disconnected_member_without_endpoint_is_backdated() -> None:
+def test_suspicion_gets_earlier_timestamp_if_disconnected_member_has_no_address() -> None:
     subject = listening()
     subject.joined(2, "x", gossip_endpoint=None)
     subject.wait(1)
@@ -118,7 +118,7 @@ def test_old_member_address_is_removed_from_address_index() -> None:
     assert subject.node._table._at.keys() == {endpoint("teller"), MOVED}
 
 
-def test_fixed_suspicion_timeout_fires_even_if_member_is_already_suspected_elsewhere() -> None:
+def test_silent_peer_is_suspected_after_timeout_even_if_others_suspected_it_first() -> None:
     subject = listening(suspicion_timeout=5.0, suspicion_timeout_is_set=True, probe_interval=1.0)
     subject.joined(2, "x")
     deliver_rows(subject, suspicion("x"))
@@ -126,7 +126,7 @@ def test_fixed_suspicion_timeout_fires_even_if_member_is_already_suspected_elsew
     assert (NoticeKind.PEER_SUSPECTED, "x") in notices(effects)
 
 
-def test_forgotten_row_of_node_replaced_by_legacy_node_is_not_republished() -> None:
+def test_removal_of_member_is_not_gossiped_if_connected_legacy_node_has_its_id() -> None:
     subject = listening()
     subject.legacy(2, "x")
     subject.wait(5)

@@ -22,7 +22,7 @@ def many(count: int) -> list[PeerRecord]:
     return [record(f"n{number}") for number in range(count)]
 
 
-def test_unresponsive_stored_members_share_one_dial_per_second() -> None:
+def test_restarted_node_dials_only_one_unresponsive_stored_member_per_second() -> None:
     subject, effects = restarted(*many(50))
     counts = []
     for _ in range(200):
@@ -33,7 +33,7 @@ def test_unresponsive_stored_members_share_one_dial_per_second() -> None:
     assert set(counts[100:]) == {1}
 
 
-def test_member_stored_without_row_stays_lost_for_full_timeout_despite_clock_jump() -> None:
+def test_clock_jump_does_not_expire_member_stored_without_membership_entry() -> None:
     subject, _ = restarted(record("x"), lost_for=100.0)
     subject.joined(1, "a")
     subject.skew = 10**10
@@ -43,7 +43,7 @@ def test_member_stored_without_row_stays_lost_for_full_timeout_despite_clock_jum
     assert "x" not in subject.statuses()
 
 
-def test_operator_can_forget_member_stored_without_row() -> None:
+def test_operator_can_remove_member_stored_without_membership_entry() -> None:
     subject, _ = restarted(record("x"))
     assert forgotten(subject.handle(ForgetRequested("x"))) == ["x"]
     subject.wait(5.0)
@@ -57,7 +57,7 @@ def test_departed_legacy_node_is_removed_from_storage() -> None:
     assert stores == [StorePeer, ForgetPeer]
 
 
-def test_missing_member_requests_are_limited_in_rate_and_size() -> None:
+def test_questions_to_peers_about_missing_members_are_limited_in_rate_and_size() -> None:
     subject, _ = restarted(*many(MOST_MISSED + 1))
     subject.joined(1, "a")
     frames = [frame["data"] for frame in sent(subject.wait(60.0), 1)]
@@ -65,7 +65,7 @@ def test_missing_member_requests_are_limited_in_rate_and_size() -> None:
     assert asked == [MOST_MISSED] * 2
 
 
-def test_missing_member_response_separates_missed_from_unknown_ids() -> None:
+def test_node_asked_about_members_replies_which_it_also_misses_and_which_it_does_not_know() -> None:
     subject, _ = restarted(record("x"))
     subject.joined(1, "a")
     [answer] = sent(subject.receive(1, exchange("a", "missing-req", ids=["a", "x", "y"])), 1)
@@ -102,7 +102,7 @@ def test_departed_legacy_node_is_inactive_for_one_minute() -> None:
     assert subject.statuses() == {}
 
 
-def test_missing_member_is_republished_if_clock_jump_expires_row() -> None:
+def test_missing_member_is_gossiped_again_if_clock_jump_expires_its_membership_entry() -> None:
     subject, _ = restarted(replace(record("x"), row=encode_entry(row("x")).decode()))
     subject.joined(1, "a")
     subject.receive(1, exchange("a", "missing", missed=["x"], unknown=[]))

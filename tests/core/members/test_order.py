@@ -51,7 +51,7 @@ def taken(*members: Entry) -> tuple[object, object]:
     ],
     ids=["suspected", "dead", "forgotten", "refuted", "left", "left after all", "back"],
 )
-def test_higher_incarnation_wins_then_more_severe_verdict(
+def test_higher_incarnation_wins_then_more_severe_member_status(
     lesser: Entry, greater: Entry, status: str
 ) -> None:
     assert taken(lesser, greater) == taken(greater, lesser) == taken(greater)
@@ -84,7 +84,7 @@ def every_row() -> list[Entry]:
     return made
 
 
-def test_member_table_is_independent_of_row_arrival_order() -> None:
+def test_member_table_is_independent_of_order_in_which_updates_arrive() -> None:
     rng, each = Random(1), every_row()
     ends = []
     for _ in range(40):
@@ -113,7 +113,7 @@ def _members(subject: Subject) -> object:
     return table(subject, link=9)
 
 
-def test_row_over_size_limit_is_refused() -> None:
+def test_membership_entry_over_size_limit_is_refused() -> None:
     """Nodes cache the text of each row, so a peer must not be able to pad it without limit."""
     subject = listening()
     fields = wire(row("x"))

@@ -99,7 +99,7 @@ def test_hundreds_of_expired_stored_members_are_all_dialed_before_being_forgotte
 
 
 @pytest.mark.parametrize(("left", "listed"), [(MINUTE, HOUR), (HOUR + MINUTE, HOUR + MINUTE)])
-def test_lone_node_keeps_lost_member_until_expiry_but_at_least_one_hour(
+def test_restarted_node_without_peers_remembers_lost_member_for_at_least_one_hour(
     left: int, listed: int
 ) -> None:
     subject, _ = restarted([kept(death("x", WALL + left))], 0)
@@ -119,7 +119,7 @@ def test_clock_jump_does_not_make_lone_node_forget_lost_member_early() -> None:
     [(row("x"), YEAR), (row("x"), -YEAR), (death("x"), -YEAR)],
     ids=["healthy-long-ago", "healthy-by-a-later-clock", "lost-by-a-later-clock"],
 )
-def test_three_day_timeout_starts_at_first_restart_that_finds_member_missing(
+def test_member_is_forgotten_three_days_after_first_restart_that_finds_it_missing(
     member: Entry, start: int
 ) -> None:
     subject, _ = restarted([kept(member)], start)
@@ -131,7 +131,7 @@ def test_three_day_timeout_starts_at_first_restart_that_finds_member_missing(
     assert restarted(disk(effects), start + 3 * DAY + MINUTE)[0].statuses() == {}
 
 
-def test_three_day_timeout_of_legacy_node_starts_at_last_frame() -> None:
+def test_legacy_node_is_forgotten_three_days_after_its_last_message() -> None:
     subject = quiet()
     effects = subject.legacy(1, "p")
     subject.skew = 10 * DAY

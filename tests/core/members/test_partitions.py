@@ -42,14 +42,16 @@ def knowing_x() -> Subject:
 # Verdicts that arrive late
 
 
-def test_recent_suspicion_is_shown_immediately() -> None:
+def test_member_is_listed_as_suspected_immediately_if_received_suspicion_is_recent() -> None:
     subject = knowing_x()
     deliver_rows(subject, aged(suspicion("x"), 1.9))
     assert subject.statuses()["x"] == "suspected"
 
 
 @pytest.mark.parametrize("said", [suspicion("x"), death("x")], ids=["suspected", "dead"])
-def test_delayed_suspicion_refuted_in_grace_period_is_never_shown(said: Entry) -> None:
+def test_late_arriving_suspicion_is_not_reported_if_refuted_within_grace_period(
+    said: Entry,
+) -> None:
     subject = knowing_x()
     effects = deliver_rows(subject, aged(said, 100)) + subject.wait(14)
     effects += deliver_rows(subject, row(later("x"))) + subject.wait(20)
@@ -82,14 +84,16 @@ def test_refused_dial_ends_grace_period_of_delayed_suspicion() -> None:
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_delayed_dead_verdict_gives_suspected_member_no_grace_period() -> None:
+def test_late_report_of_death_marks_already_suspected_member_as_lost_immediately() -> None:
     subject = knowing_x()
     deliver_rows(subject, suspicion("x"), aged(death("x"), 100))
     assert subject.statuses()["x"] == "lost"
 
 
 @pytest.mark.parametrize(("silent", "late"), [("", False), ("e", True)])
-def test_suspicion_is_backdated_if_probe_helper_sends_no_ack(silent: str, late: bool) -> None:
+def test_suspicion_gets_earlier_timestamp_if_peer_ignores_indirect_probe_request(
+    silent: str, late: bool
+) -> None:
     subject = helped()
     for name in sorted(OTHERS.keys() - {silent}):
         subject.receive(OTHERS[name], exchange("", "ack"))
@@ -100,7 +104,7 @@ def test_suspicion_is_backdated_if_probe_helper_sends_no_ack(silent: str, late: 
 @pytest.mark.parametrize(
     ("refused", "others", "age"), [(True, [], 0), (False, FAR, 3_000), (False, [], 10_000)]
 )
-def test_suspicion_is_backdated_if_dials_time_out_instead_of_being_refused(
+def test_suspicion_gets_earlier_timestamp_if_dials_time_out_instead_of_being_refused(
     refused: bool, others: list[str], age: int
 ) -> None:
     subject = knowing_x()
@@ -110,7 +114,7 @@ def test_suspicion_is_backdated_if_dials_time_out_instead_of_being_refused(
     assert table(subject)["x"]["timestamp"] == WALL - age
 
 
-def test_suspicion_after_fixed_suspicion_timeout_is_backdated() -> None:
+def test_suspicion_gets_earlier_timestamp_if_caused_by_configured_timeout() -> None:
     subject = listening(suspicion_timeout=5.0, suspicion_timeout_is_set=True)
     deliver_rows(subject, row("x"))
     for _ in range(2):
@@ -119,7 +123,7 @@ def test_suspicion_after_fixed_suspicion_timeout_is_backdated() -> None:
     assert subject.wall - said["timestamp"] >= 3_000
 
 
-def test_suspicion_is_backdated_if_some_peer_was_not_asked_to_probe() -> None:
+def test_suspicion_gets_earlier_timestamp_if_not_all_peers_were_asked_to_probe() -> None:
     names = "abcdefghijklmnopqrstuvwxyz"
     others = {name: link for link, name in enumerate(names, 1) if name != "a"}
     subject = probing(*names)
@@ -177,7 +181,7 @@ def test_isolated_node_shows_all_members_as_suspected_and_stops_publishing_suspi
     assert not [each for each in pushed_rows(subject.wait(20)).values() if verdict(each)[1]]
 
 
-def test_first_response_after_isolation_activates_only_sender_and_triggers_probes() -> None:
+def test_isolated_node_marks_first_responding_peer_active_and_probes_the_others() -> None:
     subject = cut_off()
     for url in dials(subject.wait(8)):
         subject.reach(99, url)
@@ -243,7 +247,7 @@ def test_isolated_flag_stays_set_until_all_members_are_reactivated() -> None:
     assert not is_isolated(subject)
 
 
-def test_node_that_suspects_only_peer_is_isolated_until_peer_responds() -> None:
+def test_node_is_isolated_while_its_only_peer_is_suspected() -> None:
     subject = probing("a")
     subject.wait(2)
     subject.lose(1)
@@ -308,7 +312,7 @@ def test_node_with_one_responsive_peer_is_not_isolated() -> None:
     assert active(subject) == len(FAR) + 1
 
 
-def test_isolation_waits_for_fixed_suspicion_timeout_even_after_refused_dial() -> None:
+def test_isolated_node_suspects_members_only_after_configured_suspicion_timeout() -> None:
     subject = cut_off(suspicion_timeout=30.0, suspicion_timeout_is_set=True)
     subject.wait(28)
     subject.handle(DialFailed(endpoint(FAR[0]), refused=True))

@@ -77,7 +77,7 @@ def test_surplus_connections_are_closed_and_not_redialed() -> None:
     assert set(subject.statuses().values()) == {"active"}
 
 
-def test_no_connections_are_closed_at_full_mesh_limit_plus_slack() -> None:
+def test_no_connections_are_closed_if_node_is_only_slightly_over_full_mesh_limit() -> None:
     assert closed(crowded(OLDER_MESH_DEGREE + SLACK).wait(25.0)) == {}
 
 
@@ -105,7 +105,7 @@ def test_broken_connection_is_not_redialed_if_second_connection_is_open() -> Non
     assert dials(subject.lose(2) + subject.wait(5.0)) == []
 
 
-def test_new_node_redials_only_peer_that_closed_connection_as_surplus() -> None:
+def test_new_node_reconnects_if_its_only_peer_closes_the_connection_as_unneeded() -> None:
     subject = quiet()
     subject.joined(1, "x")
     assert dials(subject.lose(1, CloseCode.ENOUGH) + subject.wait(1.1)) == [endpoint("x")]
@@ -115,7 +115,7 @@ def test_new_node_redials_only_peer_that_closed_connection_as_surplus() -> None:
     ("code", "status"),
     [(CloseCode.ENOUGH, "active"), (CloseCode.TOO_MANY, "active"), (None, "suspected")],
 )
-def test_member_that_rejects_connection_as_full_is_not_suspected(code, status):
+def test_member_that_refuses_connection_because_it_has_too_many_is_not_suspected(code, status):
     subject = listening()
     subject.joined(2, "x")
     assert endpoint("x") in dials(subject.lose(2) + subject.wait(1.0))
@@ -355,7 +355,7 @@ def test_fixed_suspicion_timeout_suspects_silent_legacy_node_without_waiting_for
 
 
 @pytest.mark.parametrize(("own", "prunes"), [(endpoint("me"), False), (None, True)])
-def test_connections_to_members_without_endpoint_are_pruned_only_by_node_without_one(
+def test_node_closes_surplus_connections_to_nat_peers_only_if_it_is_behind_nat_too(
     own, prunes
 ) -> None:
     subject = quiet(gossip_endpoint=own)
@@ -399,7 +399,7 @@ def test_startup_waits_for_first_dial_to_stored_member() -> None:
     assert subject.node.starting
 
 
-def test_incoming_connection_before_join_does_not_count_as_pending_dial() -> None:
+def test_unidentified_incoming_connection_does_not_delay_dialing_new_member() -> None:
     subject = listening()
     subject.accept(2)
     assert dials(deliver_rows(subject, row("x")) + subject.wait(1.0)) == [endpoint("x")]
@@ -415,7 +415,7 @@ def test_member_that_refused_second_connection_is_still_suspected_after_failing(
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_searching_node_does_not_redial_bootstrap_peer_while_awaiting_join() -> None:
+def test_new_node_does_not_redial_bootstrap_peer_while_waiting_for_its_join_reply() -> None:
     subject = bootstrapped(started=False)
     subject.handle(Started(WALL, sync_status=NEW))
     subject.reach(1, BOOTSTRAP)

@@ -46,7 +46,7 @@ def reasons(subject: Subject) -> list[str]:
 
 
 @pytest.mark.parametrize("said", [SUSPECTED, DEAD, FORGOTTEN])
-def test_verdict_is_refuted_immediately_with_next_incarnation(said: int) -> None:
+def test_node_immediately_refutes_report_of_its_failure_with_next_incarnation(said: int) -> None:
     subject = listening()
     effects = accuse(subject, said) + subject.wait(0.1)
     assert verdict(pushed_rows(effects, SENDER_LINK)[ME]) == (WALL + 1, 0)
@@ -54,7 +54,7 @@ def test_verdict_is_refuted_immediately_with_next_incarnation(said: int) -> None
     assert subject.node.stats.refutations == 1
 
 
-def test_refutation_is_sent_as_delta_without_record() -> None:
+def test_refutation_is_sent_in_short_form_without_member_details() -> None:
     subject, other = listening(), listening(node_id="other")
     whole = own_row(subject)
     short = pushed_rows(accuse(subject) + subject.wait(0.1), SENDER_LINK)[ME]
@@ -73,7 +73,7 @@ def test_refutation_has_higher_incarnation_than_suspicion() -> None:
     assert subject.own().incarnation == WALL + 1_001
 
 
-def test_row_with_incarnation_near_maximum_is_rejected() -> None:
+def test_membership_entry_with_incarnation_near_maximum_is_rejected() -> None:
     """Otherwise, the node's next record would be invalid, and it could never join again."""
     subject, greatest = listening(), (2**53 - 1) // 4
     deliver_rows(
@@ -83,7 +83,7 @@ def test_row_with_incarnation_near_maximum_is_rejected() -> None:
     assert subject.statuses() == {"teller": "active"}
 
 
-def test_verdict_about_earlier_incarnation_is_ignored() -> None:
+def test_node_ignores_failure_report_about_its_earlier_incarnation() -> None:
     subject = listening()
     accuse(subject)
     deliver_rows(subject, suspicion(ME), death(ME), row(ME))
@@ -136,7 +136,7 @@ def test_node_that_lost_database_continues_above_old_incarnation() -> None:
     assert reasons(subject) == []
 
 
-def test_first_incarnation_comes_from_started_event() -> None:
+def test_node_announces_the_incarnation_number_that_it_was_started_with() -> None:
     subject = Subject(started=False)
     subject.handle(Started(incarnation=7))
     subject.joined(SENDER_LINK, "a")
@@ -197,7 +197,7 @@ def test_node_joining_with_duplicate_id_is_disconnected_and_reported() -> None:
     assert ME not in subject.statuses()
 
 
-def test_own_row_is_never_overwritten_by_other_nodes() -> None:
+def test_peers_cannot_overwrite_membership_entry_that_node_keeps_about_itself() -> None:
     subject = listening()
     key = subject.own().node_key
     deliver_rows(subject, twin(subject))

@@ -58,7 +58,9 @@ def test_sending_large_frame_briefly_extends_probe_timeout_for_other_peers() -> 
 
 
 @pytest.mark.parametrize("full", [True, False])
-def test_stream_triggers_busy_acks_only_if_ping_is_delayed(full: bool) -> None:
+def test_node_reports_congestion_to_peers_only_if_incoming_traffic_delays_a_ping(
+    full: bool,
+) -> None:
     subject = linked("a", "b")
     effects: list[Effect] = []
     for number in range(40):
@@ -82,7 +84,7 @@ def test_probe_does_not_fail_while_all_helpers_are_sending_large_frames() -> Non
     assert subject.statuses()["b"] == "suspected"
 
 
-def test_busy_ack_briefly_extends_probe_timeout() -> None:
+def test_peer_that_reports_congestion_briefly_gets_longer_probe_timeout() -> None:
     subject = linked("a")
     subject.receive(1, exchange("a", "ack", busy=True))
     assert dials(subject.wait(5.5)) == []
@@ -91,7 +93,9 @@ def test_busy_ack_briefly_extends_probe_timeout() -> None:
 
 
 @pytest.mark.parametrize(("silent", "vouches"), [(0.4, True), (0.6, False)])
-def test_helper_acks_immediately_for_recently_heard_target(silent: float, vouches: bool) -> None:
+def test_indirect_ping_is_acked_immediately_if_target_was_heard_from_recently(
+    silent: float, vouches: bool
+) -> None:
     subject = linked("a", "b")
     subject.wait(silent)
     answers = sent(subject.receive(1, exchange("a", "ping", target="b")), 1)
@@ -134,7 +138,7 @@ def test_blocked_connection_stays_open_while_peer_sends_acks(kind: str, slow: bo
 
 
 @pytest.mark.parametrize(("capabilities", "waits"), [((NATIVE,), True), ((NATIVE, MESH), False)])
-def test_unannounced_large_sync_page_is_expected_only_from_older_release(
+def test_node_waits_for_unannounced_large_sync_response_only_from_older_release(
     capabilities, waits
 ) -> None:
     subject = linked()
@@ -153,7 +157,9 @@ def test_ack_delayed_by_large_frame_is_not_treated_as_packet_loss() -> None:
 
 
 @pytest.mark.parametrize("full", [True, False])
-def test_stream_in_large_cluster_causes_few_pings_and_busy_acks(full: bool) -> None:
+def test_steady_traffic_in_large_cluster_causes_few_pings_and_congestion_reports(
+    full: bool,
+) -> None:
     peers = {f"p{link}": link for link in range(1, 34)}
     subject, effects = linked(*peers), []
     for number in range(80):

@@ -178,7 +178,7 @@ def test_tag_size_limit_leaves_room_for_other_record_fields_to_grow() -> None:
     assert (last.tags, len(last.cluster_keys)) == (subject.own().tags, 32)
 
 
-def test_tag_size_limit_leaves_room_for_witness_id_on_node_behind_nat() -> None:
+def test_tag_size_limit_is_lower_on_node_behind_nat() -> None:
     assert published(listening(**LARGE, tags={"a": "x"})) == {"a": "x"}
     assert refusal(listening(**LARGE, gossip_endpoint=None), "a", "x") == "tags"
 

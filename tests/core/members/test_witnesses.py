@@ -25,7 +25,7 @@ def without_witness(named: str = "w") -> Subject:
     return subject
 
 
-def test_member_is_suspected_after_witness_fails_and_shown_after_grace_period() -> None:
+def test_member_behind_nat_is_suspected_after_the_peer_in_contact_with_it_fails() -> None:
     subject = without_witness()
     assert "x" not in pushed_rows(subject.wait(10))
     effects = subject.wait(6)
@@ -34,7 +34,7 @@ def test_member_is_suspected_after_witness_fails_and_shown_after_grace_period() 
     assert notices(subject.wait(3)) == [(NoticeKind.PEER_SUSPECTED, "x")]
 
 
-def test_refutation_with_new_witness_clears_suspicion_without_notice() -> None:
+def test_member_behind_nat_is_not_reported_as_suspected_if_it_finds_another_peer() -> None:
     subject = without_witness()
     effects = subject.wait(20)
     deliver_rows(subject, row(later("x", gossip_endpoint=None, witness="teller")))
@@ -42,18 +42,18 @@ def test_refutation_with_new_witness_clears_suspicion_without_notice() -> None:
     assert (notices(effects + afterwards), pushed_rows(afterwards)) == ([], {})
 
 
-def test_witness_that_returns_quickly_causes_no_suspicion() -> None:
+def test_member_behind_nat_is_not_suspected_if_its_failed_peer_returns_quickly() -> None:
     subject = without_witness()
     subject.wait(10)
     deliver_rows(subject, row(later("w")))
     assert "x" not in pushed_rows(subject.wait(60))
 
 
-def test_member_of_older_release_without_witness_is_not_suspected() -> None:
+def test_member_behind_nat_is_not_suspected_if_it_names_no_peer_in_contact_with_it() -> None:
     assert "x" not in pushed_rows(without_witness(named="").wait(60))
 
 
-def test_local_pause_does_not_count_towards_witness_timeout() -> None:
+def test_pause_of_local_node_does_not_hasten_suspicion_of_member_behind_nat() -> None:
     subject = without_witness()
     subject.monotonic += 30
     assert "x" not in pushed_rows(subject.wait(4))

@@ -74,11 +74,11 @@ def test_signed_record_cannot_be_reused_for_other_id_or_incarnation() -> None:
 
 
 @pytest.mark.parametrize("value", [None, b"5", b"null", b'""', b'"x"', b'{"nodeId":"x"}'], ids=str)
-def test_row_without_record_is_refused(value: bytes | None) -> None:
+def test_membership_entry_without_member_details_is_refused(value: bytes | None) -> None:
     refused(listening(), Entry("x", 4 * WALL, value, None, WALL))
 
 
-def test_invalid_row_does_not_discard_other_rows_in_frame() -> None:
+def test_invalid_membership_entry_does_not_discard_other_entries_in_frame() -> None:
     subject = listening()
     deliver_rows(subject, row("x"), row(record("y"), key=OTHER_KEY), row("z"))
     assert subject.statuses() == dict.fromkeys(("teller", "x", "z"), "active")
@@ -162,21 +162,21 @@ def test_new_members_are_refused_when_member_table_is_full() -> None:
 # Verdicts
 
 
-def test_verdict_about_previously_unknown_node_is_accepted() -> None:
+def test_failure_report_about_previously_unknown_node_is_accepted() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x"), death("y"), row("z", 3, WALL + GONE))
     expected = {"teller": "active", "x": "suspected", "y": "lost", "z": "inactive"}
     assert subject.statuses() == expected
 
 
-def test_verdict_requires_expiry_and_alive_row_forbids_expiry() -> None:
+def test_membership_entry_must_have_expiry_exactly_when_member_is_not_alive() -> None:
     subject, member = listening(), row("x")
     refused(subject, Entry("x", member.version, member.value, WALL + MINUTE, WALL))
     for verdict in (1, 2, 3):
         refused(subject, Entry("x", member.version + verdict, member.value, None, WALL))
 
 
-def test_expiry_of_leave_row_must_match_signed_record() -> None:
+def test_leave_announcement_is_refused_if_expiry_differs_from_signed_value() -> None:
     subject, member = listening(), row(record("x", left=WALL + GONE))
     refused(subject, Entry("x", member.version, member.value, None, WALL))
     refused(subject, Entry("x", member.version, member.value, WALL + 2 * MINUTE, WALL))
@@ -184,7 +184,7 @@ def test_expiry_of_leave_row_must_match_signed_record() -> None:
     assert subject.statuses()["x"] == "inactive"
 
 
-def test_expired_verdict_is_ignored() -> None:
+def test_expired_suspicion_or_leave_announcement_is_ignored() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x", WALL), row(record("y", left=WALL)))
     assert subject.statuses() == {"teller": "active"}
@@ -262,7 +262,9 @@ def knowing_a_stopped_owner(ended: str = "left") -> Subject:
 
 
 @pytest.mark.parametrize("ended", ["suspected", "lost", "left", "off the lists"])
-def test_require_mode_reserves_key_derived_id_after_member_stops(ended: str) -> None:
+def test_id_of_stopped_member_stays_reserved_for_its_key_if_authentication_is_required(
+    ended: str,
+) -> None:
     subject = knowing_a_stopped_owner(ended)
     before = subject.statuses()
     subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
@@ -271,7 +273,7 @@ def test_require_mode_reserves_key_derived_id_after_member_stops(ended: str) -> 
     assert subject.statuses()[BOUND] == "active"
 
 
-def test_require_mode_refuses_handshake_with_reserved_id_of_stopped_member() -> None:
+def test_handshake_using_id_of_stopped_member_is_refused_if_authentication_is_required() -> None:
     subject, other = knowing_a_stopped_owner(), meeting.node(BOUND, meeting.rules())
     subject.accept(2)
     [hello] = sent(other.reach(2, meeting.URL))
@@ -297,7 +299,7 @@ def test_departed_member_removed_from_members_file_is_not_listed_as_absent() -> 
     assert not subject.node.absent()
 
 
-def test_require_mode_lets_new_keys_take_over_id_of_legacy_signer() -> None:
+def test_any_key_can_take_over_id_of_legacy_node_even_if_authentication_is_required() -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
     subject.legacy(2, BOUND)
     subject.lose(2)
@@ -310,7 +312,7 @@ def test_require_mode_lets_new_keys_take_over_id_of_legacy_signer() -> None:
 # Rows that a peer sends on its own connection
 
 
-def test_join_with_row_of_different_node_is_refused() -> None:
+def test_join_with_membership_entry_of_different_node_is_refused() -> None:
     subject = listening()
     subject.accept(2)
     frame = join("x")
@@ -319,7 +321,7 @@ def test_join_with_row_of_different_node_is_refused() -> None:
     assert subject.statuses() == {"teller": "active"}
 
 
-def test_join_with_invalid_row_signature_is_refused() -> None:
+def test_join_with_invalid_signature_on_membership_entry_is_refused() -> None:
     subject = listening()
     subject.accept(2)
     frame = join("x")
@@ -327,7 +329,7 @@ def test_join_with_invalid_row_signature_is_refused() -> None:
     assert closed(subject.receive(2, frame)) == {2: 4400}
 
 
-def test_rows_from_unjoined_peers_and_legacy_nodes_are_refused() -> None:
+def test_membership_updates_from_unjoined_peers_and_legacy_nodes_are_refused() -> None:
     subject = Subject()
     subject.accept(1)
     subject.legacy(2, "p")
@@ -345,20 +347,20 @@ def without_the_row_of_the_owner() -> Subject:
     return subject
 
 
-def test_id_stays_reserved_if_another_member_expires_row_early() -> None:
+def test_attacker_cannot_take_node_id_by_making_its_membership_entry_expire_early() -> None:
     subject = without_the_row_of_the_owner()
     subject.receive(1, rows(row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)))
     assert (BOUND in subject.statuses(), subject.refused["record"]) == (False, 1)
 
 
-def test_owner_of_reserved_id_can_return_after_row_expires() -> None:
+def test_owner_of_reserved_id_can_return_after_its_membership_entry_expires() -> None:
     subject = without_the_row_of_the_owner()
     subject.receive(1, rows(row(with_key(BOUND, OWNER, by=1), key=OWNER)))
     assert subject.statuses()[BOUND] == "active"
 
 
 @pytest.mark.parametrize("left", [GONE, DAY], ids=["listed", "off the lists"])
-def test_id_known_before_switching_to_require_mode_is_reserved(left: int) -> None:
+def test_id_known_before_authentication_became_required_is_reserved_for_its_key(left: int) -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
     said = record(BOUND, node_key=OWNER.public, left=WALL + left)
     subject.receive(1, rows(row(said, key=OWNER)))
@@ -368,7 +370,7 @@ def test_id_known_before_switching_to_require_mode_is_reserved(left: int) -> Non
 
 
 @pytest.mark.parametrize(("node_id", "mode"), [("x", Admission.REQUIRE), (BOUND, Admission.ACCEPT)])
-def test_manually_chosen_or_unauthenticated_id_is_reusable_after_row_expires(
+def test_manually_chosen_or_unauthenticated_id_is_reusable_after_member_expires(
     node_id: str, mode: Admission
 ) -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(mode)).acceptor
@@ -380,7 +382,7 @@ def test_manually_chosen_or_unauthenticated_id_is_reusable_after_row_expires(
     assert subject.statuses()[node_id] == "active"
 
 
-def test_log_identifies_peer_whose_row_is_refused() -> None:
+def test_log_identifies_peer_that_sent_refused_membership_entry() -> None:
     subject = listening(limits=Limits(members=1))
     assert notices(deliver_rows(subject, row("x"))) == [(NoticeKind.INPUT_REFUSED, "teller")]
     subject.accept(7)

@@ -236,7 +236,7 @@ def test_peer_list_is_rejected_if_not_array() -> None:
     assert fault(msgspec.json.encode(frame)).reason == "data"
 
 
-def test_round_decodes_optional_timestamp_and_root_hash() -> None:
+def test_gossip_round_message_decodes_with_or_without_timestamp_and_root_hash() -> None:
     round_frame = exchange("a", "round", root=root(1, 16), timestamp=WALL)
     assert body(round_frame) == Round(WALL, Root(1, "10"))
     assert body(exchange("a", "round")) == Round()
@@ -262,7 +262,7 @@ def test_root_hash_with_400_digit_entry_count_is_rejected() -> None:
     assert fault(frame % (b"0" * 400)).reason == "data"
 
 
-def test_exchanges_decode_to_matching_message_classes() -> None:
+def test_control_messages_decode_to_matching_classes() -> None:
     assert body(exchange("a", "root", root=root(1), answer=True)) == RootExchange(
         Root(1, "1"), True
     )
@@ -278,12 +278,12 @@ def test_exchanges_decode_to_matching_message_classes() -> None:
     assert body(message("sync", "a", {})) == Unknown()
 
 
-def test_exchange_refers_to_data_unless_set_field_is_members() -> None:
+def test_anti_entropy_message_refers_to_data_unless_marked_as_about_members() -> None:
     for said, about in ({}, "data"), ({"set": "members"}, "members"), ({"set": "later"}, "data"):
         assert read(exchange("a", "root", root=root(1), **said)).about == about
 
 
-def test_exchange_has_no_sender_or_message_id() -> None:
+def test_decoded_ping_has_no_sender_or_message_id() -> None:
     frame = read(exchange("a", "ping"))
     assert (frame.sender, frame.id) == ("", "")
 
@@ -318,7 +318,7 @@ def test_large_entry_array_is_split_correctly() -> None:
     assert [decode_entry(item, LIMITS).key for item in found[2:]] == ["padding"] * 3
 
 
-def test_splitting_large_array_of_tiny_elements_stops_early() -> None:
+def test_parser_stops_early_on_huge_array_of_elements_too_small_to_be_entries() -> None:
     for element in (b"{}", b"[]"):
         frame = message_of(b"[" + (element + b",") * 100_000 + element + b"]")
         assert len(items_of(frame)) == 300_004 // len('"a":{"version":1}') + 1

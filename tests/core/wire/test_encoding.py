@@ -138,14 +138,14 @@ def test_frame_field_order_matches_legacy_nodes() -> None:
     assert (frame["timestamp"], frame["ttl"], frame["version"]) == (WALL, 1, 4)
 
 
-def test_exchange_frame_omits_sender_and_message_id() -> None:
+def test_encoded_ping_omits_sender_and_message_id() -> None:
     frame = strict_json(framed(Ping()))
     assert list(frame) == ["type", "data", "ttl"]
     assert (frame["type"], frame["ttl"]) == ("sync", 0)
     assert frame["data"] == {"x": "ping"}
 
 
-def test_exchange_about_member_table_includes_set_field() -> None:
+def test_anti_entropy_message_about_member_table_is_marked_as_such() -> None:
     frame = framed(PageRequest(b"\x03\x00"), "members")
     assert strict_json(frame)["data"] == {"set": "members", "x": "page-req", "ranges": "AwA="}
     assert decode(frame, LIMITS).about == "members"

@@ -59,7 +59,9 @@ def test_deploy_check_warns_if_unauthenticated_remote_nodes_can_join(
     assert "gossip.W004" not in ids(run_checks(tags=["gossip"]))
 
 
-def test_ignored_variable_is_reported_only_by_deploy_check(settings: Settings) -> None:
+def test_invalid_variable_that_node_ignores_is_reported_only_by_deploy_check(
+    settings: Settings,
+) -> None:
     settings.GOSSIP = replace(settings.GOSSIP, ignored=("PUBLIC_URL",))
     assert run_checks(tags=["gossip"]) == []
     [message] = run_checks(tags=["gossip"], include_deployment_checks=True)

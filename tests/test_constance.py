@@ -225,7 +225,7 @@ exec("shop.guarded()", {"shop": shop})
 """
 
 
-def test_no_node_error_is_operational_error_only_at_import_and_in_migrations(
+def test_read_without_node_raises_operational_error_only_at_startup_and_in_migrations(
     tmp_path: Path,
 ) -> None:
     project = Project(tmp_path, GUARDED | {"settings.py": FILES["settings.py"]})

@@ -16,7 +16,7 @@ from tests.support.process import ROOT, clean_environment
 RECORD = PeerRecord(node_id="a", gossip_endpoint="ws://a/ws", incarnation=7, started=5)
 
 
-def test_distribution_total_still_works_and_warns_at_caller() -> None:
+def test_deprecated_histogram_total_still_works_and_warning_points_to_caller() -> None:
     histogram = Histogram()
     for seconds in (0.0, 0.3, 60.0):
         histogram.observe(seconds)
@@ -25,7 +25,7 @@ def test_distribution_total_still_works_and_warns_at_caller() -> None:
     assert [warning.filename for warning in got] == [__file__]
 
 
-def test_entry_moved_to_shifts_version_timestamp_and_expiry() -> None:
+def test_entry_moved_to_method_shifts_version_timestamp_and_expiry_equally() -> None:
     moved = services.Entry("key", 1_000, b"1", expires_at=1_500).moved_to(3_000)
     assert (moved.version, moved.timestamp, moved.expires_at) == (3_000, 3_000, 3_500)
 
@@ -35,20 +35,20 @@ def test_variables_are_importable_from_old_module_path() -> None:
     assert former.VARIABLES is present.VARIABLES
 
 
-def test_removed_limits_return_last_value_with_warning() -> None:
+def test_removed_limit_attributes_return_former_values_with_deprecation_warning() -> None:
     with pytest.deprecated_call(match="limits nothing"):
         assert (services.LIMITS.frames_per_second, services.LIMITS.news) == (50_000, 8)
 
 
 @pytest.mark.parametrize(("capability", "extended"), [(NATIVE, True), ("gx1", True), ("b", False)])
-def test_peer_record_extended_is_true_for_current_and_old_native_capability(
+def test_deprecated_extended_property_recognizes_current_and_old_capability_names(
     capability: str, extended: bool
 ) -> None:
     with pytest.deprecated_call():
         assert PeerRecord(node_id="a", capabilities=(capability,)).extended is extended
 
 
-def test_peer_record_life_and_hash_return_old_values_with_warning() -> None:
+def test_deprecated_life_and_hash_properties_of_peer_record_still_work() -> None:
     with pytest.deprecated_call():
         assert (RECORD.life, RECORD.hash) == (5, 0xC1FAC87BF1865FB5)
 
@@ -57,7 +57,7 @@ def test_peer_record_life_and_hash_return_old_values_with_warning() -> None:
     ("endpoint", "started", "another"),
     [("ws://b/ws", 5, True), ("ws://b/ws", 6, False), ("ws://a/ws", 5, False), (None, 5, False)],
 )
-def test_is_another_is_true_for_different_address_with_same_start_time(
+def test_deprecated_is_another_method_detects_second_node_with_same_id(
     endpoint: str | None, started: int, another: bool
 ) -> None:
     other = PeerRecord(node_id="a", gossip_endpoint=endpoint, started=started)

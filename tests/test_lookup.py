@@ -207,7 +207,7 @@ def test_write_in_app_config_ready_works_in_development_mode(laptop: Project) ->
         assert laptop.stop() == 0
 
 
-def test_setup_test_environment_hides_development_node_in_same_process(laptop: Project) -> None:
+def test_django_test_environment_does_not_see_or_change_development_data(laptop: Project) -> None:
     with laptop.shell() as shell:
         shell(WRITE.format(1))
         shell("from django.test import utils\nutils.setup_test_environment()")

@@ -76,7 +76,7 @@ async def test_all_entries_are_resent_after_receivers_fall_behind(
 
 
 @pytest.mark.usefixtures("node")
-async def test_expired_key_without_tombstone_is_resent_as_deleted(
+async def test_expired_key_is_signalled_as_deleted_before_its_tombstone_arrives(
     received: list[tuple[Any, ...]],
 ) -> None:
     """When a key that another node wrote expires, this node waits a minute for its tombstone.
@@ -123,7 +123,7 @@ async def test_new_node_signals_fetched_entries_and_members_once_after_catching_
     assert received == [("b", "peer_joined"), ("fetched", 1), ("later", 2)]
 
 
-async def test_existing_entries_and_members_are_signalled_if_first_watch_failed(
+async def test_receivers_get_existing_entries_and_members_if_node_starts_late(
     received: list[tuple[Any, ...]],
 ) -> None:
     failed = asyncio.Event()

@@ -27,7 +27,7 @@ def test_pre_commit_uses_same_ruff_version_as_make_check() -> None:
 
 # The script reads the revision from Git.
 @pytest.mark.full
-def test_prove_new_seeds_fails_and_prints_command_for_seed_that_times_out(
+def test_simulation_script_fails_and_prints_rerun_command_if_seed_times_out(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(prove_new_seeds, "TIME_LIMIT", 0)

@@ -43,7 +43,7 @@ def test_filtered_search_returns_same_keys_with_index_or_table_scan(
     assert found == sorted(wanted, reverse=descending)[:20]
 
 
-def test_prefix_end_handles_last_code_point_and_skips_surrogates() -> None:
+def test_upper_bound_of_prefix_search_handles_highest_code_point_and_surrogates() -> None:
     assert changelist.prefix_end("\U0010ffff") is None
     assert changelist.prefix_end("a\U0010ffff") == "b"
     assert changelist.prefix_end("a\ud7ff") == "a\ue000"

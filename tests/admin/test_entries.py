@@ -89,7 +89,7 @@ def test_entry_list_is_limited_to_max_rows(client: Client) -> None:
     assert client.get(LIST + "?p=11").status_code == 302
 
 
-def test_last_page_of_full_list_links_to_following_keys(client: Client) -> None:
+def test_last_page_of_truncated_entry_list_links_to_remaining_keys(client: Client) -> None:
     page, _ = listed(client, "?q=key/&p=10")
     assert "?key__gt=key%2F00999&amp;q=key%2F" in page
     page, _ = listed(client, "?key__gt=key/00999&q=key/")
@@ -99,7 +99,7 @@ def test_last_page_of_full_list_links_to_following_keys(client: Client) -> None:
 
 
 @pytest.mark.parametrize("query", ["?p=9", "?q=deleted", "?o=-1&p=10"])
-def test_next_keys_link_is_absent_unless_last_page_of_full_ascending_list(
+def test_link_to_remaining_keys_appears_only_at_end_of_truncated_ascending_list(
     client: Client, query: str
 ) -> None:
     assert "__gt" not in listed(client, query)[0]
@@ -114,7 +114,9 @@ def test_search_matches_key_prefix_but_not_substring(client: Client, found: str)
 
 
 @pytest.mark.parametrize("odd", ["\U0010ffff", "\ud7ff", "\ue000", "z"])
-def test_search_matches_prefix_ending_in_boundary_code_point(client: Client, odd: str) -> None:
+def test_search_matches_prefix_ending_in_character_at_edge_of_unicode_range(
+    client: Client, odd: str
+) -> None:
     keys = [f"odd{odd}", f"odd{odd}\U0010ffff!", f"odd{odd}a"]
     upsert_entries("default", [Entry(key, 1, b"1") for key in [*keys, "odd ", "pdd"]])
     page, _ = listed(client, f"?q={quote(f'odd{odd}')}")
@@ -213,7 +215,9 @@ def test_list_truncates_long_values(client: Client) -> None:
 @pytest.mark.parametrize(
     "change", ["value = '\"wrong\"'", "value = CAST(x'ff' AS TEXT)", "timestamp = 'wrong'"]
 )
-def test_damaged_row_is_marked_and_its_contents_are_hidden(client: Client, change: str) -> None:
+def test_corrupt_entry_is_labelled_as_damaged_and_its_value_is_hidden(
+    client: Client, change: str
+) -> None:
     with connection.cursor() as cursor:
         cursor.execute(f"UPDATE gossip_entry SET {change} WHERE key = 'long'")
     page, _ = listed(client, "?q=long")

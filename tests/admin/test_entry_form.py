@@ -74,7 +74,7 @@ def test_added_entry_is_written_and_logged(client, port):
         ("key", "k" * 513, "bytes"),
     ],
 )
-def test_invalid_input_is_explained_and_kept(client, port, field, value, expected):
+def test_invalid_input_shows_error_and_stays_in_form(client, port, field, value, expected):
     page = open_form(client, ADD).fill(**{"key": "k", "value": "1", field: value}).submit()
     [error] = messages(page)
     assert expected in error
@@ -121,7 +121,7 @@ def test_request_without_version_writes_unconditionally(client, store):
     assert stored() == b"1"
 
 
-def test_add_only_user_cannot_overwrite_by_saving_again(store):
+def test_add_only_user_cannot_overwrite_existing_key_by_resubmitting_add_form(store):
     store(THEIRS)
     page = open_form(logged_in("add"), ADD).fill(key="k", value="1").submit()
     page = read_form(page).fill(key="k", value="1").submit()
@@ -167,7 +167,7 @@ def test_editing_multiline_string_preserves_other_lines(client, store):
 
 
 @pytest.mark.parametrize("value", ['"on"', r'"a\r\nb"'])
-def test_single_lines_and_strings_with_carriage_returns_open_as_json(client, store, value):
+def test_form_shows_string_as_json_if_it_is_one_line_or_has_carriage_returns(client, store, value):
     store(Entry("k", 5, value.encode()))
     form = open_form(client, CHANGE)
     assert (form["value"], form.is_checked("as_text")) == (value, False)
@@ -227,7 +227,7 @@ def test_saving_without_changes_writes_and_logs_nothing(client, store, value, bu
     assert "q=k" in unquote(page.wsgi_request.get_full_path())
 
 
-def test_history_lists_only_value_as_changed(client, store):
+def test_toggling_plain_text_checkbox_is_logged_only_as_value_change(client, store):
     store(Entry("k", 5, b"1"))
     open_form(client, CHANGE).check("as_text").submit()
     assert (stored(), history()) == (b'"1"', ["Changed value."])
@@ -254,7 +254,7 @@ def test_double_click_on_delete_reports_no_error(client, store):
     assert history() == ["Deleted."]
 
 
-def test_adding_same_value_as_expiring_entry_is_a_conflict(client, store):
+def test_adding_existing_key_with_same_value_removes_expiry_after_confirmation(client, store):
     store(Entry("k", 5, b"1", expires_at=FAR_FUTURE))
     page = open_form(client, ADD).fill(key="k", value="1").submit()
     read_form(page).submit()

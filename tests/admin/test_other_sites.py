@@ -59,7 +59,9 @@ def browse(client: Client, name: str, *texts: str) -> str:
     return page
 
 
-def test_lost_member_can_be_forgotten(client: Client, port: FakePort, name: str) -> None:
+def test_dead_member_can_be_removed_in_custom_admin_site(
+    client: Client, port: FakePort, name: str
+) -> None:
     port.know("0xa", "lost", name="zulu")
     address = link(browse(client, name, "Members"), "Forget…")
     page = open_form(client, address).submit("Forget").text
@@ -121,7 +123,7 @@ def test_view_only_user_cannot_forget_members(client: Client, port: FakePort) ->
     assert len(port.views) == 1
 
 
-def test_rejected_deletion_redirects_to_same_admin_site(
+def test_failed_entry_deletion_redirects_within_custom_admin_site(
     client: Client, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def delete(_key: str) -> None:

@@ -117,7 +117,7 @@ def test_entry_form_shows_write_rejection_and_keeps_input(
     assert "12345</textarea>" in page
 
 
-def test_all_lost_members_can_be_forgotten_together(client: Client, port: FakePort) -> None:
+def test_all_dead_members_can_be_removed_with_one_form(client: Client, port: FakePort) -> None:
     for node_id, status in {"0xa": "lost", "0xb": "lost", "0xc": "active"}.items():
         port.know(node_id, status)
     port.set_overview(lost=2)
@@ -125,7 +125,9 @@ def test_all_lost_members_can_be_forgotten_together(client: Client, port: FakePo
     assert [view.record.node_id for view in port.views] == ["0xc"]
 
 
-def test_forget_form_stays_below_django_field_limit(client: Client, port: FakePort) -> None:
+def test_form_for_removing_many_members_stays_below_django_field_limit(
+    client: Client, port: FakePort
+) -> None:
     for number in range(1_001):
         port.know(f"0x{number}", "lost")
     confirmation = client.get(FORGET)
@@ -236,7 +238,7 @@ def test_node_page_explains_each_health_reason(client: Client, port: FakePort) -
         (0, (), ("ws://other/ws",), "isolated: No other node is connected"),
     ],
 )
-def test_each_page_warns_once_unless_node_is_healthy_or_intentionally_alone(
+def test_pages_show_one_health_warning_unless_node_is_healthy_or_standalone(
     client, port, settings, path, active, reasons, peers, warning
 ):
     settings.GOSSIP = replace(settings.GOSSIP, bootstrap_peers=peers)
@@ -272,7 +274,7 @@ def test_value_with_rounded_number_and_duplicate_key_is_saved_with_warnings(
     assert "&lt;b&gt;&#x27; is repeated" in repeated
 
 
-def test_write_with_too_few_copies_is_saved_and_logged_with_warning(
+def test_under_replicated_write_shows_warning_and_is_recorded_in_admin_log(
     client: Client, port: FakePort
 ) -> None:
     port.refusal = WriteUnconfirmed(1, "the write has too few copies")
@@ -376,7 +378,7 @@ def test_forget_returns_to_filtered_list_and_appears_in_recent_actions(client, p
     assert "zulu Member" in " ".join(strip_tags(recent).split())
 
 
-def test_stored_members_are_listed_while_no_node_runs(client):
+def test_member_list_is_read_from_database_while_no_node_runs(client):
     upsert_peers("default", [msgspec.structs.replace(ME, gossip_endpoint="ws://stored:1/ws")])
     assert "ws://stored:1/ws" in client.get(MEMBERS).text
     client.force_login(User.objects.create_user("clerk", is_staff=True))

@@ -29,13 +29,13 @@ def test_size_table_has_column_per_size_and_row_per_measurement() -> None:
     assert cells[many.FIGURES["lost"].what] == [*["not measured"] * 4, "0"]
 
 
-def test_size_methods_are_stated_once() -> None:
+def test_report_explains_each_cluster_size_measurement_only_once() -> None:
     page = "\n".join(report.sections(CASES, RESULTS))
     for method in many.METHOD, *(figure.method for figure in many.FIGURES.values()):
         assert page.count(method) == 1, method
 
 
-def test_serf_table_has_column_per_system_and_size_and_every_row() -> None:
+def test_serf_comparison_has_all_measurements_for_each_system_and_cluster_size() -> None:
     results = {
         "serf_5": RESULTS["serf_5"] | {"memory gossipnode": 1e6, "memory Serf": 2e6},
         "serf_20": RESULTS["serf_20"] | {"memory gossipnode": 3e6, "memory Serf": 4e6},
@@ -53,7 +53,7 @@ def test_serf_table_has_column_per_system_and_size_and_every_row() -> None:
     assert cells["Memory per idle node"] == ["1 MB", "2 MB", "3 MB", "4 MB"]
 
 
-def test_incomplete_delivery_is_not_rounded_up_to_100_percent() -> None:
+def test_percentage_just_below_100_is_not_rounded_up() -> None:
     shares = [Unit.PERCENT.write(share) for share in (1.0, 0.9999, 0.57)]
     assert shares == ["100%", "99.9%", "57%"]
 
@@ -68,7 +68,7 @@ def test_missing_serf_stops_benchmarks_with_advice(monkeypatch, tmp_path, capsys
     assert "Install Debian's `serf` package" in capsys.readouterr().err
 
 
-def test_published_page_has_generated_headings() -> None:
+def test_benchmarks_page_in_docs_has_same_headings_as_generated_report() -> None:
     page = (ROOT / "docs" / "benchmarks.md").read_text()
     published = page.partition(report.BEGIN)[2].partition(report.END)[0]
     assert headings(published) == headings("\n".join(report.sections(CASES, RESULTS)))

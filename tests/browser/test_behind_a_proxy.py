@@ -85,7 +85,7 @@ def test_admin_login_and_links_work_behind_proxy(visit: Visit, node: NodeProcess
     page.wait_for_selector("#live[data-state=live]")
 
 
-def test_event_source_reconnects_after_watcher_limit_and_node_restart(
+def test_event_source_reconnects_after_too_many_watchers_error_and_after_restart(
     visit: Visit, node: NodeProcess
 ) -> None:
     page = visit.open("node1/api/docs", live=False)

@@ -353,7 +353,7 @@ def test_hidden_tab_does_not_poll_node(cluster: Cluster, visit: Open) -> None:
     expect(entry(page, "tab/k")).to_be_visible()
 
 
-def test_no_node_page_retries_until_node_is_running(visit: Open) -> None:
+def test_error_page_reloads_itself_until_node_is_running(visit: Open) -> None:
     visited = visit()
     visited.silence_expected = True
     nothing = render_to_string("gossip/no_node.html")

@@ -142,7 +142,9 @@ async def test_read_modify_write_methods_do_not_lose_concurrent_write(
 
 
 @pytest.mark.parametrize("name", sorted(ALL.keys() - {"get", "has_key", "get_many"}))
-async def test_every_write_method_applies_copies_option(journal: MemoryJournal, name: str) -> None:
+async def test_every_write_method_fails_if_required_number_of_replicas_is_unavailable(
+    journal: MemoryJournal, name: str
+) -> None:
     careful = GossipCache("", {"KEY_PREFIX": "p", "OPTIONS": {"copies": 2}})
     if name not in {"add", "get_or_set"}:
         await cache.aset("k", 1)
@@ -155,7 +157,7 @@ async def test_every_write_method_applies_copies_option(journal: MemoryJournal, 
     assert await services.aget("p/k") == before
 
 
-async def test_incr_is_not_retried_after_write_unconfirmed(port: FakePort) -> None:
+async def test_incr_is_not_retried_if_replication_of_write_is_unconfirmed(port: FakePort) -> None:
     await cache.aset("k", 1)
     port.refusal = services.WriteUnconfirmed(1)
     with pytest.raises(services.WriteUnconfirmed):

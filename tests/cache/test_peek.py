@@ -40,7 +40,7 @@ def test_cache_hits_and_misses_do_not_wait_for_busy_event_loop(node: None) -> No
         assert cache.get_many(["k", "deleted", "absent"]) == {"k": 1}
 
 
-def test_damaged_node_returns_hits_but_raises_unavailable_for_misses(
+def test_node_with_corrupt_data_returns_cache_hits_but_raises_for_misses(
     node: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cache = GossipCache("", {})
@@ -62,7 +62,7 @@ class Empty(ScriptedNode):
         pass
 
 
-async def test_peek_miss_is_uncertain_while_node_handles_event() -> None:
+async def test_direct_read_does_not_trust_missing_key_while_node_handles_event() -> None:
     node = Empty()
     nobody: Any = None
     driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
@@ -77,7 +77,7 @@ async def test_peek_miss_is_uncertain_while_node_handles_event() -> None:
     assert port.peek("k") == (False, None)
 
 
-async def test_peek_miss_is_uncertain_before_node_starts() -> None:
+async def test_direct_read_does_not_trust_missing_key_before_node_starts() -> None:
     """Threads can reach an engine just before it starts, while its damaged keys are unknown."""
     config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
     node = Node(config, Random(1))
@@ -91,7 +91,7 @@ async def test_peek_miss_is_uncertain_before_node_starts() -> None:
     assert (before, after) == ((False, None), (False, None))
 
 
-async def test_peek_hit_is_uncertain_while_commit_is_applied() -> None:
+async def test_direct_read_does_not_trust_value_while_commit_is_being_applied() -> None:
     """Otherwise a thread could see one key of a batch, and miss the next."""
     node = Empty()
     node.get = lambda key: Entry(key, 1, b"1")

@@ -29,7 +29,7 @@ def test_invalid_only_if_argument_raises_entry_fault(node: None, only_if: Any) -
     assert services.get("k") == written
 
 
-def test_all_condition_requires_every_part_to_match(node: None) -> None:
+def test_write_with_combined_conditions_succeeds_only_if_all_are_met(node: None) -> None:
     version = services.set("k", 1).version
     with pytest.raises(services.WriteRefused):
         services.set("k", 2, only_if=All((AtVersion(version), Absent())))

@@ -36,7 +36,7 @@ def test_members_lists_both_nodes_and_health_fails_after_peer_stops(tmp_path: Pa
 
 
 @pytest.mark.full
-def test_lost_member_degrades_health_until_forgotten(tmp_path: Path) -> None:
+def test_health_is_degraded_until_forget_command_removes_dead_member(tmp_path: Path) -> None:
     quick = {
         "GOSSIP_HEARTBEAT_INTERVAL": "500",
         "GOSSIP_SUSPICION_TIMEOUT": "2000",
@@ -63,7 +63,9 @@ def test_lost_member_degrades_health_until_forgotten(tmp_path: Path) -> None:
         eventually(lambda: second.client.statuses().get(ids[2]) == "active")
 
 
-def test_forget_by_shared_name_selects_suspected_member(tmp_path: Path) -> None:
+def test_forget_command_picks_the_suspected_member_if_several_have_same_name(
+    tmp_path: Path,
+) -> None:
     with Cluster(tmp_path, 3, settings={"GOSSIP_NODE_NAME": "twin"}) as cluster:
         first, _, third = cluster
         script, gone = Script(url(first), tmp_path), third.client.node_id()

@@ -54,7 +54,7 @@ def test_restore_reports_corrupt_backup_key_and_restores_other_keys(
     assert f"damaged in the backup: 1 key ({named})" in done.errors
 
 
-def test_local_restore_and_dry_run_report_corrupt_key_only_within_prefix(
+def test_importing_backup_reports_corrupt_key_unless_prefix_excludes_it(
     backup: Path, tmp_path: Path
 ) -> None:
     damaged(backup, tmp_path / "copy")
@@ -66,7 +66,7 @@ def test_local_restore_and_dry_run_report_corrupt_key_only_within_prefix(
     assert local("import", "copy", "--prefix", "k/1").code == 0
 
 
-def test_restore_reports_key_corrupt_on_node_and_replaces_only_with_overwrite(
+def test_restore_replaces_corrupt_key_on_target_node_only_with_overwrite_option(
     backup: Path, tmp_path: Path
 ) -> None:
     with NodeProcess(free_port(), damaged(backup, tmp_path / "node")) as node:

@@ -88,7 +88,9 @@ def test_failed_exec_program_sends_no_reply_and_listener_continues(
         assert [list(replies) for replies in failed] == [[]] * len(failures)
 
 
-def test_ask_count_ignores_second_reply_from_same_member(script: Script, node: NodeProcess) -> None:
+def test_ask_command_counts_two_replies_from_same_member_as_one(
+    script: Script, node: NodeProcess
+) -> None:
     with listening(script, "twice", "--exec", "cat"), listening(script, "twice", "--exec", "cat"):
         asked = script("ask", "twice", "v", "--count", "2", "--wait", "1")
     refusal = "gossipnode: only 1 of 2 members replied in time\n"

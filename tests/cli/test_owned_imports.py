@@ -37,7 +37,7 @@ def local(strict, tmp_path):
 
 
 @pytest.mark.parametrize("dry", [[], ["--dry-run"]])
-def test_unsigned_owned_key_is_rejected_locally_and_by_url(strict, local, dry):
+def test_import_rejects_node_owned_key_without_signature_of_owner(strict, local, dry):
     for way in ([], ["--url", url(strict)]):
         done = local("import", "-", *way, *dry, given=UNSIGNED)
         assert done.code != 0
@@ -46,7 +46,7 @@ def test_unsigned_owned_key_is_rejected_locally_and_by_url(strict, local, dry):
     assert "value" not in local("export", "-").output
 
 
-def test_signed_owned_key_is_imported_locally(strict, local):
+def test_local_import_accepts_node_owned_key_signed_by_owner(strict, local):
     own = Script("", local.directory, GOSSIP_DATA_DIR=str(strict.data_dir))
     key = f"@{own('identity').output.split()[0]}/status"
     assert local("--url", url(strict), "set", key, "signed", "--ttl", "600").code == 0

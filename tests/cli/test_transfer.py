@@ -94,7 +94,7 @@ def test_import_by_url_merges_export_keeping_versions_deletes_and_expiries(
 
 
 @pytest.mark.parametrize("count", [2, FEW + 1_000])
-def test_object_import_skips_existing_keys_unless_overwrite_is_set(
+def test_json_object_import_skips_existing_keys_unless_overwrite_is_set(
     run: Run, node: NodeProcess, count: int
 ) -> None:
     prefix = f"absent{count}/"
@@ -112,7 +112,7 @@ def test_object_import_skips_existing_keys_unless_overwrite_is_set(
 
 
 @pytest.mark.parametrize("source", ["export", "backup"])
-def test_import_restore_recovers_deleted_prefix(
+def test_import_with_restore_option_recovers_deleted_keys_under_prefix(
     run: Run, node: NodeProcess, script: Script, source: str
 ) -> None:
     lost, other = f"{source}/lost/", f"{source}/other"
@@ -215,7 +215,7 @@ def test_import_reports_progress_if_node_fails_halfway(
     ("key", "status", "expected"),
     [("a", 409, "skipped 1 that have a value"), (f"@0x{'0' * 64}/a", 403, "only their own node")],
 )
-def test_import_skips_concurrently_written_key_and_other_nodes_key(
+def test_import_skips_key_written_concurrently_or_owned_by_another_node(
     run: Run, key: str, status: int, expected: str
 ) -> None:
     absent = [(404, {"success": False, "message": f"Key '{k}' not found"}) for k in (key, "b")]
@@ -324,7 +324,7 @@ def test_all_write_commands_support_copies_option(
     assert node.client.data("copies/") == ({} if "delete" in command else {"copies/k": "new"})
 
 
-def test_delete_prefix_reports_keys_deleted_with_too_few_copies(run: Run) -> None:
+def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -> None:
     listed = {"success": True, "state": {"data": {"a": {"value": 1, "version": 1}}}}
     late = {"success": False, "message": "The write is made", "copies": 1}
     with failing_node((200, listed), (504, late)) as (address, bodies):

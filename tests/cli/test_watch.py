@@ -265,14 +265,16 @@ def test_exec_program_can_read_from_terminal(script: Script, node: NodeProcess) 
     assert (done.returncode, done.stdout) == (0, b"got secret\n")
 
 
-def test_exec_with_current_and_debounce_runs_even_without_keys(script: Script) -> None:
+def test_watch_with_current_and_debounce_options_runs_program_even_if_no_key_exists(
+    script: Script,
+) -> None:
     program = "sh -c 'echo $GOSSIP_WATCH_EVENT $GOSSIP_WATCH_COUNT; wc -c'"
     options = ("--current", "--once", "--debounce", "0.1", "--exec", program)
     assert script("watch", "nothing/", *options) == (0, "burst 0\n0\n", "")
     assert script("watch", "nothing", "--exact", *options) == (0, "deleted\n0\n", "")
 
 
-def test_first_debounced_report_includes_all_current_values(script: Script) -> None:
+def test_debounced_watch_reports_all_existing_values_in_first_batch(script: Script) -> None:
     with Client(script.environment["GOSSIP_URL"]) as client:
         for part in range(5):
             client.batch(Write(f"pages/{part}/{number}", 1) for number in range(500))
@@ -281,7 +283,7 @@ def test_first_debounced_report_includes_all_current_values(script: Script) -> N
     assert script("watch", *options).output.count("\n") == 2500
 
 
-def test_failed_exec_with_current_and_debounce_is_retried_with_backoff(
+def test_debounced_watch_retries_program_that_fails_on_initial_values(
     script: Script, node: NodeProcess
 ) -> None:
     node.client.set("render/a", 1)

@@ -153,7 +153,7 @@ def test_client_logs_warnings_from_node_responses(
     assert asked == sent
 
 
-def test_warnings_are_logged_when_write_raises_unconfirmed(
+def test_response_warnings_are_logged_even_if_replication_times_out(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     body = {"success": False, "error": "Late", "copies": 1, "warnings": [{"message": "Rounded"}]}

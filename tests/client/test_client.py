@@ -99,7 +99,7 @@ def test_entries_returns_all_pages_in_order(client: Client, many: list[str]) -> 
     assert list(client.entries("many/x")) == []
 
 
-def test_single_node_is_isolated_and_lists_itself_as_member(
+def test_node_without_peers_reports_isolated_health_and_lists_only_itself(
     client: Client, node: NodeProcess
 ) -> None:
     [member] = client.members()

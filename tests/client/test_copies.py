@@ -61,7 +61,7 @@ def result_of(kind: str, key: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("kind", WRITES)
-def test_write_rejects_too_many_copies_and_reaches_every_node_with_all(
+def test_write_reaches_requested_number_of_replicas_or_rejects_impossible_number(
     cluster: Cluster, connect: Connect, kind: str, request: pytest.FixtureRequest
 ) -> None:
     key, client = prepared(cluster, request.node.name), connect(url(cluster.nodes[0]))
@@ -76,7 +76,7 @@ def test_write_rejects_too_many_copies_and_reaches_every_node_with_all(
 
 
 @pytest.mark.full
-def test_copies_timeout_raises_unconfirmed_without_failover(
+def test_replication_timeout_raises_unconfirmed_without_trying_another_node(
     cluster: Cluster, connect: Connect, request: pytest.FixtureRequest
 ) -> None:
     first, second = cluster
@@ -107,7 +107,7 @@ def test_copies_timeout_raises_unconfirmed_without_failover(
         (b"<h1>Gateway Timeout</h1>", AnswerLost),
     ],
 )
-def test_504_raises_unconfirmed_from_node_and_answer_lost_from_proxy(
+def test_http_504_raises_different_errors_depending_on_whether_node_or_proxy_sent_it(
     body: object, error: type[ClientError]
 ) -> None:
     # This request doesn't ask for copies, but the node may require them by default.

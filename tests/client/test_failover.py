@@ -51,7 +51,7 @@ def test_client_fails_over_from_stale_node_to_healthy_node(mark: str) -> None:
     assert [writer.call(marks, is_read=False) for _ in range(2)] == [0, 2]
 
 
-def test_client_stays_and_limits_probes_if_no_node_is_healthy() -> None:
+def test_client_keeps_current_node_and_limits_health_checks_if_no_node_is_healthy() -> None:
     caller = Caller()
     for _ in range(100):
         assert caller.call({0: "minority", 1: "minority", 2: SILENT}) == 0
@@ -59,7 +59,7 @@ def test_client_stays_and_limits_probes_if_no_node_is_healthy() -> None:
     assert (caller.probed.count(1), caller.probed.count(2)) == (5, 1)
 
 
-def test_probes_of_unresponsive_nodes_are_limited_per_call() -> None:
+def test_each_call_makes_limited_number_of_health_checks_on_unresponsive_nodes() -> None:
     caller, marks = Caller(64), dict.fromkeys(range(1, 63), SILENT) | {0: "minority"}
     caller.call(marks)
     assert len(caller.probed) == PROBES
@@ -67,7 +67,9 @@ def test_probes_of_unresponsive_nodes_are_limited_per_call() -> None:
 
 
 @pytest.mark.parametrize("is_read", [True, False])
-def test_no_probes_with_healthy_first_node_or_single_url(is_read: bool) -> None:
+def test_client_makes_no_health_checks_if_first_node_is_healthy_or_the_only_one(
+    is_read: bool,
+) -> None:
     several, single = Caller(), Caller(1)
     for _ in range(2):
         assert several.call({}, is_read=is_read) == 0
@@ -76,7 +78,7 @@ def test_no_probes_with_healthy_first_node_or_single_url(is_read: bool) -> None:
     assert several.probed == single.probed == []
 
 
-def test_partial_listing_is_retried_on_next_node_but_writes_stay_on_first() -> None:
+def test_incomplete_key_listing_is_retried_on_next_node_but_writes_use_first_node() -> None:
     caller = Caller()
     assert caller.call({0: "partial"}) == 1
     assert caller.call({}, is_read=False) == 0
@@ -90,7 +92,7 @@ def test_call_bound_to_one_node_does_not_fail_over_when_node_is_stale(is_read: b
     assert caller.call({0: "minority"}) == 1
 
 
-def test_read_after_failed_condition_goes_to_same_node_even_if_stale() -> None:
+def test_read_after_failed_conditional_write_goes_to_same_node_even_if_stale() -> None:
     caller = Caller()
     attempts = Attempts(caller.nodes, 0, 10.0, is_read=False, only=0)
     attempts.begin()
@@ -140,7 +142,7 @@ def test_read_after_delete_of_missing_key_goes_to_same_node() -> None:
     assert caller.call({}) == 0
 
 
-def test_concurrent_calls_share_one_probe() -> None:
+def test_concurrent_calls_share_one_health_check_of_fallback_node() -> None:
     nodes = NodeSelector(2, Clock())
     nodes.note(0, "minority")
     pending = [list(Attempts(nodes, 0, 10.0, is_read=False).probes()) for _ in range(3)]

@@ -19,7 +19,7 @@ HELLO = b"event: hello\ndata: {}\n\n"
 SLOW = b'event: end\ndata: {"reason":"slow","message":"Too slow"}\n\n'
 
 
-def test_congested_send_retries_same_node_after_retry_after() -> None:
+def test_send_is_retried_on_same_node_after_delay_if_its_queue_is_full() -> None:
     attempts = Attempts(NodeSelector(2), 2, 10.0, is_read=False)
     body = {"success": False, "message": "The queue is full: nothing was sent, try again later"}
     with pytest.raises(Congested) as refusal:

@@ -35,7 +35,7 @@ def heard(item: Message | Gap) -> Message:
     return item
 
 
-def test_tag_is_set_only_on_first_url_and_reported_by_watch_members(
+def test_client_sets_tag_only_on_its_first_node_and_member_watch_reports_it(
     cluster: Cluster, connect: Connect
 ) -> None:
     first, second = map(url, cluster)
@@ -124,7 +124,7 @@ def test_invalid_message_query_or_tag_raises_immediately(
         connect(DEAD, retries=0).listen()
 
 
-def test_frozen_node_causes_listener_failover_but_no_resend(
+def test_listener_fails_over_from_frozen_node_but_sender_does_not_resend_message(
     cluster: Cluster, connect: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(listen, "SHORT_IDLE_TIMEOUT", 0.5)

@@ -81,7 +81,7 @@ def test_proxy_depends_on_scheme_and_wildcard_disables_it(monkeypatch):
 
 
 @pytest.mark.parametrize("entry", ["10.0.0.0/33", "10.0.0.0/8x", "10.*", "fd00:::/8", "[fd00"])
-def test_invalid_entry_logs_warning_only_if_proxy_is_used(monkeypatch, caplog, entry):
+def test_invalid_no_proxy_entry_logs_warning_only_if_request_uses_proxy(monkeypatch, caplog, entry):
     monkeypatch.setenv("HTTP_PROXY", PROXY)
     monkeypatch.setenv("NO_PROXY", f"{entry},node.example")
     assert (proxy_of("http://node.example"), caplog.messages) == (None, [])
@@ -101,7 +101,7 @@ def test_ipv6_range_works_when_proxy_applies(monkeypatch, connect, server, other
     assert (len(server.requests), len(other_server.requests)) == (0, 1)
 
 
-def test_only_urls_outside_range_use_proxy(monkeypatch, connect, server, other_server):
+def test_only_urls_outside_no_proxy_ip_range_use_proxy(monkeypatch, connect, server, other_server):
     monkeypatch.setenv("HTTP_PROXY", other_server.url)
     monkeypatch.setenv("NO_PROXY", "0.0.0.0/8,fd00::/8")
     server.throttle(1, "50")

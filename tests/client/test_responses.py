@@ -75,7 +75,7 @@ def test_redirect_error_includes_target_url() -> None:
         answer(503, {"reasons": ["quota: the state takes 150%", "starting: dialing"]}),
     ],
 )
-def test_require_caught_up_accepts_ready_or_starting_node(readiness: httpx.Response) -> None:
+def test_ready_or_starting_node_counts_as_caught_up_with_cluster(readiness: httpx.Response) -> None:
     require_caught_up(readiness)
 
 
@@ -88,13 +88,15 @@ def test_require_caught_up_accepts_ready_or_starting_node(readiness: httpx.Respo
         answer(200, b"<html>the front page of a proxy</html>"),
     ],
 )
-def test_require_caught_up_rejects_other_readiness_responses(readiness: httpx.Response) -> None:
+def test_lagging_or_stopping_node_does_not_count_as_caught_up_with_cluster(
+    readiness: httpx.Response,
+) -> None:
     with pytest.raises(Unavailable, match="has not caught up"):
         require_caught_up(readiness)
 
 
 @pytest.mark.parametrize("mark", ["provisional", "behind"])
-def test_stale_export_from_older_node_raises_unless_partial_is_allowed(mark: str) -> None:
+def test_export_with_stale_header_raises_unless_partial_export_is_allowed(mark: str) -> None:
     marked = answer(200, b"", **{"Gossip-Stale": mark})
     Export("", partial=True).check(marked)
     with pytest.raises(Unavailable, match=mark):

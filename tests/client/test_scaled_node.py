@@ -50,7 +50,7 @@ def test_watch_misses_no_write_while_node_processes_are_killed(
             assert next(change.value for change in changes if change.value >= number) == number
 
 
-def test_watch_fails_over_when_worker_behind_web_process_freezes(tmp_path: Path) -> None:
+def test_watch_fails_over_if_worker_of_multi_process_node_freezes(tmp_path: Path) -> None:
     with (
         ScaledNode(tmp_path / "node", web=1, workers=1) as node,
         NodeProcess(free_port(), tmp_path / "other") as other,

@@ -68,13 +68,13 @@ def test_message_throttled_by_every_node_raises_congested(connect, server, other
     assert (raised.value.throttled, raised.value.retry_after) == (True, 20)
 
 
-def test_throttled_conditional_write_stays_at_first_url(connect, server, other_server):
+def test_throttled_conditional_write_is_retried_on_same_node(connect, server, other_server):
     server.throttle(1, "0")
     connect([server.url, other_server.url]).set("k", 1, if_version=1)
     assert (len(server.requests), other_server.requests) == (2, [])
 
 
-def test_watch_survives_more_throttled_listings_than_retries(connect, server):
+def test_throttled_key_listings_do_not_count_towards_retry_limit_of_watch(connect, server):
     server.throttle(3, "0", path="/state")
     assert next(connect(server.url, retries=0).watch(current=True)).key == "k"
     assert server.refusals == 0
@@ -114,7 +114,7 @@ def test_throttled_readiness_check_reports_retry_after():
         require_caught_up(answer(429, b"", **{"Retry-After": "4"}))
 
 
-def test_call_skips_node_with_longer_retry_after():
+def test_retry_goes_to_node_with_shortest_retry_after_delay():
     clock = Clock()
     attempts = Attempts.of(endpoints.get("k"), NodeSelector(2, clock), 1, 10.0)
     assert (attempts.begin(), attempts.retry_delay(throttled("30"))) == (0, 0)
@@ -156,7 +156,9 @@ def test_throttled_node_is_not_probed_before_retry_after():
     assert [probe.node for probe in nodes.probes(1)] == [0]
 
 
-def test_throttled_export_does_not_fall_back_to_partial(server, tmp_path, capsys, monkeypatch):
+def test_export_command_fails_on_http_429_instead_of_requesting_partial_export(
+    server, tmp_path, capsys, monkeypatch
+):
     # The command sets this variable, so let the fixture restore it.
     monkeypatch.setenv("GOSSIP_URL", "")
     server.throttle(1, "11")

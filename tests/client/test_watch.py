@@ -86,7 +86,9 @@ def test_watch_relists_keys_and_reports_differences_if_resume_fails(
     assert changed == [Change("p/b", version=1, deleted=True), Change("p/c", 1, 1)]
 
 
-def test_outdated_listing_does_not_revert_reported_changes(following: Watcher[Change]) -> None:
+def test_watch_ignores_key_listing_older_than_changes_already_reported(
+    following: Watcher[Change],
+) -> None:
     """The process that serves the listing may lag behind the process that sent the events."""
     for key in ("p/a", "p/c"):
         assert list(following.receive(written(key, 2, 2, 1))) == [Change(key, 2, 2)]
@@ -106,7 +108,9 @@ def test_keys_missing_from_stale_listing_are_not_reported_as_deleted(
         assert read(following, marked) == []
 
 
-def test_heartbeat_does_not_trigger_relisting_of_multiple_pages(following: Watcher[Change]) -> None:
+def test_heartbeat_does_not_make_watch_list_keys_again_if_they_span_several_pages(
+    following: Watcher[Change],
+) -> None:
     connect(following)
     first, last = (KeyPage((), None), KeyPage((), None))
     assert following.to_read is not None
@@ -124,7 +128,7 @@ def test_event_is_reported_once_even_if_initial_listing_contained_it(
     assert list(following.receive(written("p/a", 1, 1, 1))) == []
 
 
-def test_event_is_dropped_if_relisting_already_reported_it(
+def test_watch_skips_event_for_change_already_found_by_listing_keys(
     following: Watcher[Change],
 ) -> None:
     connect(following)
@@ -150,7 +154,9 @@ def test_interrupted_listing_restarts_on_next_connection(
     assert connect(following, resumed=True) == "e-4"
 
 
-def test_watch_does_not_resume_after_node_loses_worker(following: Watcher[Change]) -> None:
+def test_watch_reconnects_without_last_event_id_after_node_loses_worker_process(
+    following: Watcher[Change],
+) -> None:
     assert list(following.receive(event("end", reason="lost", message=""))) == []
     assert connect(following) is None
 
@@ -308,7 +314,7 @@ def test_on_synced_is_called_once_after_existing_values(keys: dict[str, int]) ->
     assert seen == [*keys.values(), "synced"]
 
 
-def test_member_watch_does_not_resume_after_failed_listing() -> None:
+def test_member_watch_reconnects_without_last_event_id_if_listing_members_fails() -> None:
     watcher = Watcher(MembersTarget(current=True), NodeSelector(1), retries=0)
     watcher.request()
     list(watcher.receive(event("hello", 0, resumed=False)))
@@ -318,7 +324,7 @@ def test_member_watch_does_not_resume_after_failed_listing() -> None:
     assert "Last-Event-ID" not in watcher.request()["headers"]
 
 
-def test_on_synced_is_not_called_while_node_is_provisional() -> None:
+def test_on_synced_is_not_called_while_new_node_waits_for_bootstrap_peers() -> None:
     calls: list[str] = []
     watcher = follow("", current=True, retries=0, on_synced=lambda: calls.append("synced"))
     watcher.request()

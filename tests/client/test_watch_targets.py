@@ -81,7 +81,9 @@ class WatchHarness:
 
 @pytest.mark.parametrize("is_busy", [False, True])
 @pytest.mark.parametrize("count", [1, 3])
-def test_watch_reverts_to_older_data_30_seconds_after_restore(count: int, is_busy: bool) -> None:
+def test_watch_reports_older_data_30_seconds_after_nodes_are_restored_from_backup(
+    count: int, is_busy: bool
+) -> None:
     watcher = WatchHarness(*[NEW] * count, is_busy=is_busy)
     watcher.states = [OLD] * count
     for _ in range(count):
@@ -94,7 +96,7 @@ def test_watch_reverts_to_older_data_30_seconds_after_restore(count: int, is_bus
     assert len(watcher.reported) == count
 
 
-def test_stale_response_or_failure_restarts_revert_timer() -> None:
+def test_stale_response_or_failure_restarts_delay_before_watch_accepts_older_data() -> None:
     watcher = WatchHarness(NEW)
     watcher.states = [OLD]
     watcher.fail()
@@ -120,7 +122,9 @@ def test_watch_reports_nothing_if_lagging_node_catches_up_in_time() -> None:
 
 
 @pytest.mark.parametrize("marks", [{}, {1: SILENT}, {1: "minority"}])
-def test_watch_does_not_revert_for_node_that_never_had_newer_version(marks: dict[int, str]) -> None:
+def test_watch_ignores_older_value_from_node_that_never_had_the_newer_one(
+    marks: dict[int, str],
+) -> None:
     watcher = WatchHarness(OLD, NEW)
     watcher.fail()
     watcher.run(12)
@@ -130,7 +134,7 @@ def test_watch_does_not_revert_for_node_that_never_had_newer_version(marks: dict
     assert (watcher.run(200), watcher.following.node) == (values(NEW), 0)
 
 
-def test_watch_reverts_after_failback_if_other_node_also_loses_newer_version() -> None:
+def test_watch_accepts_older_value_once_node_that_served_newer_one_has_lost_it() -> None:
     watcher = WatchHarness(OLD, NEW)
     watcher.fail()
     assert (watcher.run(12), watcher.following.node) == (values(NEW), 0)

@@ -70,7 +70,9 @@ def operator(tmp_path: Path) -> Operator:
     return Operator(tmp_path)
 
 
-def test_without_files_every_node_is_admitted(operator: Operator) -> None:
+def test_every_node_may_join_if_no_keys_file_or_members_file_is_configured(
+    operator: Operator,
+) -> None:
     assert operator.rules() == Rules(cluster="eu")
 
 
@@ -211,7 +213,7 @@ ENDS_IN_A_COMMENT = ["{0}\n# ours", "{0}  # since May", "{0} #", "{0}\n## old ##
 
 @pytest.mark.parametrize("layout", ENDS_IN_A_COMMENT)
 @pytest.mark.parametrize("end", ["", "\n", " # new\r\n"])
-def test_item_appended_to_comment_is_ignored_and_reported(
+def test_key_or_member_appended_to_comment_line_is_ignored_with_warning(
     operator: Operator, layout: str, end: str
 ) -> None:
     keys, members = layout.format(OLD), layout.format(f"node-1 {NODE_KEY}")
@@ -237,7 +239,7 @@ def test_item_appended_to_comment_is_ignored_and_reported(
 
 
 @pytest.mark.parametrize("comment", ["# {}", "#{}", " ## {}", "\ufeff#{}", "# old: {}", "# ({})"])
-def test_commented_out_item_is_not_reported(operator: Operator, comment: str) -> None:
+def test_commented_out_key_or_member_causes_no_warning(operator: Operator, comment: str) -> None:
     operator.writes_keys(f"{comment.format(NEW)}\n{OLD}")
     operator.writes_members(f"{comment.format(MEMBER)}\nnode-1 {NODE_KEY}")
     files = operator.start()
@@ -301,7 +303,7 @@ def test_old_keys_stay_in_use_if_keys_file_becomes_invalid(
     assert files.problems == ()
 
 
-def test_latest_returns_newest_valid_keys_immediately(operator: Operator) -> None:
+def test_keys_file_can_be_reread_on_demand_and_last_valid_keys_are_kept(operator: Operator) -> None:
     operator.writes_keys(OLD)
     files = operator.start()
     operator.writes_keys(f"{NEW}\n{OLD}")
@@ -319,14 +321,18 @@ def test_world_readable_keys_file_causes_warning(operator: Operator) -> None:
     assert f"chmod o= {operator.keys}" in line
 
 
-def test_exposed_node_without_required_admission_causes_warning(operator: Operator) -> None:
+def test_network_reachable_node_warns_if_peers_can_join_without_authentication(
+    operator: Operator,
+) -> None:
     operator.variables |= {"HOST": "0.0.0.0", "GOSSIP_ADMISSION": "accept"}
     [line] = operator.concerns()
     assert line.startswith("GOSSIP_ADMISSION=accept: anyone who can reach this node can join")
 
 
 @pytest.mark.parametrize("name", ["GOSSIP_API_TOKENS", "GOSSIP_READ_TOKENS", "GOSSIP_TOKENS_FILE"])
-def test_tokens_without_required_admission_cause_warning(operator: Operator, name: str) -> None:
+def test_node_with_api_tokens_warns_if_peers_can_join_without_authentication(
+    operator: Operator, name: str
+) -> None:
     operator.variables["HOST"] = "127.0.0.1"
     assert operator.concerns() == []
     operator.variables[name] = "t" * 32
@@ -350,12 +356,12 @@ def test_members_file_without_own_node_causes_warning(operator: Operator) -> Non
 
 
 @pytest.mark.parametrize("node_id", ["0xabc", "node 7", "a#b", "é" * 128])
-def test_member_line_output_can_be_parsed(operator: Operator, node_id: str) -> None:
+def test_generated_line_for_members_file_can_be_parsed(operator: Operator, node_id: str) -> None:
     operator.writes_members(member_line(node_id, NODE_KEY))
     assert operator.rules().members == {(node_id, NODE_KEY)}
 
 
 @pytest.mark.parametrize("node_id", ["#7", " a", "a\nb", f"a {OTHER_KEY} #"])
-def test_member_line_rejects_node_id_that_cannot_be_parsed_back(node_id: str) -> None:
+def test_generating_line_for_members_file_fails_for_unrepresentable_node_id(node_id: str) -> None:
     with pytest.raises(ConfigurationError, match="no members file can name"):
         member_line(node_id, NODE_KEY)

@@ -38,7 +38,7 @@ def test_malformed_key_is_rejected(text: str) -> None:
     assert read_key(text) is None
 
 
-def test_reveals_key_detects_whole_and_nearly_whole_keys() -> None:
+def test_whole_or_nearly_whole_cluster_key_is_detected_in_text() -> None:
     for text in (ZEROS, f"/etc/{ZEROS}", ZEROS[:50], f"{ZEROS}\n"):
         assert reveals_key(text)
     for text in ("", "/etc/gossipkey_production", "gossipkey_", "/etc/cluster.keys"):

@@ -27,7 +27,9 @@ A, B = "ws://localhost:3001/ws", "ws://localhost:3002/ws"
         ({}, {"GOSSIP_HEARTBEAT_INTERVAL": "5000"}, ["GOSSIP_HEARTBEAT_INTERVAL"]),
     ],
 )
-def test_differing_reports_only_settings_that_change_engine_behavior(tmp_path, ours, theirs, names):
+def test_comparing_settings_of_two_processes_ignores_harmless_differences(
+    tmp_path, ours, theirs, names
+):
     for name, content in {"old": "1", "copy": "1\n", "new": "2"}.items():
         (tmp_path / name).write_text(content)
     assert differing(*(engine_digests(load(it, tmp_path)) for it in (ours, theirs))) == names
@@ -46,7 +48,7 @@ def test_differing_reports_only_settings_that_change_engine_behavior(tmp_path, o
         ("GOSSIP_HEARTBEAT_INTERVAL", "10000", b"('10000', True)"),
     ],
 )
-def test_digests_match_those_of_release_0_8(tmp_path, name, ours, theirs):
+def test_settings_hashes_match_those_of_release_0_8(tmp_path, name, ours, theirs):
     """`theirs` is what release 0.8 hashes: the value, and whether the variable was set."""
     digests = engine_digests(load({name: ours}, tmp_path))
     assert differing(digests, {name: {sha256(theirs).digest()}}) == []
@@ -56,7 +58,7 @@ def test_secret_variables_are_excluded_from_digests():
     assert not [each.name for each in FIELDS.values() if each.engine and each.secret]
 
 
-def test_same_path_with_different_file_content_counts_as_different(tmp_path):
+def test_settings_of_two_processes_differ_if_same_keys_file_has_different_content(tmp_path):
     node, digests = load({"GOSSIP_CLUSTER_KEYS_FILE": "keys"}, tmp_path), []
     unmounted = engine_digests(node)
     for content in "12":

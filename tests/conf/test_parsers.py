@@ -17,6 +17,8 @@ from gossip.core.errors import ConfigurationError
         ("GOSSIP_BOOTSTRAP_PEERS", "ws://{}:3001/ws"),
     ],
 )
-def test_url_with_host_invalid_in_node_js_is_rejected(name: str, url: str, host: str) -> None:
+def test_url_setting_rejects_host_that_javascript_url_parser_rejects(
+    name: str, url: str, host: str
+) -> None:
     with pytest.raises(ConfigurationError, match=f"{name}.*a host that browsers take"):
         load({name: url.format(host)}, Path("/somewhere"))

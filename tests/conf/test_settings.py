@@ -44,7 +44,7 @@ def test_defaults_match_legacy_nodes() -> None:
     assert node.warnings == ()
 
 
-def test_compat_no_public_key_advertises_empty_public_key() -> None:
+def test_no_public_key_compatibility_setting_makes_node_advertise_empty_key() -> None:
     assert settings(GOSSIP_COMPAT_NO_PUBLIC_KEY="true").core("0x1", "0x2").public_key == ""
 
 
@@ -187,13 +187,13 @@ def test_load_resolves_file_paths_without_opening_files() -> None:
         ({"GOSSIP_ADMISSION": "accept"}, Admission.ACCEPT),
     ],
 )
-def test_admission_defaults_to_require_with_keys_or_members_file(
+def test_peers_must_authenticate_by_default_if_keys_file_or_members_file_is_set(
     environ: dict[str, str], admission: Admission
 ) -> None:
     assert load(environ, CWD).admission is admission
 
 
-def test_required_admission_needs_keys_or_members_file() -> None:
+def test_requiring_peer_authentication_without_keys_file_or_members_file_is_an_error() -> None:
     assert refusal(GOSSIP_ADMISSION="require") == (
         "GOSSIP_ADMISSION='require' needs GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE:"
         " nobody could get in"
@@ -285,7 +285,7 @@ def test_cleanup_timeout_must_be_at_least_explicit_suspicion_timeout() -> None:
         ("GOSSIP_CLEANUP_TIMEOUT", "5000", (10, 30, 5)),
     ],
 )
-def test_setting_one_timeout_adjusts_only_conflicting_defaults(
+def test_setting_one_timeout_changes_defaults_of_others_only_if_they_conflict(
     name: str, value: str, seconds: tuple[int, int, int]
 ) -> None:
     core = settings(**{name: value}).core("0x1", "0x2")
@@ -306,7 +306,7 @@ def test_suspicion_timeout_below_two_seconds_causes_warning() -> None:
     assert settings(GOSSIP_SUSPICION_TIMEOUT="2000").warnings == ()
 
 
-def test_fixed_limits_are_described_even_if_equal_to_former_defaults() -> None:
+def test_startup_log_mentions_explicit_suspicion_timeout_and_hop_limit() -> None:
     timeout, hops = fixed_limits(settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_MAX_TTL="5"))
     assert "silent for at least 30 s" in timeout
     assert "about 2 s if the variable is unset" in timeout
@@ -632,7 +632,7 @@ def test_invalid_allowed_host_is_rejected(text: str) -> None:
         ({"GOSSIP_PUBLIC_URL": "wss://node.example/ws"}, False),
     ],
 )
-def test_bound_to_loopback_requires_local_host_and_local_urls(
+def test_node_counts_as_loopback_only_if_host_and_public_urls_are_local(
     environ: dict[str, str], bound: bool
 ) -> None:
     assert load(environ, CWD).bound_to_loopback is bound
@@ -650,18 +650,18 @@ def test_bound_to_loopback_requires_local_host_and_local_urls(
         ),
     ],
 )
-def test_exposed_node_admits_unauthenticated_peers_unless_admission_is_required(
+def test_network_reachable_node_accepts_any_peer_unless_authentication_is_required(
     environ: dict[str, str], admits: bool
 ) -> None:
     assert load(environ, CWD).admits_strangers is admits
 
 
-def test_bound_to_loopback_under_external_server_requires_explicit_host() -> None:
+def test_node_in_third_party_asgi_server_counts_as_loopback_only_if_host_is_set() -> None:
     assert not replace(settings(), binds_itself=False).bound_to_loopback
     assert replace(settings(HOST="127.0.0.1"), binds_itself=False).bound_to_loopback
 
 
-def test_exposed_node_with_localhost_urls_causes_warning() -> None:
+def test_network_reachable_node_warns_if_it_advertises_localhost_urls() -> None:
     exposed: dict[str, Any] = {"HOST": "0.0.0.0", "GOSSIP_API_TOKENS": "long-enough-a-token"}
     names = [warning.split()[0] for warning in settings(**exposed).warnings]
     assert names == ["GOSSIP_PUBLIC_URL", "PUBLIC_URL"]
@@ -670,7 +670,7 @@ def test_exposed_node_with_localhost_urls_causes_warning() -> None:
 
 
 @pytest.mark.parametrize("exposed", [{"HOST": "0.0.0.0"}, {"PUBLIC_URL": "http://node.example"}])
-def test_exposed_node_without_tokens_causes_warning(exposed: dict[str, str]) -> None:
+def test_network_reachable_node_warns_if_it_has_no_api_tokens(exposed: dict[str, str]) -> None:
     warnings = settings(**exposed).warnings
     assert [warning for warning in warnings if "writes are rejected" in warning]
 
@@ -708,6 +708,6 @@ def test_example_token_causes_warning(token: str) -> None:
     assert warning.startswith("GOSSIP_API_TOKENS contains a publicly known example token")
 
 
-def test_local_access_without_tokens_warns_about_proxy_header() -> None:
+def test_trusting_local_clients_with_public_url_warns_about_x_forwarded_for() -> None:
     [warning] = settings(GOSSIP_HTTP_ACCESS="local", PUBLIC_URL="https://node.example").warnings
     assert "X-Forwarded-For" in warning

@@ -66,7 +66,7 @@ def count_steps(port: FakePort, monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
 
 @pytest.mark.parametrize("options", ["keys", "keys&separator=/"])
-async def test_write_to_already_listed_key_does_not_rerun_keys_query(
+async def test_blocking_query_for_key_names_is_not_rerun_when_only_values_change(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch, options: str
 ) -> None:
     port.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e"\n')))
@@ -80,7 +80,7 @@ async def test_write_to_already_listed_key_does_not_rerun_keys_query(
 
 
 @pytest.mark.parametrize("new", ["a", "b", "c", "e", '"bc', "bc/", "z/1"])
-async def test_new_key_similar_to_listed_name_wakes_blocking_query(
+async def test_blocking_query_for_key_names_wakes_for_new_key_resembling_existing_one(
     client: httpx.AsyncClient, port: FakePort, new: str
 ) -> None:
     port.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e')))
@@ -89,7 +89,7 @@ async def test_new_key_similar_to_listed_name_wakes_blocking_query(
     assert len((await asyncio.wait_for(task, 10)).json()) == 4
 
 
-async def test_keys_query_with_long_result_is_rerun_on_any_write(
+async def test_blocking_query_for_many_key_names_is_rerun_even_if_only_value_changes(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     port.hold(*(Entry(f"{n:0200}", 5, b"1") for n in range(100)))
@@ -131,7 +131,7 @@ async def test_index_of_single_key_equals_key_version(
 @pytest.mark.parametrize(
     "change", [Entry("k", NOW, b"2"), Entry("k", NOW + 2, None)], ids=["tie", "delete"]
 )
-async def test_index_increases_after_delete_or_same_version_write(
+async def test_index_increases_after_delete_or_new_value_with_same_version(
     client: httpx.AsyncClient, port: FakePort, change: Entry
 ) -> None:
     port.hold(Entry("k", NOW, b"1"))
@@ -145,7 +145,7 @@ async def test_index_increases_after_delete_or_same_version_write(
     assert (later.content, int(later.headers[INDEX]) > int(index)) == (b"3", True)
 
 
-async def test_same_version_write_during_initial_pause_wakes_blocking_query(
+async def test_blocking_query_detects_new_value_with_same_version_right_after_start(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(blocking, "PAUSE", 0.3)
@@ -286,7 +286,7 @@ async def test_blocking_query_gets_503_when_token_is_revoked(
 
 
 @pytest.mark.parametrize("word", ["provisional", "behind", "worker", "minority"])
-async def test_stale_node_responds_with_503_unless_only_in_minority(
+async def test_stale_node_returns_503_unless_cause_is_being_in_minority_partition(
     client: httpx.AsyncClient, port: FakePort, word: str
 ) -> None:
     port.stale = word
@@ -297,7 +297,7 @@ async def test_stale_node_responds_with_503_unless_only_in_minority(
 
 
 @pytest.mark.parametrize("where", ["/v1/kv/k", "/v1/kv/k?recurse"])
-async def test_delete_on_provisional_node_gets_503_and_deletes_nothing(
+async def test_delete_fails_with_503_while_new_node_waits_for_bootstrap_peers(
     client: httpx.AsyncClient, port: FakePort, where: str
 ) -> None:
     port.hold(Entry("k", 5, b"1"))
@@ -318,7 +318,7 @@ async def test_listing_gets_503_during_initial_sync_or_with_damaged_keys(
     assert (await client.get("/v1/kv/?recurse")).status_code == 503
 
 
-async def test_stalled_reader_counts_towards_memory_limit_until_disconnect(
+async def test_response_to_stalled_client_counts_towards_memory_limit_until_disconnect(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(blocking, "HELD", 1_000_000)
@@ -358,7 +358,7 @@ async def test_response_counts_towards_memory_limit_as_size_plus_32_kib(
     assert (await client.get("/v1/kv/?recurse")).status_code == status
 
 
-async def test_paused_listings_use_little_more_memory_than_accounted(
+async def test_unfinished_key_listings_use_little_more_memory_than_estimated(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     step, paused = [Entry(f"{n:03}", 5, b'"%b"' % (b"x" * 200)) for n in range(STEP)], list[str]()

@@ -90,7 +90,7 @@ async def test_a_query_by_tag_ignores_case(
 
 
 @pytest.mark.parametrize("status", ["suspected", "lost"])
-async def test_minority_node_keeps_last_service_instances_passing(
+async def test_minority_partition_keeps_unreachable_instances_if_service_has_no_others(
     client: httpx.AsyncClient, port: FakePort, status: str
 ) -> None:
     def know(name: str, status: str, silent_since: int | None, *offered: str) -> None:
@@ -181,7 +181,7 @@ async def test_member_change_reruns_only_queries_for_services_of_that_member(
     assert await hosts(blog) == []
 
 
-async def test_service_query_wakes_when_unrelated_member_failure_causes_minority(
+async def test_service_query_wakes_when_node_loses_contact_with_majority_of_cluster(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     cluster = Cluster(client, port)

@@ -27,7 +27,7 @@ async def test_read_ignores_harmless_options_and_rejects_filters(
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
-async def test_write_rejects_option_that_reads_ignore(
+async def test_query_option_that_is_ignored_on_reads_fails_with_501_on_writes(
     client: httpx.AsyncClient, method: str
 ) -> None:
     assert (await client.request(method, "/v1/kv/k?near=_agent")).status_code == 501

@@ -53,7 +53,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield two
 
 
-def test_old_version_write_delete_and_expiry_each_wake_blocking_query(cluster: Cluster) -> None:
+def test_blocking_query_wakes_for_late_write_for_delete_and_for_expiry(cluster: Cluster) -> None:
     here, there = cluster.clients
     where = "/v1/kv/a/?keys"
     here.set("a/new", 1)
@@ -102,7 +102,7 @@ def test_disconnect_during_blocking_query_frees_watcher(real: NodeProcess) -> No
     eventually(lambda: watching(real.client) == 0)
 
 
-def test_provisional_node_responds_with_503_until_initial_sync_completes(tmp_path: Path) -> None:
+def test_new_node_responds_with_503_until_initial_sync_completes(tmp_path: Path) -> None:
     ours, theirs = free_ports(2)
     old = NodeProcess(theirs, tmp_path / "old")
     with old:
@@ -131,7 +131,9 @@ def test_provisional_node_responds_with_503_until_initial_sync_completes(tmp_pat
 
 
 @pytest.mark.full
-def test_web_process_serves_blocking_queries_and_frees_watchers(tmp_path: Path) -> None:
+def test_multi_process_node_serves_blocking_queries_and_cleans_up_on_disconnect(
+    tmp_path: Path,
+) -> None:
     with ScaledNode(tmp_path / "node", web=1, workers=1) as node:
         [client] = node.clients
         with waiting(client, "/v1/kv/?keys") as [sock]:
@@ -177,7 +179,9 @@ def test_thousand_blocking_queries_cost_about_as_much_as_thousand_watchers(tmp_p
 
 
 @pytest.mark.full
-def test_thousand_distinct_listings_stay_near_memory_limit(tmp_path: Path) -> None:
+def test_memory_stays_near_limit_with_thousand_different_key_listing_requests(
+    tmp_path: Path,
+) -> None:
     def is_full() -> bool:
         # Use a long timeout, because the node may first build the other clients' listings.
         return Client(node.port, timeout=120).get("/v1/kv/?recurse").status == 503

@@ -24,7 +24,7 @@ def test_diagram_marks_missing_connection_between_members() -> None:
     assert [line.missing for line in drawn.lines].count(True) == 1
 
 
-def test_diagram_marks_nothing_missing_for_members_that_report_no_connections() -> None:
+def test_diagram_shows_no_missing_connections_for_dead_or_legacy_members() -> None:
     """Lost members and legacy (TypeScript) nodes don't report their connections."""
     legacy = msgspec.structs.replace(member("c"), linked=True)
     drawn = picture(ME, [member("a", "me"), member("b", status="lost"), legacy])

@@ -324,7 +324,7 @@ async def test_page_renders_without_key_listing_while_node_catches_up(
     assert "There are no keys" not in text
 
 
-async def test_key_listing_explains_that_refused_node_cannot_join_cluster(
+async def test_keys_page_explains_missing_list_if_cluster_refuses_to_admit_node(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.fall_behind()
@@ -335,7 +335,7 @@ async def test_key_listing_explains_that_refused_node_cannot_join_cluster(
 
 
 @pytest.mark.parametrize("lack", [{"complete": False}, {"damaged": 1}])
-async def test_incomplete_or_damaged_node_warns_that_keys_may_be_missing(
+async def test_keys_page_warns_of_missing_keys_if_data_is_incomplete_or_corrupt(
     client: httpx.AsyncClient, port: FakePort, lack: dict[str, object]
 ) -> None:
     assert "Keys may be missing" not in await page(client, "?view=keys")

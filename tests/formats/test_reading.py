@@ -179,7 +179,7 @@ def test_syntax_error_after_first_entry_does_not_list_formats() -> None:
         read('{"a": 1,\n"b": oops}')
 
 
-def test_plain_object_with_keys_action_and_node_is_imported() -> None:
+def test_json_object_with_keys_named_action_and_node_is_read_as_plain_object() -> None:
     values = {"action": "get", "node": "alpha"}
     assert read(json.dumps(values)) == (Format.OBJECT, values)
 

@@ -16,7 +16,9 @@ def spool() -> Iterator[Spool]:
         yield made
 
 
-def test_iteration_is_sorted_and_allows_dropping_entries(spool: Spool) -> None:
+def test_spooled_entries_are_sorted_by_key_and_can_be_removed_during_iteration(
+    spool: Spool,
+) -> None:
     keys = ["a\0b", "a", "😀", "\uffff", "007", *map(str, range(2 * BATCH))]
     for key in keys:
         spool.add(Entry(key, 1, b"1"), 1, by_version=False)

@@ -134,7 +134,9 @@ def test_abandoned_or_rejected_ask_does_not_leak_listener(node: MemoryNode) -> N
     assert nobody_listens()
 
 
-async def test_directed_query_ignores_replies_from_other_members(node: MemoryNode) -> None:
+async def test_query_sent_to_one_member_ignores_replies_from_other_members(
+    node: MemoryNode,
+) -> None:
     node.set_member("b")
     async with services.aask("ping", None, to="b") as replies:
         for sender in "cb":
@@ -171,7 +173,7 @@ def test_invalid_input_sends_nothing(
     assert (fault.value.reason, node.sent) == (reason, [])
 
 
-async def test_message_burst_is_fully_queued_for_listener_without_affecting_watch() -> None:
+async def test_listener_receives_burst_of_10000_messages_and_key_watch_still_works() -> None:
     async with services.alisten() as messages, services.watch() as changes:
         for start in range(0, 10_000, 500):
             numbers = range(start, start + 500)

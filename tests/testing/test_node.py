@@ -56,7 +56,7 @@ def test_nested_memory_node_reuses_outer_node_and_restores_state_on_exit(
     assert listed() == {"b": "active"}
 
 
-def test_key_written_with_future_clock_is_writable_after_nested_node_exits(
+def test_key_stays_writable_after_nested_memory_node_wrote_it_with_future_clock(
     gossip: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = time.time_ns
@@ -77,7 +77,9 @@ def test_entry_expiry_follows_patched_clock(
     assert services.get("k") is None
 
 
-async def test_watch_receives_test_changes_and_their_rollback(gossip: MemoryNode) -> None:
+async def test_watch_sees_changes_in_nested_memory_node_and_their_rollback_on_exit(
+    gossip: MemoryNode,
+) -> None:
     async with services.watch() as changes:
         with memory_node():
             services.set("k", 1)

@@ -51,7 +51,11 @@ HELD: Final = 64 * 1_048_576
 Bodies can't be streamed as they are read, because the index header is a hash of the whole body.
 """
 OVERHEAD: Final = 32_768
-"""Extra bytes that each body counts towards `HELD`, to cover its request and its listing."""
+"""The estimated memory, in bytes, that a query needs in addition to its HTTP response body.
+
+This covers the request and the state of the key listing. It is added to the size of each response
+body when checking `HELD`, the limit on the memory that all these responses may use together.
+"""
 SMALL: Final = 16_384
 """Bodies of up to this many bytes may exceed `HELD`, so stalled clients can't block small queries.
 """

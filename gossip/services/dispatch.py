@@ -1,11 +1,15 @@
 """Runs calls in the node's event loop with a timeout, and defines the related exceptions.
 
-How a coroutine runs depends on where the caller is:
+`gossip.services` calls the node through the `NodePort` interface. In this module, `port` is an
+object that implements that interface, not a network port.
+
+How one of its coroutines runs depends on where the caller is:
 
 - In the node's event loop, the caller awaits it directly, without a task or a future.
 - In another event loop, it runs in the node's loop and the caller awaits the result.
 - In a thread without an event loop, it runs in the node's loop while the thread blocks.
-- If the port has no event loop (`NO_LOOP`), the caller runs it directly.
+- If the implementation needs no event loop (`NO_LOOP`), such as the one that reads directly from
+  the node's database, the caller runs the coroutine in its own thread.
 """
 
 import asyncio

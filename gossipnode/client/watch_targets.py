@@ -10,13 +10,16 @@ Another process of the same node can lag by milliseconds, and another node by an
 therefore doesn't report the older state, and only records that the node "disputes" the key. It also
 remembers deletes, so that an older value can't bring a key back.
 
-However, a node may really have lost changes, for example after a restore, or may have discarded a
-tombstone. To detect that, the watch records the "witnesses" of each version. These are the URLs
-that have served the version, whichever node is at that URL now. If a witness disputes a key for
-`SETTLE` seconds without sending a `Gossip-Stale` header, the watch reverts to the older state.
+However, a node may really have lost changes, for example after a restore from a backup, or may have
+discarded a tombstone. Lag can't explain why a node no longer has a version that it served earlier.
+So for each key, the watch remembers which nodes have served the latest version, and calls them the
+"witnesses" of that version. Nodes are identified by URL, so a replacement node at the same URL is
+still a witness. If the current node is a witness, and keeps returning older data for `SETTLE`
+seconds without a `Gossip-Stale` header, the watch reports the older data as a change.
 
-If the watch has switched to another node by then, it also lists the keys on the witness. When the
-witness turns out to have lost the version too, the current node becomes the witness.
+If the current node has older data but isn't a witness, it may just be lagging, so the watch also
+lists the keys on the witnesses. If one of them has lost the version too, by the same rule, the
+watch treats the current node as the witness from then on, and so can accept its older data.
 """
 
 import json

@@ -76,7 +76,13 @@ _HEARSAY_WAIT = 10.0
 Our failure to reach such a member is weak evidence, and its refutation may have to wait for a new
 connection or an anti-entropy round."""
 _MOST_TRUST = 15.0
-"""The maximum grace period for refuting a late verdict, in seconds: three anti-entropy rounds."""
+"""The longest time, in seconds, that a member stays active here after a delayed report against it.
+
+A report that a member is suspected, dead or forgotten counts as delayed if it arrives at least
+`_LATE` seconds after its timestamp, for example after a network partition. The member then gets as
+long as the report took to arrive, up to this limit, to announce that it is alive. The limit equals
+three anti-entropy rounds.
+"""
 _HOUR = 3_600_000
 """How often to store a legacy node's `last_seen` time, in milliseconds."""
 
@@ -553,7 +559,8 @@ class MemberTable(MemberList):
         since = wall if member is None else member.silent_since
         return self.verdicts.with_verdict(stored, Verdict.DEAD, since, wall + round(seconds * 1000))
 
-    # Legacy nodes. They have no rows, so each node lists only those that it has connected to.
+    # Legacy nodes. They have no gossiped membership entry (row) that would tell the cluster whether
+    # they are alive, so each node lists only the legacy nodes that it has been connected to itself.
 
     def admit(self, record: PeerRecord, *, loopback: bool) -> bool:
         """List a legacy node that joined on a link. Returns False if the table is full."""

@@ -301,7 +301,8 @@ class MissingList(Exchange, frozen=True, tag="missing"):
     """The response to a `MissingRequest`, listing the members that the sender has no entry for."""
 
     missed: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
-    """The members that the sender also remembers from before its own restart."""
+    """The requested members that the sender of this response is searching for too. It stored them
+    before its own restart, and hasn't received a membership entry for them since."""
     unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
     """The members that the sender doesn't know at all."""
 

@@ -31,7 +31,12 @@ class OldKeyChecker:
         self._log = ""
 
     def take(self, record: Observation) -> None:
-        """Collect the warnings about old keys, and the reads in which a deleted key came back."""
+        """Collect the reads in which a deleted key came back, and the nodes' warnings about that.
+
+        A node logs an `old_keys_spread` warning when it accepts a value for a key that it doesn't
+        have, if the value is no newer than the tombstones that have been garbage collected. Such a
+        key is called old: the node can't tell whether it was deleted long ago.
+        """
         match record:
             case Logged(kind=NoticeKind.OLD_KEYS_SPREAD):
                 self._log += record.text

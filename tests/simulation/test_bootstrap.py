@@ -109,7 +109,7 @@ def test_provisional_node_with_own_writes_is_still_unready_after_restart() -> No
     assert (new.node.ready, new.node.stale) == (True, None)
 
 
-def test_found_after_never_allows_bootstrap_only_once_all_peers_respond() -> None:
+def test_node_with_infinite_bootstrap_timeout_bootstraps_only_once_all_peers_respond() -> None:
     cluster, new = all_down_and_one_empty(found_after=inf)
     cluster.run(3_600)
     assert (new.node.ready, words(new)[0]) == (False, "provisional")

@@ -154,7 +154,7 @@ def test_write_reaches_all_nodes_with_few_frames_per_node(size, options, frames)
     assert (result["missed"], 1 <= result["frames"] <= frames) == (0, True), result
 
 
-def test_broadcast_uses_all_connections_only_for_message_and_last_empty_frame() -> None:
+def test_loss_detection_frames_after_a_broadcast_use_few_connections_except_the_last() -> None:
     cluster, receivers, counts = settled(40, settings=SPARSE), [], []
     cluster.world.network.arrived = lambda end, frame: (
         b'"x":"post"' in frame and b'"origin"' in frame and receivers.append(end.owner.name)

@@ -66,7 +66,7 @@ def test_initial_sync_resumes_after_restart() -> None:
     never_denies(cluster, new)
 
 
-def test_node_serves_reads_and_reports_behind_minute_after_sync_source_dies() -> None:
+def test_new_node_stops_waiting_and_reports_behind_a_minute_after_its_sync_source_dies() -> None:
     cluster = holding(2, 1)
     new = cluster.hosts["n001"]
     new.start()
@@ -288,7 +288,7 @@ def test_restarted_node_does_not_wait_for_peer_with_empty_disk() -> None:
     assert cluster.wait_for(lambda: cluster.hosts["n000"].node.ready, within=5) < 2.5
 
 
-def test_node_becomes_established_despite_frequent_restarts() -> None:
+def test_long_standing_node_stays_caught_up_when_larger_peer_joins_despite_restarts() -> None:
     cluster = Cluster(1, 3, conditions=FAR)
     cluster.start("n000", "n001", apart=3.0)
     for end, seconds in [(cluster.stop, 55)] * 6 + [(cluster.kill, 70)] * 6:

@@ -58,7 +58,7 @@ def test_delete_that_reports_not_found_beats_earlier_write() -> None:
 
 
 @pytest.mark.usefixtures("no_tombstones_for_missing_keys")
-def test_ledger_detects_missing_tombstone() -> None:
+def test_simulation_fails_if_delete_of_missing_key_writes_no_tombstone() -> None:
     with pytest.raises(InvariantBroken, match="no tombstone for a missing key"):
         scenario(DELETE_BEFORE_KEY_ARRIVES).run()
 

@@ -168,7 +168,7 @@ def test_a_timer_fires_when_due_unless_a_later_one_replaced_it() -> None:
     assert script.instants[-1].monotonic == 2.0
 
 
-def test_repeated_schedule_resume_effects_cause_one_resumed_event() -> None:
+def test_node_that_asks_twice_to_be_resumed_is_resumed_once() -> None:
     stage = Stage()
     script = stage.start(stage.a)
     stage.make_it(
@@ -179,7 +179,7 @@ def test_repeated_schedule_resume_effects_cause_one_resumed_event() -> None:
     assert len(given(script, events.Resumed)) == 1
 
 
-def test_frames_are_held_back_until_node_has_resumed() -> None:
+def test_node_receives_next_frame_only_after_its_deferred_work_has_run() -> None:
     stage = Stage()
     a, b = stage.connect()
     b.answers[events.FrameReceived] = [effects.ScheduleResume()]

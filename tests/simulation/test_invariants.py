@@ -27,14 +27,14 @@ def acknowledge(
     ledger.answer(host, Reply(request, (entry,)), lambda _: visible, disk or disk_with(NEW))
 
 
-def test_the_ledger_records_an_acknowledged_write() -> None:
+def test_write_checker_records_an_acknowledged_write() -> None:
     ledger = Ledger()
     acknowledge(ledger, before=OLD)
     assert ledger.acknowledged == {"key": NEW}
     assert (ledger.answers, ledger.unanswered) == (1, 0)
 
 
-def test_ledger_accepts_newer_entry_in_place_of_acknowledged_write() -> None:
+def test_write_checker_accepts_newer_entry_in_place_of_acknowledged_write() -> None:
     ledger = Ledger()
     winner = Entry("key", 3, b"3")
     acknowledge(ledger, visible=winner, disk=disk_with(winner))
@@ -48,46 +48,46 @@ def test_rejected_write_is_not_recorded_as_acknowledged() -> None:
     assert (ledger.acknowledged, ledger.refused["journal"]) == ({}, 1)
 
 
-def test_ledger_rejects_acknowledgement_before_write_is_durable() -> None:
+def test_write_checker_rejects_acknowledgement_before_write_is_durable() -> None:
     with pytest.raises(InvariantBroken, match="durable"):
         acknowledge(Ledger(), disk=disk_with(OLD))
 
 
-def test_ledger_rejects_acknowledgement_before_write_is_visible() -> None:
+def test_write_checker_rejects_acknowledgement_before_write_is_visible() -> None:
     with pytest.raises(InvariantBroken, match="visible"):
         acknowledge(Ledger(), visible=OLD)
 
 
-def test_ledger_rejects_reply_whose_version_is_not_newer() -> None:
+def test_write_checker_rejects_reply_whose_version_is_not_newer() -> None:
     with pytest.raises(InvariantBroken, match="below"):
         acknowledge(Ledger(), before=NEW)
 
 
-def test_ledger_rejects_reply_with_different_value() -> None:
+def test_write_checker_rejects_reply_with_different_value() -> None:
     with pytest.raises(InvariantBroken, match="another write"):
         acknowledge(Ledger(), value=b"3")
 
 
-def test_ledger_rejects_reply_from_wrong_host() -> None:
+def test_write_checker_rejects_reply_from_wrong_host() -> None:
     with pytest.raises(InvariantBroken, match="not asked"):
         acknowledge(Ledger(), host="b")
 
 
-def test_ledger_rejects_duplicate_reply() -> None:
+def test_write_checker_rejects_duplicate_reply() -> None:
     ledger = Ledger()
     acknowledge(ledger)
     with pytest.raises(InvariantBroken, match="twice"):
         ledger.answer("a", Reply(RequestId(1), (NEW,)), lambda _: NEW, disk_with(NEW))
 
 
-def test_ledger_rejects_reply_with_neither_entry_nor_refusal() -> None:
+def test_write_checker_rejects_reply_with_neither_entry_nor_refusal() -> None:
     ledger = Ledger()
     request = ledger.ask("a", Request("key", b"2", None))
     with pytest.raises(InvariantBroken, match="neither"):
         ledger.answer("a", Reply(request, ()), lambda _: None, Disk())
 
 
-def test_ledger_rejects_reply_that_covers_only_part_of_batch() -> None:
+def test_write_checker_rejects_reply_that_covers_only_part_of_batch() -> None:
     ledger = Ledger()
     request = ledger.ask("a", Request("key", b"2", None), Request("other", b"3", None))
     with pytest.raises(InvariantBroken, match="a part"):
@@ -122,20 +122,20 @@ def test_tombstone_is_optional_for_conditional_delete_or_after_warning(reason: s
     assert report_not_found(**{reason: True}).acknowledged == {}
 
 
-def test_ledger_missing_lists_acknowledged_entries_absent_from_node() -> None:
+def test_write_checker_lists_acknowledged_writes_that_a_node_is_missing() -> None:
     ledger = Ledger()
     acknowledge(ledger)
     assert ledger.missing({"key": OLD}.get) == [NEW]
 
 
-def test_ledger_rejects_restart_that_loses_stored_entry() -> None:
+def test_write_checker_rejects_restart_that_loses_stored_entry() -> None:
     ledger = Ledger()
     ledger.check_restored("a", disk_with(NEW), {"key": NEW}.get)
     with pytest.raises(InvariantBroken, match="a restarted"):
         ledger.check_restored("a", disk_with(NEW), {"key": OLD}.get)
 
 
-def test_ledger_releases_only_writes_that_no_remaining_disk_has() -> None:
+def test_write_checker_tolerates_lost_write_after_disk_loss_only_if_no_other_disk_has_it() -> None:
     ledger = Ledger()
     acknowledge(ledger)
     ledger.release([disk_with(), disk_with(NEW)])

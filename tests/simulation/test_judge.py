@@ -233,22 +233,24 @@ class TestDeletesOfMissingKeys:
         assert tale.read("ab", value).found() == set()
 
     @pytest.mark.parametrize(("node", "age", "copies"), [("a", 0, 1), ("b", 61, 1), ("b", 0, 2)])
-    def test_quota_warning_covers_only_own_node_for_one_minute_without_copies(
+    def test_lost_delete_is_reported_if_quota_warning_does_not_apply_to_it(
         self, node: str, age: int, copies: int
     ) -> None:
         tale = only_on_a().logs(node, NoticeKind.TOMBSTONE_SKIPPED).wait(age)
         assert "back" in tale.not_found("b", copies=copies).read("ab", b"1").found()
 
-    def test_quota_warning_does_not_cover_earlier_delete(self) -> None:
+    def test_lost_delete_is_reported_if_quota_warning_came_only_later(self) -> None:
         tale = only_on_a().not_found("b").wait(1).logs("b", NoticeKind.TOMBSTONE_SKIPPED)
         assert tale.read("ab", b"1").found() == {"back"}
 
-    def test_quota_warning_does_not_cover_delete_of_existing_key(self) -> None:
+    def test_lost_delete_of_existing_key_is_reported_despite_quota_warning(self) -> None:
         tale = spread().logs("b", NoticeKind.TOMBSTONE_SKIPPED).write("b", None)
         assert tale.read("ab", b"1").found() == {"back"}
 
     @pytest.mark.parametrize(("copies", "found"), [(1, {"quota"}), (2, set())])
-    def test_quota_may_refuse_delete_only_with_copies(self, copies: int, found: set[str]) -> None:
+    def test_quota_may_refuse_a_delete_only_if_it_asks_for_several_copies(
+        self, copies: int, found: set[str]
+    ) -> None:
         tale = Tale()
         asked = WriteInvoked(tale.now, "a", "k", None, copies=copies)
         tale.history.add(asked)
@@ -357,14 +359,14 @@ class TestExpiry:
         assert spread(ttl=60).wait(age - 10).read("ab", value).found() == found
 
     @pytest.mark.parametrize(("where", "found"), [("b", set()), ("a", {"early"})])
-    def test_fast_clock_excuses_early_expiry_only_on_same_node(
+    def test_key_may_expire_early_only_on_the_node_whose_clock_is_fast(
         self, where: str, found: set[str]
     ) -> None:
         tale = spread(ttl=60).fault("b", FaultKind.CLOCK, 5, amount=180).read(where, None)
         assert tale.wait(10).read("ab", b"1").found() == found
 
     @pytest.mark.parametrize(("nodes", "found"), [("ab", set()), ("abc", {"early"})])
-    def test_slow_writer_clock_excuses_early_expiry_only_without_correct_majority(
+    def test_key_written_with_slow_clock_must_not_expire_early_if_most_clocks_are_correct(
         self, nodes: str, found: set[str]
     ) -> None:
         tale = Tale(nodes).fault("a", FaultKind.CLOCK, 5, amount=-180).write("a", b"1", ttl=60)
@@ -451,7 +453,7 @@ class TestNewNodes:
         )
         assert tale.read("b", None).start("a").read("ab", b"1").found() == {"denied"}
 
-    def test_new_node_must_not_make_only_complete_node_unready(self) -> None:
+    def test_the_only_node_with_all_data_must_stay_ready_when_an_empty_node_joins(self) -> None:
         tale = spread().restart("b", FaultKind.WIPED)
         tale.says("b", ready=False, stale="behind").says("a", ready=False, stale="behind")
         assert tale.wait(5).says("a").says("b").read("ab", b"1").found() == {"unready"}
@@ -537,11 +539,11 @@ class TestDroppedTombstones:
         tale = deleted_without_c(evicted).logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'")
         assert tale.read("abc", b"1").found() == found
 
-    def test_node_that_evicted_hash_may_serve_deleted_key_temporarily(self) -> None:
+    def test_node_with_no_record_left_of_a_delete_may_serve_the_key_temporarily(self) -> None:
         tale = deleted_without_c("a").logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'").read("a", b"1")
         assert tale.read("abc", None).found() == set()
 
-    def test_evicted_delete_may_be_lost_while_rest_of_batch_survives(self) -> None:
+    def test_delete_in_a_batch_may_be_undone_alone_once_no_record_of_it_is_left(self) -> None:
         tale = spread().fault("b", FaultKind.CUT, 1_000)
         for key, value in ("k", None), ("other", b"2"):
             tale.history.add(WriteInvoked(tale.now, "a", key, value, batch=1))
@@ -556,7 +558,7 @@ class TestDroppedTombstones:
         assert tale.read("abc", b"1").found() == {"silent"}
 
     @pytest.mark.parametrize(("after", "found"), [(0.5, set()), (2.0, {"silent"})])
-    def test_kill_excuses_missing_resurrection_warning_only_within_one_second(
+    def test_resurrected_key_needs_no_warning_only_if_node_is_killed_within_a_second(
         self, after: float, found: set[str]
     ) -> None:
         tale = deleted_without_c("ab").read("abc", b"1").wait(after).restart("a").restart("b")
@@ -574,7 +576,7 @@ class TestDroppedTombstones:
         assert tale.read("bc", b"1").found() == found
 
     @pytest.mark.parametrize(("nodes", "found"), [("ab", set()), ("a", {"lost"})])
-    def test_later_write_may_lose_to_future_watermark_only_if_most_clocks_were_fast(
+    def test_later_write_may_lose_after_tombstone_cleanup_only_if_most_clocks_were_fast(
         self, nodes: str, found: set[str]
     ) -> None:
         tale = Tale("abc")
@@ -598,7 +600,7 @@ class TestRestarts:
         assert tale.says("b").read("b", b"1").read("ab", b"2").found() == found
 
 
-def test_history_about_lists_events_for_one_key() -> None:
+def test_history_can_list_the_events_that_concern_one_key() -> None:
     lines = spread().read("a", b"1").restart("a").history.about("k")
     assert [line.split(maxsplit=1)[1] for line in lines[4:]] == [
         "a is asked for b'1', ttl None, copies 1",

@@ -78,7 +78,9 @@ def test_member_lists_must_be_complete_30_seconds_after_last_fault(
         ("lost: bb since noon", []),
     ],
 )
-def test_health_reason_must_not_mention_running_node(reason: str, found: list[str]) -> None:
+def test_checker_fails_if_health_check_calls_a_running_node_lost_or_unreachable(
+    reason: str, found: list[str]
+) -> None:
     judge = judging()
     judge.reported(1, [report("a", None, reason), report("b"), report("c")])
     assert list(judge.findings) == found
@@ -110,13 +112,13 @@ def test_isolated_node_must_list_no_active_members_after_15_seconds(
     assert list(judge.findings) == found
 
 
-def test_rejected_member_is_reported_even_during_fault() -> None:
+def test_checker_fails_if_a_node_refuses_to_admit_a_member_even_during_a_fault() -> None:
     judge = judging(InjectedFault(10, "b", FaultKind.STARVED, 20))
     judge.noticed(15, "a", Notice(NoticeKind.NOT_ADMITTED, "b"))
     assert list(judge.findings) == ["refused"]
 
 
-def test_member_list_must_match_notices() -> None:
+def test_checker_fails_if_node_lists_a_member_as_active_after_logging_that_it_left() -> None:
     judge = judging()
     judge.noticed(1, "a", Notice(NoticeKind.PEER_LEFT, "b"))
     judge.reported(1, [report(name) for name in NAMES])
@@ -164,7 +166,7 @@ def test_member_returning_during_connect_timeout_is_not_reported_unreachable() -
 
 
 @pytest.mark.full
-def test_former_peer_behind_nat_is_not_suspected_when_witness_lacks_cpu() -> None:
+def test_member_behind_nat_is_not_suspected_when_node_that_vouches_for_it_is_overloaded() -> None:
     assert prove(168, "", fault="one-starved-under-writes", profile="default").outcome == RIGHT
 
 

@@ -296,7 +296,7 @@ def test_member_lists_recover_after_node_with_duplicate_id_stops(
 
 
 @pytest.mark.full
-def test_non_peers_learn_original_address_after_node_with_duplicate_id_stops() -> None:
+def test_original_address_of_a_node_is_restored_after_another_node_with_its_id_stops() -> None:
     cluster = Cluster(4, 60, settings=SPARSE)
     cluster.start(apart=0.1)
     cluster.wait_for(cluster.complete, within=60, every=0.5)

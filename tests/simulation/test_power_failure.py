@@ -110,7 +110,7 @@ def test_peer_with_empty_disk_learns_lost_members_instead_of_erasing_them() -> N
     assert lost(cluster, ONE[0]) == lost(cluster, ONE[1]) == set(OTHER)
 
 
-def test_search_for_stored_members_ends_after_lost_for_despite_restart() -> None:
+def test_restart_does_not_extend_how_long_a_node_searches_for_lost_members() -> None:
     cluster = dark()
     cluster.start(*ONE)
     cluster.run(LOST_FOR / 2)

@@ -66,7 +66,7 @@ def test_node_accepts_peer_entries_up_to_150_percent_and_syncs_rest_after_delete
     assert [value(small, key) for key in lacking[10:]] == [LARGE] * 5
 
 
-def test_full_node_stops_reporting_behind_once_it_has_all_keys() -> None:
+def test_node_at_its_quota_stops_reporting_stale_data_once_it_has_all_keys() -> None:
     cluster = uneven()
     small = cluster.hosts["n001"]
     write_all(cluster, "n000", KEYS[12:], None)
@@ -118,7 +118,7 @@ def test_health_reports_persistent_difference_despite_ongoing_writes() -> None:
     assert words(cluster.up[1]) == ["differs"]
 
 
-def test_continuous_writes_do_not_trigger_differs_warning() -> None:
+def test_continuous_writes_cause_no_health_warning_that_data_differs_between_nodes() -> None:
     cluster = Cluster(1, 3, conditions=Conditions(latency=0.2))
     cluster.start(apart=5.0)
     for step in range(int(LONG * 15)):
@@ -175,7 +175,7 @@ def test_synced_node_stays_ready_when_quota_is_exceeded() -> None:
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("size", [2, 3])
-def test_full_node_stays_behind_after_peer_with_missing_keys_leaves(size, seed) -> None:
+def test_node_at_its_quota_stays_stale_after_the_only_peer_with_all_keys_leaves(size, seed) -> None:
     cluster = Cluster(seed, size)
     _, small, *_ = hosts = list(cluster.hosts.values())
     for host in hosts[1:]:

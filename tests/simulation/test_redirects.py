@@ -48,7 +48,7 @@ def test_failed_redirect_keeps_new_node_unready(settings):
     assert_unready_because_of_redirect(new)
 
 
-def test_redirect_that_times_out_blocks_bootstrap_even_with_short_found_after():
+def test_redirect_that_times_out_blocks_bootstrap_even_with_short_bootstrap_timeout():
     cluster, new = peer_with_broken_url(found_after=1.0)
     cluster.world.network.register(PUBLIC_URL, "n002")
     cluster.partition(["n002"])

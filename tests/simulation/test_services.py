@@ -210,7 +210,9 @@ CALLS = {
 
 
 @pytest.mark.parametrize("name", CALLS)
-async def test_simulated_call_matches_real_call(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_simulated_service_function_behaves_like_the_real_one(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(in_process, "_POLL", 0.001)
     real_call, simulated_call = CALLS[name]
     for case in product(Phase, STORED, (False, True), (Phase.COMPLETE, Phase.PROVISIONAL)):

@@ -32,7 +32,7 @@ def small() -> Study:
 
 
 @pytest.mark.full
-def test_same_plan_gives_identical_results(small: Study) -> None:
+def test_simulating_twice_with_same_parameters_gives_identical_results(small: Study) -> None:
     assert study(SMALL, quiet) == small
 
 
@@ -61,7 +61,7 @@ def test_dead_node_is_removed_from_member_lists_after_cleanup_timeout(small: Stu
     assert 30 < max(study(hasty, quiet).gone) < 38
 
 
-def test_reached_returns_median_time_for_write_to_reach_fraction_of_nodes() -> None:
+def test_study_reports_median_time_for_a_write_to_reach_a_given_fraction_of_nodes() -> None:
     spread = Study(nodes=4, arrivals=[[0.0, 0.1, 0.2, 0.3], [0.0, 0.3, 0.4, 0.5], [0.0, 0.2]])
     assert [spread.reached(share) for share in (0.25, 0.5, 0.51, 1.0)] == [0.0, 0.2, 0.4, 0.5]
     spread.arrivals[0].pop()
@@ -135,7 +135,7 @@ def test_hop_count_uses_first_arrival_of_write_at_each_node() -> None:
     assert write.away == {"n000": 0, "n001": 1, "n002": 2}
 
 
-def test_lost_frames_do_not_count_as_copies() -> None:
+def test_lost_frames_are_not_counted_as_deliveries_of_a_write() -> None:
     run = _Run(msgspec.structs.replace(SMALL, writes=1), quiet)
     run._form()
     run._cluster.world.network.conditions = Conditions(loss=1.0)

@@ -25,7 +25,7 @@ def test_random_fault_scenario_passes_consistency_checker(seed: int) -> None:
     assert ledger.answers - ledger.refused.total() > 20
 
 
-def test_tested_seeds_cover_every_cluster_size_story_and_operation() -> None:
+def test_tested_random_seeds_cover_every_cluster_size_and_kind_of_operation() -> None:
     scenarios = [troubles(seed) for seed in SEEDS]
     assert {each.size for each in scenarios} == set(SIZES) == {1, 2, 3, 5, 12}
     assert len(SEEDS) >= len(STORIES)

@@ -51,14 +51,14 @@ def test_settings_depend_only_on_seed(profile: str) -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_mixed_profile_varies_between_nodes_except_for_cleanup_timeout(seed: int) -> None:
+def test_nodes_given_mixed_settings_still_share_the_same_cleanup_timeout(seed: int) -> None:
     one, other = choose_settings("mixed", seed, HOSTS)
     assert sorted(one.hosts + other.hosts) == HOSTS
     assert one.config != other.config
     assert one.config.cleanup_timeout == other.config.cleanup_timeout
 
 
-def test_prove_state_seeds_use_every_settings_profile() -> None:
+def test_random_fault_scenarios_use_every_settings_profile() -> None:
     # These seeds all have more than one node, so each profile gives a different scenario.
     used = {
         profile
@@ -78,14 +78,18 @@ def test_prove_state_seeds_use_every_settings_profile() -> None:
         (LONG_TIMEOUT, Deadlines(30, 120, 105, 240, 360)),
     ],
 )
-def test_member_deadlines_follow_slowest_node(variables: Variables, expected: Deadlines) -> None:
+def test_time_limits_of_membership_checker_follow_node_with_slowest_settings(
+    variables: Variables, expected: Deadlines
+) -> None:
     assert Deadlines.for_cluster([Configure({}).config, Configure(variables).config]) == expected
 
 
 @pytest.mark.parametrize(
     ("variables", "limit"), [({}, 60), (FAST_ROUNDS, 60), (SLOW_ROUNDS, 135), (LONG_TIMEOUT, 120)]
 )
-def test_time_limit_for_missing_key_follows_settings(variables: Variables, limit: int) -> None:
+def test_time_that_isolated_node_may_miss_a_key_without_warning_depends_on_settings(
+    variables: Variables, limit: int
+) -> None:
     def findings(seconds: int) -> set[str]:
         tale = Tale("abc").fault("c", FaultKind.CUT, seconds + 20)
         tale.history.add(Configured(tale.now, "c", Configure(variables).config))
@@ -98,7 +102,7 @@ def test_time_limit_for_missing_key_follows_settings(variables: Variables, limit
     assert findings(limit + 10) == {"unmarked"}
 
 
-def test_final_wait_grows_only_with_slow_rounds() -> None:
+def test_scenario_waits_longer_for_convergence_only_if_gossip_rounds_are_slow() -> None:
     for profile in "default", "specification":
         assert troubles(1, profile=profile).operations[-1] == scenario.Run(CALM)
     # This seed sets an interval of 30 seconds and a fanout of 1: six rounds, less 15 seconds.
@@ -110,7 +114,7 @@ def permanent_partition(_rng: Random, names: list[str]) -> Iterator[scenario.Ope
     yield scenario.Partition((names[0],))
 
 
-def test_failing_state_seed_prints_settings_and_reproducible_scenario(
+def test_failed_consistency_simulation_prints_settings_and_scenario_that_reproduces_it(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     make = partial(troubles, faults=["stall"], story=permanent_partition, profile="mixed")
@@ -125,7 +129,7 @@ def test_failing_state_seed_prints_settings_and_reproducible_scenario(
     assert str(broken.value).partition("\n")[0] == run.outcome
 
 
-def test_failing_member_seed_prints_settings_and_is_reproducible(
+def test_failed_membership_simulation_prints_settings_and_is_reproducible(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def unreported_partition(trial: member_faults.Trial) -> None:

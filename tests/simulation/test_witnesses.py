@@ -104,7 +104,7 @@ def test_a_rolling_restart_of_two_sites_shows_no_suspicion() -> None:
     assert suspected_since(cluster, begun) == set()
 
 
-def test_witness_failure_causes_one_new_descriptor_per_dependent_member() -> None:
+def test_member_behind_nat_reannounces_itself_once_when_node_that_vouches_for_it_fails() -> None:
     hidden = [name_of(index) for index in range(5, 20)]
     cluster = at_rest(20, hidden)
     before, begun = incarnations(cluster), cluster.now
@@ -118,7 +118,7 @@ def test_witness_failure_causes_one_new_descriptor_per_dependent_member() -> Non
 
 
 @pytest.mark.full
-def test_members_behind_nat_keep_witnesses_while_partial_mesh_rotates_connections() -> None:
+def test_members_behind_nat_need_not_reannounce_themselves_when_connections_rotate() -> None:
     cluster = at_rest(40, [name_of(index) for index in range(30, 40)], settings=SPARSE)
     before = incarnations(cluster)
     cluster.run(300)

@@ -38,7 +38,7 @@ def test_legacy_node_data_is_fetched_on_join() -> None:
     assert fetches(subject.wait(1.0)) == [STATE]
 
 
-def test_data_is_refetched_only_after_update_and_at_most_once_per_turn() -> None:
+def test_legacy_data_is_refetched_only_after_change_and_at_most_once_per_poll_interval() -> None:
     subject = known(count=1)
     assert fetches(alive(subject, 600, 1)) == []
     assert fetches(alive(subject, 5, 2)) == [STATE]
@@ -47,7 +47,7 @@ def test_data_is_refetched_only_after_update_and_at_most_once_per_turn() -> None
     assert fetches(alive(subject, 5, 3)) == [STATE]
 
 
-def test_update_count_in_forwarded_frame_does_not_trigger_fetch() -> None:
+def test_update_counter_of_another_legacy_node_does_not_trigger_fetch() -> None:
     subject = known(count=1)
     subject.receive(1, counting(9, "q"))
     assert fetches(alive(subject, 60, 1)) == []
@@ -149,12 +149,12 @@ def test_fetched_data_is_merged_and_pushed_to_other_peers() -> None:
 # Native nodes take turns
 
 
-def test_node_fetches_during_own_polling_turn() -> None:
+def test_native_node_polls_shared_legacy_peer_when_it_is_its_turn() -> None:
     subject = with_native_peer(turn=ME)
     assert fetches(_both(subject, 5)) == [STATE]
 
 
-def test_node_does_not_fetch_during_polling_turn_of_another_node() -> None:
+def test_native_node_does_not_poll_shared_legacy_peer_when_it_is_another_nodes_turn() -> None:
     subject = with_native_peer(turn=NEIGHBOUR)
     assert fetches(_both(subject, TURN - 5)) == []
     assert fetches(_both(subject, 10)) == [STATE]
@@ -172,7 +172,7 @@ def _both(subject: Subject, seconds: int, count: int = 1) -> list[Effect]:
 # Behind NAT
 
 
-def test_node_behind_nat_fetches_every_turn_without_update_counts() -> None:
+def test_node_behind_nat_keeps_polling_legacy_peer_that_announces_no_changes() -> None:
     subject = bootstrapped(gossip_endpoint=None)
     subject.legacy(1, "p")
     for number in range(1, 11):

@@ -44,7 +44,7 @@ def links(effects: list[Effect]) -> list[int]:
 # The member descriptor
 
 
-def test_descriptor_lists_currently_connected_legacy_peers() -> None:
+def test_node_advertises_which_legacy_peers_it_is_connected_to() -> None:
     subject = bridge({AFTER: ""})
     assert listing("p", "q") in table(subject, FIRST_NATIVE)[ME]["value"]
     subject.lose(Q)
@@ -52,7 +52,7 @@ def test_descriptor_lists_currently_connected_legacy_peers() -> None:
     assert f'"{listing("p")}"' in table(subject, FIRST_NATIVE)[ME]["value"]
 
 
-def test_descriptor_lists_at_most_64_legacy_peers() -> None:
+def test_node_advertises_at_most_64_legacy_peers() -> None:
     subject = quiet()
     for link in range(65):
         subject.legacy(link, f"p{link}")
@@ -86,7 +86,9 @@ def test_update_from_legacy_node_is_forwarded_to_all_native_peers() -> None:
 
 
 @pytest.mark.parametrize("failure", ["crash", "link"])
-def test_next_bridge_resends_recent_updates_when_first_bridge_fails(failure: str) -> None:
+def test_node_resends_recent_updates_to_legacy_peer_when_its_usual_forwarder_fails(
+    failure: str,
+) -> None:
     subject = bridge({"w": "", BEFORE: "p"})
     assert pushed(subject.receive(FIRST_NATIVE, sync("w", entry(origin="w"), hops=0)), P) == []
     assert pushed(subject.wait(3.0), P) == []
@@ -137,28 +139,30 @@ def test_forwarded_heartbeat_ttl_is_capped_at_hop_limit() -> None:
     assert frame["ttl"] == 4
 
 
-def test_heartbeat_reaches_distant_legacy_node_through_one_other_bridge() -> None:
+def test_heartbeat_for_unconnected_legacy_node_is_relayed_through_one_native_peer() -> None:
     effects = bridge({BEFORE: "r", AFTER: "r"}).receive(P, SIGNED % 1)
     assert effects == [Send((LinkId(FIRST_NATIVE),), SIGNED % 1), Send((LinkId(Q),), SIGNED % 0)]
     other_end = bridge({BEFORE: "", AFTER: "r"})
     assert other_end.receive(FIRST_NATIVE, SIGNED % 1) == [Send((LinkId(Q),), SIGNED % 0)]
 
 
-def test_heartbeat_from_another_bridge_is_preceded_by_peer_list_with_sender() -> None:
+def test_legacy_peer_is_told_about_a_node_before_receiving_its_relayed_heartbeat() -> None:
     subject = bridge({AFTER: "r"})
     subject.receive(FIRST_NATIVE, names(AFTER, ["r"]))
     name, beat = sent(subject.receive(FIRST_NATIVE, heartbeat("r", ttl=1)), P)
     assert name["data"]["peers"][0]["id"] == beat["from"] == "r"
 
 
-def test_heartbeat_is_passed_to_other_bridge_only_if_sender_cannot_reach_it() -> None:
+def test_legacy_heartbeat_is_relayed_to_native_peer_only_if_sender_cannot_reach_it() -> None:
     assert links(bridge({AFTER: "pr"}).receive(P, SIGNED % 1)) == [Q]
     hidden = bridge({AFTER: "pr"}, gossip_endpoint=None)
     assert links(hidden.receive(P, SIGNED % 1)) == [Q, FIRST_NATIVE]
 
 
 @pytest.mark.parametrize(("third", "gets"), [("pq", []), ("p", [Q]), ("q", [Q])])
-def test_only_first_three_shared_bridges_forward_heartbeat(third: str, gets: list[int]) -> None:
+def test_at_most_three_native_nodes_relay_a_heartbeat_between_two_legacy_nodes(
+    third: str, gets: list[int]
+) -> None:
     subject = bridge({"0xa": "pq", "0xb": "pq", "0xc": third})
     assert links(subject.receive(P, SIGNED % 1)) == gets
 

@@ -47,7 +47,7 @@ def test_legacy_node_reconnecting_during_transfer_receives_all_data_once() -> No
     assert pushed(effects, 2) == [entry.key for entry in keys(10)]
 
 
-def test_round_after_last_page_does_not_restart_full_transfer() -> None:
+def test_gossip_round_does_not_resend_all_data_to_legacy_node_that_just_received_it() -> None:
     subject = half_sent()
     assert len(pushed(subject.step(Resumed()), 1)) == 5
     timer = subject.timers["round"]
@@ -146,7 +146,7 @@ def test_legacy_node_that_gains_id_is_listed_and_fetched_under_new_id() -> None:
 
 
 @pytest.mark.parametrize("join", [Subject.legacy, Subject.joined])
-def test_joining_node_replaces_unnamed_member_at_same_address(
+def test_node_that_joins_replaces_legacy_member_that_had_its_address_but_no_id(
     join: Callable[[Subject, int, str], object],
 ) -> None:
     subject = nameless()

@@ -43,12 +43,12 @@ def test_data_exactly_at_size_limit_is_sent_to_legacy_node() -> None:
         assert pushed(subject.legacy(1, "p"), 1) == expected
 
 
-def test_over_size_limit_updates_and_deletes_are_forwarded_but_new_keys_are_not() -> None:
+def test_only_changes_to_keys_legacy_node_has_are_forwarded_when_data_is_too_large() -> None:
     changes = Entry("k0", 2, b"2"), Entry("k1", 2, None), Entry("new", 1, b"1")
     assert passed_on(outgrown(), *changes) == ["k0", "k1"]
 
 
-def test_over_size_limit_local_updates_and_deletes_are_sent_but_new_keys_are_not() -> None:
+def test_local_writes_of_new_keys_are_not_sent_to_legacy_node_when_data_is_too_large() -> None:
     subject = outgrown()
     effects = subject.write("k0", b"2") + subject.write("k1", None) + subject.write("new", b"1")
     effects += subject.wait(0.1)
@@ -63,11 +63,11 @@ def test_key_sent_before_size_limit_was_exceeded_still_receives_deletes() -> Non
     assert pushed(subject.write("k", None) + subject.wait(0.1), 1) == ["k"]
 
 
-def test_over_size_limit_rounds_send_no_new_keys() -> None:
+def test_gossip_rounds_send_legacy_node_no_new_keys_when_data_is_too_large() -> None:
     assert set(pushed(alive(outgrown(), 25, 1), 1)) == {"k0", "k1"}
 
 
-def test_health_lists_restricted_legacy_nodes_only_while_connected() -> None:
+def test_health_warning_about_withheld_keys_lists_only_connected_legacy_nodes() -> None:
     subject = outgrown()
     assert named(subject) == ["'p'"]
     subject.lose(1)
@@ -85,14 +85,14 @@ def test_new_legacy_node_does_not_inherit_keys_held_by_other_legacy_nodes() -> N
     assert passed_on(subject, *changes, link=3) == ["of r"]
 
 
-def test_over_size_limit_restarted_legacy_node_receives_no_former_keys() -> None:
+def test_restarted_legacy_node_is_not_sent_its_old_keys_when_data_is_too_large() -> None:
     subject = outgrown()
     subject.accept(2)
     assert pushed(subject.receive(2, legacy_join("p") | {"version": 0}), 2) == []
     assert passed_on(subject, Entry("k0", 2, b"2"), link=2) == []
 
 
-def test_over_size_limit_legacy_node_receives_updates_for_keys_found_by_fetch() -> None:
+def test_keys_fetched_from_legacy_node_are_kept_up_to_date_even_if_data_is_too_large() -> None:
     subject = Subject(legacy_state_bytes=BOUND)
     subject.hold(LARGE, Entry("k0", 1, b"1"), Entry("k1", 2, b"2"), Entry("k2", 2, None))
     assert pushed(subject.legacy(1, "p") + subject.wait(2.0), 1) == []
@@ -141,7 +141,7 @@ def linked() -> Subject:
     return subject
 
 
-def test_tombstones_of_missing_keys_leave_whole_limit_for_values() -> None:
+def test_deletes_of_unknown_keys_do_not_reduce_room_for_values_on_legacy_node() -> None:
     subject = linked()
     assert len(passed_on(subject, *tombstones(100))) == 4
     assert len(passed_on(subject, *keys(19))) == 19

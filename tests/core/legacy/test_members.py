@@ -57,7 +57,7 @@ def test_native_nodes_announce_legacy_nodes_to_each_other() -> None:
     assert named(subject.joined(3, "newcomer"), 3) == ["p"]
 
 
-def test_a_legacy_node_gets_our_join_before_the_state() -> None:
+def test_legacy_node_is_sent_join_reply_and_peer_list_before_any_data() -> None:
     subject = Subject()
     subject.hold(*(Entry(f"key-{number}", 1, b"1") for number in range(1_000)))
     subject.joined(1, "n")

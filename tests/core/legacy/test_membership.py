@@ -43,7 +43,7 @@ def test_legacy_join_with_id_of_responsive_native_member_is_rejected(address: st
     assert subject.record("x").native
 
 
-def test_unconnected_native_member_is_dialed_and_keeps_claimed_id() -> None:
+def test_legacy_join_with_id_of_unconnected_member_is_rejected_once_that_member_answers() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     assert dials(subject.legacy(CLAIMANT, "x")) == [endpoint("x")]
@@ -53,14 +53,14 @@ def test_unconnected_native_member_is_dialed_and_keeps_claimed_id() -> None:
     assert closed(subject.wait(1.0)) == REFUSED
 
 
-def test_legacy_id_claim_is_rejected_after_timeout_if_member_stays_active() -> None:
+def test_legacy_join_with_id_of_native_member_times_out_if_that_member_stays_active() -> None:
     subject = linked()
     subject.legacy(CLAIMANT, "x")
     assert closed(subject.wait(14.0)) == {}
     assert closed(subject.wait(2.0)) == REFUSED
 
 
-def test_waiting_legacy_join_is_admitted_once_native_member_fails() -> None:
+def test_legacy_join_with_id_of_native_member_is_accepted_once_that_member_fails() -> None:
     subject = linked()
     subject.legacy(CLAIMANT, "x", gossipEndpoint=MOVED)
     subject.lose(MEMBER)

@@ -152,7 +152,7 @@ def test_peer_that_sent_join_is_not_asked_for_id_over_http() -> None:
         (names("p" * 257), "plain-peers"),
     ],
 )
-def test_peers_response_without_valid_id_is_counted_as_error(
+def test_http_lookup_of_peer_id_counts_as_error_if_response_has_no_valid_id(
     body: bytes | None, reason: str
 ) -> None:
     subject = bootstrapped()
@@ -163,7 +163,7 @@ def test_peers_response_without_valid_id_is_counted_as_error(
     assert subject.refused[reason] == 1
 
 
-def test_empty_peers_response_from_slow_native_node_is_not_error() -> None:
+def test_empty_http_peer_list_from_native_node_that_joins_late_is_not_an_error() -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     subject.wait(2.0)
@@ -197,7 +197,7 @@ def test_a_native_node_that_joins_late_is_not_taken_for_a_legacy_one() -> None:
     assert pushed(subject.write("k", b"1"), 1) == ["k"]
 
 
-def test_peer_announcement_does_not_identify_sending_peer() -> None:
+def test_peer_announcement_is_not_mistaken_for_a_join_by_its_sender() -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     peer = {"id": "x", "gossipEndpoint": "ws://x.example:3001/ws"}

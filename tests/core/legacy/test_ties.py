@@ -30,7 +30,9 @@ def repaired(effects: list[Effect]) -> list[Entry]:
 
 
 @pytest.mark.parametrize("first", [WINNER, LOSER])
-def test_every_node_publishes_the_winner_of_a_tie_one_version_higher(first: Entry) -> None:
+def test_winner_of_two_values_with_same_version_is_republished_one_version_higher(
+    first: Entry,
+) -> None:
     (second,) = {WINNER, LOSER} - {first}
     subject = linked()
     subject.receive(1, sync("a", first))
@@ -41,7 +43,7 @@ def test_every_node_publishes_the_winner_of_a_tie_one_version_higher(first: Entr
     assert subject.node.get("k") == WINNER.raised_to(8)
 
 
-def test_peers_receive_republished_version_instead_of_tied_version() -> None:
+def test_peers_receive_only_the_raised_version_when_two_values_have_same_version() -> None:
     subject = linked()
     subject.joined(3, "b")
     subject.receive(1, sync("a", LOSER))
@@ -50,19 +52,19 @@ def test_peers_receive_republished_version_instead_of_tied_version() -> None:
     assert [entry["version"] for frame in frames for entry in pushed_in(frame)] == [8]
 
 
-def test_a_tombstone_wins_a_tie_and_is_published_again() -> None:
+def test_tombstone_beats_value_with_same_version_and_is_republished() -> None:
     subject = linked()
     subject.receive(1, sync("a", Entry("k", 7, None)))
     assert repaired(subject.receive(2, sync("p", OTHER))) == [Entry("k", 8, None)]
 
 
-def test_a_tie_is_repaired_once() -> None:
+def test_conflict_between_values_with_same_version_is_resolved_only_once() -> None:
     subject = linked()
     subject.receive(1, sync("a", ONE, OTHER))
     assert repaired(subject.receive(2, sync("p", ONE, OTHER))) == []
 
 
-def test_a_tie_is_not_repaired_without_legacy_nodes() -> None:
+def test_winner_of_two_values_with_same_version_is_not_republished_without_legacy_peers() -> None:
     subject = Subject()
     subject.joined(1, "a")
     assert repaired(subject.receive(1, sync("a", ONE, OTHER))) == []
@@ -70,13 +72,13 @@ def test_a_tie_is_not_repaired_without_legacy_nodes() -> None:
 
 
 @pytest.mark.parametrize("other", [ONE, Entry("k", 7, b'"one"', WALL + 1_000_000)])
-def test_entries_with_the_same_value_are_no_tie(other: Entry) -> None:
+def test_entries_with_same_version_and_same_value_are_not_republished(other: Entry) -> None:
     subject = linked()
     subject.receive(1, sync("a", ONE))
     assert repaired(subject.receive(2, sync("p", other))) == []
 
 
-def test_later_write_survives_expiry_tombstone_of_republished_tie() -> None:
+def test_later_write_survives_expiry_of_value_whose_version_was_raised_by_a_conflict() -> None:
     """Resolving the tie and expiring the entry each add one to the version that the writer saw."""
     version, ends = WALL + 9_000, WALL + 2_000
     one, other = Entry("k", version, b"1", ends, WALL), Entry("k", version, b"2", ends, WALL)

@@ -121,7 +121,7 @@ def test_initiator_pulls_after_join_if_root_hashes_differ() -> None:
     assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["sketch-req"]
 
 
-def test_acceptor_does_not_pull_after_join() -> None:
+def test_node_that_accepted_the_connection_does_not_pull_after_join() -> None:
     subject = Subject()
     subject.accept(1)
     assert kinds(subject.receive(1, joining("a", root=root(9))), 1) == ["join"]
@@ -166,7 +166,7 @@ def test_root_hash_is_not_sent_to_peer_while_pulling_from_that_peer() -> None:
 # Complete exchanges between two real nodes
 
 
-def test_nodes_with_equal_data_exchange_only_round_frames() -> None:
+def test_nodes_with_equal_data_exchange_only_root_hashes() -> None:
     pair = Pair(*COMMON[:10])
     pair.frames.clear()
     pair.round()
@@ -318,7 +318,7 @@ def test_unrequested_page_or_digest_is_dropped() -> None:
 @pytest.mark.parametrize(
     ("count", "more", "passed_on"), [(50, {}, 50), (51, {}, 0), (1, {"next": packed([1])}, 0)]
 )
-def test_single_short_page_is_forwarded_but_larger_pull_only_announces_root_hash(
+def test_small_pull_is_forwarded_to_peers_but_large_pull_sends_them_only_root_hash(
     count: int, more: Frame, passed_on: int
 ) -> None:
     subject = paging()
@@ -329,7 +329,9 @@ def test_single_short_page_is_forwarded_but_larger_pull_only_announces_root_hash
 
 
 @pytest.mark.parametrize(("meshed", "expected"), [(False, (200, False)), (True, (0, True))])
-def test_long_page_is_forwarded_during_pushes_unless_fully_meshed(meshed, expected) -> None:
+def test_large_pulled_page_is_forwarded_while_writes_arrive_except_in_full_mesh(
+    meshed, expected
+) -> None:
     subject = paging()
     subject.joined(2, "b")
     if not meshed:
@@ -360,7 +362,7 @@ def test_page_ends_with_entry_that_reaches_requested_size(room: int, count: int)
     assert len(answer["data"]["entries"]) == count
 
 
-def test_large_hash_range_is_narrowed_with_sub_digest() -> None:
+def test_large_hash_range_that_differs_is_subdivided_before_entries_are_requested() -> None:
     names = (f"key {number}" for number in count())
     common = [Entry(name, 1, b"1") for name in islice(filter(in_first_part, names), 301)]
     pair = Pair(*common[1:])

@@ -67,7 +67,7 @@ def blocked(waiting: int) -> Subject:
 
 
 @pytest.mark.parametrize(("waiting", "backed_up"), [(4, False), (6, True)])
-def test_blocked_connection_is_backed_up_above_half_queue_limit(
+def test_blocked_connection_counts_as_congested_once_its_queue_is_over_half_full(
     waiting: int, backed_up: bool
 ) -> None:
     node = blocked(waiting).node
@@ -81,7 +81,7 @@ def test_closing_connection_discards_push_queue() -> None:
     assert subject.node._replica.broadcaster._queue.fullness(LinkId(1)) == 0
 
 
-def test_writable_connection_with_queued_entries_is_not_backed_up() -> None:
+def test_writable_connection_does_not_count_as_congested_despite_queued_entries() -> None:
     subject = mesh(limits=Limits(outbox_entries=10))
     deliver_rows(subject, *(row(f"x{number}") for number in range(8)), hops=1)
     node = subject.node
@@ -94,7 +94,7 @@ def test_membership_entries_are_not_rate_limited() -> None:
         assert f"p{link}" in pushed_rows(subject.joined(link, f"p{link}") + subject.wait(0.02), 1)
 
 
-def test_write_has_nonzero_hops_in_large_full_mesh() -> None:
+def test_peers_are_asked_to_forward_a_write_in_large_full_mesh() -> None:
     subject = linked_to([f"p{number}" for number in range(34)])
     assert hops(subject.write("k", b"1"), 1) not in ([], [0])
 

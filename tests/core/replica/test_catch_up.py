@@ -85,7 +85,7 @@ def test_unreadable_legacy_node_blocks_catch_up_for_one_minute() -> None:
     assert subject.node.overview(subject.now).complete
 
 
-def test_new_node_reaching_another_new_node_through_load_balancer_keeps_searching() -> None:
+def test_new_node_redials_load_balancer_if_it_reached_another_new_node() -> None:
     subject = new()
     meet(subject, 1, "newcomer", root(0, 0) | {"stage": "searching"})
     assert dials(subject.wait(0.3)) == [BOOTSTRAP]

@@ -97,7 +97,7 @@ def test_write_is_acknowledged_once_after_enough_peers_confirm() -> None:
     assert not replies(subject.wait(6.0))
 
 
-def test_each_peer_receives_entry_once_as_keep_or_push() -> None:
+def test_each_peer_receives_entry_once_either_as_copy_request_or_as_normal_push() -> None:
     subject = cluster(1)
     subject.joined(2, "older")
     subject.legacy(3, "legacy")
@@ -273,7 +273,9 @@ def test_copies_all_is_rejected_if_node_is_stale_or_member_cannot_confirm() -> N
 
 
 @pytest.mark.parametrize("in_order", [True, False])
-def test_copies_all_skips_member_only_after_graceful_leave(in_order: bool) -> None:
+def test_write_to_all_members_succeeds_without_disconnected_one_only_if_it_left_cleanly(
+    in_order: bool,
+) -> None:
     subject = cluster(2)
     answer(subject, 1, write(subject, "all"))
     if in_order:

@@ -39,14 +39,14 @@ def test_incrementally_updated_summary_equals_rebuilt_summary(
     assert dict(counted.elements(ALL)) == {element_of(e): e.key for e in held.values()}
 
 
-def test_all_versions_of_key_hash_to_same_part() -> None:
+def test_all_versions_of_a_key_fall_in_the_same_hash_bucket() -> None:
     one, other = element_of(Entry("key", 1, b"1")), element_of(Entry("key", 2, None))
     assert one != other
     assert part_of(one) == part_of(other)
     assert part_of(one) != part_of(element_of(Entry("yek", 1, b"1")))
 
 
-def test_changed_entry_alters_only_own_part_of_set_digest() -> None:
+def test_changing_an_entry_alters_only_its_own_bucket_of_the_digest() -> None:
     counted, changed = summary(*ENTRIES), Entry("key 7", 2, b"1")
     before = counted.sketch()
     counted.remove([ENTRIES[7]])
@@ -55,7 +55,7 @@ def test_changed_entry_alters_only_own_part_of_set_digest() -> None:
     assert [part for part, (one, two) in cells if one != two] == [part_of(element_of(changed))]
 
 
-def test_changed_entry_alters_exactly_one_range_of_sub_digest() -> None:
+def test_changing_an_entry_alters_exactly_one_hash_range_within_its_bucket() -> None:
     counted, changed = summary(*ENTRIES), Entry("key 7", 2, b"1")
     part = bytes([part_of(element_of(changed))])
     before = counted.sketch(part)

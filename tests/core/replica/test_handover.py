@@ -44,14 +44,14 @@ def end(effects: list[Effect]) -> list[NoticeKind] | None:
 # The node that leaves
 
 
-def test_handover_needs_confirmation_even_if_root_hashes_are_equal() -> None:
+def test_stopping_node_waits_for_peer_to_confirm_its_data_even_if_root_hashes_are_equal() -> None:
     subject = node(CURRENT)
     begun = subject.handle(HandOverRequested())
     assert (asked(begun), end(begun)) == ([1], None)
     assert end(subject.wait(HANDOVER_TIMEOUT)) == [WARNING]
 
 
-def test_handover_ends_on_first_stored_confirmation() -> None:
+def test_shutdown_handover_ends_as_soon_as_one_peer_confirms_it_stored_the_data() -> None:
     subject = node(CURRENT, CURRENT)
     subject.handle(HandOverRequested())
     assert end(subject.receive(2, STORED)) == []
@@ -62,7 +62,7 @@ def test_handover_to_older_peer_with_equal_data_ends_immediately_as_unconfirmed(
     assert end(node(OLDER).handle(HandOverRequested())) == [UNCONFIRMED]
 
 
-def test_response_from_older_peer_ends_handover_as_unconfirmed() -> None:
+def test_shutdown_handover_ends_unconfirmed_when_peer_on_older_release_responds() -> None:
     subject = node(OLDER, OLDER, peer_root=root(0, 0))
     subject.handle(HandOverRequested())
     assert end(subject.receive(1, RECEIVED)) == [UNCONFIRMED]

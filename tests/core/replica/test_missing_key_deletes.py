@@ -85,7 +85,7 @@ def test_delete_of_damaged_key_notifies_watchers() -> None:
     assert shown(written(subject, KeyWrite.delete("k"))) == [("k", None)]
 
 
-def test_tombstones_of_missing_keys_leave_whole_quota_for_values() -> None:
+def test_deletes_of_missing_keys_do_not_reduce_quota_available_for_values() -> None:
     subject = Subject(max_state_bytes=QUOTA)
     assert committed_keys(written(subject, *deletes("abcdefghijklmnopqrstuvwxyz"))) == "abcdefgh"
     values = [KeyWrite(key, b"1") for key in "ABCDEFGHIJKLMNOPQRST"]
@@ -107,7 +107,7 @@ def test_known_keys_are_deleted_when_tombstone_limit_is_reached() -> None:
     assert committed_keys(written(subject, *deletes("avz"))) == "av"
 
 
-def test_skipped_tombstone_is_logged_once_per_minute() -> None:
+def test_warning_that_quota_has_no_room_for_tombstone_is_logged_once_per_minute() -> None:
     subject = Subject(max_state_bytes=QUOTA)
     assert warnings(written(subject, *deletes("abcdefgh"))) == []
     [warning] = warnings(written(subject, *deletes("x")))
@@ -119,7 +119,7 @@ def test_skipped_tombstone_is_logged_once_per_minute() -> None:
     assert [each.subject for each in warnings(written(subject, *deletes("z")))] == ["z"]
 
 
-def test_tombstone_of_missing_key_is_copied_but_omitted_from_reply() -> None:
+def test_delete_of_missing_key_is_copied_to_peer_but_reports_nothing_deleted() -> None:
     subject = cluster(1)
     effects = write(subject, 2, KeyWrite.delete("k"))
     assert kept_keys(effects, 1) == ["k"]

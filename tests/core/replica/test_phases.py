@@ -76,7 +76,7 @@ def announced(effects: list[Effect], link: int = 1) -> list[tuple[str, str]]:
 @pytest.mark.parametrize(
     ("status", "members", "founds"), [(PARTIAL, "a", False), (PARTIAL, "", True), (NEW, "a", True)]
 )
-def test_node_without_bootstrap_peers_waits_for_members_only_after_partial_sync(
+def test_node_without_bootstrap_peers_waits_for_stored_members_only_if_partly_synced(
     status: SyncStatus, members: str, founds: bool
 ) -> None:
     subject = started(status, *members, bootstrap=())
@@ -129,7 +129,7 @@ def test_node_does_not_bootstrap_while_peer_is_downloading() -> None:
     assert subject.node.unready == "catching-up"
 
 
-def test_node_is_provisional_after_two_seconds_and_bootstraps_after_one_minute() -> None:
+def test_new_node_that_reaches_no_peer_bootstraps_a_cluster_after_one_minute() -> None:
     subject, seen = started(), []
     for seconds in SEARCH - 0.5, 1.0, 57.0, 1.0:
         subject.wait(seconds)
@@ -139,7 +139,9 @@ def test_node_is_provisional_after_two_seconds_and_bootstraps_after_one_minute()
 
 
 @pytest.mark.parametrize("dialed", [True, False])
-def test_outgoing_connection_awaiting_join_delays_provisional_phase(dialed: bool) -> None:
+def test_new_node_keeps_catching_up_longer_while_a_peer_it_dialed_has_not_answered(
+    dialed: bool,
+) -> None:
     subject = started(heartbeat_interval=100.0)
     subject.reach(1, BOOTSTRAP) if dialed else subject.accept(1)
     subject.wait(LONGEST_SEARCH - 1)
@@ -148,7 +150,7 @@ def test_outgoing_connection_awaiting_join_delays_provisional_phase(dialed: bool
     assert subject.node.unready == "provisional"
 
 
-def test_load_balanced_bootstrap_url_is_not_redialed_once_provisional() -> None:
+def test_new_node_stops_redialing_load_balancer_after_its_initial_search_for_data() -> None:
     subject, count = started(), 0
     subject.wait(SEARCH + 0.5)
     for link in range(1, 6):
@@ -169,7 +171,7 @@ def test_rejected_node_never_bootstraps_and_downloads_once_admitted() -> None:
     assert pulls(meet(subject, 2, "a", root(9)) + subject.wait(1.0)) == [2]
 
 
-def test_provisional_node_returns_to_catching_up_when_peer_is_downloading() -> None:
+def test_node_that_found_no_cluster_resumes_catching_up_when_a_peer_is_downloading() -> None:
     subject = started()
     subject.wait(5.0)
     meet(subject, 1, "a", SEARCHING | {"stage": "fetching"})
@@ -226,7 +228,7 @@ def test_catch_up_finishes_without_second_peer_that_fails_twice() -> None:
     assert any(it.sync_status.complete for it in effects if isinstance(it, StoreSyncStatus))
 
 
-def test_node_does_not_download_from_peer_that_is_still_searching() -> None:
+def test_node_does_not_download_from_peer_that_is_itself_still_looking_for_data() -> None:
     subject = fetching()
     meet(subject, 2, "b", root(0, 0) | {"stage": "searching"})
     subject.wait(3.0)
@@ -256,7 +258,7 @@ def test_page_with_entries_resets_stall_timeout() -> None:
     assert subject.node.catching_up
 
 
-def test_node_over_quota_pauses_pulls_and_never_announces_searching_stage() -> None:
+def test_new_node_pauses_initial_sync_when_data_exceeds_its_quota() -> None:
     subject = fetching(**SMALL)
     end_pull(subject, 1, root(9))
     subject.receive(1, sync("a", LARGE))
@@ -267,7 +269,7 @@ def test_node_over_quota_pauses_pulls_and_never_announces_searching_stage() -> N
     assert pulls(stay(subject, 55, 1)) == [1]
 
 
-def test_old_keys_are_logged_only_after_initial_sync_adopts_watermark() -> None:
+def test_warning_about_possibly_resurrected_keys_is_logged_only_after_initial_sync() -> None:
     subject, said = started(), root(9) | {"floor": WALL - 2 * 86_400_000}
 
     def is_logged(key: str) -> bool:
@@ -302,7 +304,7 @@ def test_catch_up_from_legacy_node_waits_for_first_connection_attempts() -> None
 # Nodes that have already caught up
 
 
-def test_young_node_resyncs_only_if_new_peer_has_over_twice_as_many_entries() -> None:
+def test_recently_joined_node_resyncs_only_if_new_peer_has_over_twice_as_many_entries() -> None:
     subject = started(YOUNG, bootstrap=())
     subject.hold(*keys(5))
     meet(subject, 1, "a", root(10))
@@ -312,7 +314,7 @@ def test_young_node_resyncs_only_if_new_peer_has_over_twice_as_many_entries() ->
     assert not subject.node.caught_up
 
 
-def test_young_node_stays_unready_if_peer_with_more_data_disconnects() -> None:
+def test_recently_joined_node_stays_unready_if_peer_with_more_data_disconnects() -> None:
     subject = started(YOUNG)
     meet(subject, 1, "a", root(9))
     subject.lose(1)
@@ -342,7 +344,9 @@ def test_new_node_that_hit_quota_retries_download_after_restart() -> None:
 
 
 @pytest.mark.parametrize(("peer", "ages"), [("complete", True), ("legacy", True), ("new", False)])
-def test_time_in_cluster_counts_only_with_complete_or_legacy_peers(peer: str, ages: bool) -> None:
+def test_time_spent_in_cluster_is_counted_only_while_a_synced_or_legacy_peer_is_present(
+    peer: str, ages: bool
+) -> None:
     subject = started(SyncStatus(together=590, contact=WALL, inherited=0), bootstrap=())
     if peer == "legacy":
         subject.legacy(1, "p")
@@ -394,7 +398,7 @@ def test_shutdown_saves_contact_time_only_if_node_has_found_cluster(status: Sync
     assert last.contact == (subject.wall if status.contact else None)
 
 
-def test_node_stays_behind_if_only_legacy_peer_is_never_downloaded() -> None:
+def test_new_node_stays_unready_until_it_has_downloaded_data_of_its_legacy_peer() -> None:
     subject = started()
     subject.legacy(1, "p")
     subject.handle(DialFailed(BOOTSTRAP, refused=True))

@@ -58,7 +58,7 @@ def test_node_over_quota_accepts_only_updates_that_add_no_bytes(context: Context
 @pytest.mark.parametrize(
     ("values", "cut_off", "kept"), [(999, False, False), (999, True, True), (1000, False, True)]
 )
-def test_missing_entries_flag_expires_unless_node_is_full_or_cut_off(
+def test_node_forgets_that_quota_rejected_an_entry_unless_it_is_full_or_isolated(
     context: Context, values: int, cut_off: bool, kept: bool
 ) -> None:
     quota = filled(context, values)
@@ -70,7 +70,7 @@ def test_missing_entries_flag_expires_unless_node_is_full_or_cut_off(
 
 
 @pytest.mark.parametrize("complete", [False, True])
-def test_missing_entries_flag_is_restored_only_if_caught_up(
+def test_restarted_node_remembers_quota_rejections_only_if_initial_sync_had_finished(
     context: Context, complete: bool
 ) -> None:
     context.remember(shortfall=True, complete=complete)
@@ -95,7 +95,9 @@ def test_peer_with_equal_data_clears_restored_missing_entries_flag(context: Cont
     assert not quota.has_shortfall
 
 
-def test_equal_peer_clears_missing_flag_once_entry_is_no_longer_offered(context: Context) -> None:
+def test_full_node_forgets_quota_rejection_after_two_minutes_if_a_peer_has_same_data(
+    context: Context,
+) -> None:
     quota = filled(context, 1500)
     quota.try_admit(ENTRY, 1)
     for seconds, lacks in (119.0, True), (120.0, False):

@@ -155,7 +155,7 @@ def test_write_burst_is_batched_and_later_write_is_pushed_immediately() -> None:
     assert pushed(subject.wait(0.05) + subject.write("later", b"1"), 1) == ["later"]
 
 
-def test_write_has_forwarding_hops_while_member_is_not_connected() -> None:
+def test_peers_are_asked_to_forward_a_write_while_some_member_is_not_connected() -> None:
     subject = mesh(3)
     subject.lose(3)
     effects = subject.write("k", b"1")
@@ -165,7 +165,7 @@ def test_write_has_forwarding_hops_while_member_is_not_connected() -> None:
     assert hops(subject.write("l", b"1"), 1) == [0]
 
 
-def test_write_has_zero_hops_if_only_unconnected_member_has_left() -> None:
+def test_peers_are_not_asked_to_forward_a_write_for_a_member_that_has_left() -> None:
     subject = mesh(2)
     deliver_rows(subject, row(later("b", left=WALL + GONE)), link=2)
     subject.lose(2)
@@ -267,7 +267,7 @@ def test_a_legacy_node_that_joins_gets_the_whole_state_in_pages() -> None:
     assert hops(effects, 1) == ["fresh"] * 3
 
 
-def test_rounds_cycle_through_all_entries_for_legacy_node() -> None:
+def test_successive_gossip_rounds_resend_every_entry_to_legacy_node() -> None:
     subject = Subject()
     keys = [f"{number:02}" for number in range(50)]
     subject.hold(*map(entry, keys))

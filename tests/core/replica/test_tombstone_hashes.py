@@ -18,7 +18,9 @@ VERSIONS = st.integers(1, 5) | st.just(2**53 - 1)
     most=st.integers(0, 8),
     offered=st.builds(Entry, KEYS, VERSIONS, st.just(b"1")),
 )
-def test_hashes_reject_same_values_as_most_recent_tombstones(dropped, most, offered):
+def test_hashes_of_discarded_tombstones_reject_same_values_as_the_tombstones_did(
+    dropped, most, offered
+):
     added, restored = TombstoneHashes(most), TombstoneHashes(most)
     for tombstone in dropped:
         added.add(tombstone)

@@ -299,7 +299,7 @@ def test_oldest_tombstone_hashes_are_evicted_first() -> None:
     assert [subject.value(each.key) for each in newest_first] == [None, None, b"1"]
 
 
-def test_hashes_take_at_most_a_quarter_of_the_quota() -> None:
+def test_hashes_of_discarded_tombstones_use_at_most_a_quarter_of_the_quota() -> None:
     subject = Subject(max_state_bytes=10_000, limits=Limits(tombstones=0))
     subject.hold(*map(deleted, range(101)))
     subject.wait(2.0)
@@ -334,7 +334,7 @@ def test_unsigned_tombstone_hash_does_not_block_signed_value_of_owned_key(monkey
     assert commits(subject.begin_batch(Entry(key, 1, b"1"))[1])
 
 
-def test_old_keys_warning_lists_only_old_live_values_of_previously_missing_keys() -> None:
+def test_resurrection_warning_lists_only_old_unexpired_keys_that_node_did_not_have() -> None:
     subject = after_dropping()
     subject.hold(Entry("held", 1, b"1"))
     quiet = Entry("held", 2, b"2"), Entry("young", WALL, b"1"), Entry("expired", 1, b"1", 2)
@@ -353,7 +353,7 @@ def test_old_tombstone_or_value_repairs_damaged_key_without_warning() -> None:
     assert (subject.node.unsure("key 001"), subject.value("key 002")) == (None, b"1")
 
 
-def test_keys_withheld_by_older_release_are_kept_and_logged_once() -> None:
+def test_keys_that_older_release_marked_as_withheld_are_kept_and_logged_after_upgrade() -> None:
     subject = Subject(started=False)
     subject.hold(value_of(1))
     status = SyncStatus(floor=deleted(5).version, withheld=("key 001",))
@@ -373,7 +373,7 @@ def test_oversized_outdated_or_future_entry_does_not_mark_node_stale() -> None:
     assert subject.node.stale is None
 
 
-def test_shutdown_logs_pending_old_keys_warning() -> None:
+def test_pending_warning_about_possibly_resurrected_keys_is_logged_at_shutdown() -> None:
     subject = after_dropping()
     subject.receive(1, sync("a", Entry("old", 1, b"1")))
     assert warnings(subject.handle(StopRequested())) == ["'old'"]

@@ -454,7 +454,10 @@ class AdmissionControl:
         return None if self._changed_at > cutoff and self._common_key(link) else _NO_KEY
 
     def _common_key(self, link: Link) -> str | None:
-        """Return the name of the cluster key that the peer would use to authenticate now."""
+        """Return the name of the first cluster key in the peer's record that we also accept.
+
+        If the peer opened the connection, this is the key that it would use to authenticate now.
+        """
         member = self._table.get(link.peer or "")
         return None if member is None else self._rules.accepted(member.record.cluster_keys)
 

@@ -69,7 +69,8 @@ class PeerRecord(
     """Metadata set by the node's operator or a local program (see `tags`). The dict is shared, so
     never modify it."""
     legacy: str = ""
-    """The legacy nodes that this node is connected to (see `gossip.core.legacy.bridges`)."""
+    """Short hashes of the IDs of the legacy nodes that this node is connected to, joined into one
+    string. It lists at most `MOST_LEGACY` (64) nodes (see `gossip.core.legacy.bridges`)."""
     witness: str = ""
     """For a node that accepts no connections, the ID of a peer that monitors it (see
     `witnesses`)."""

@@ -209,7 +209,10 @@ class Loss(NamedTuple):
 
 
 def losses(given: bytes, normalised: bytes | None = None) -> list[Loss]:
-    """Return the information that `normalise` loses from a valid value, one `Loss` per reason.
+    """Report whether `normalise` rounds an integer or drops a duplicate key in a valid value.
+
+    The result has at most one `Loss` for each of these two reasons. Other changes, such as the
+    rounding of a long decimal fraction, aren't reported.
 
     Pass the result of `normalise` as `normalised` if you have it, because that can avoid parsing
     the value again.

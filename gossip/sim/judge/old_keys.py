@@ -16,7 +16,7 @@ from gossip.sim.history import FaultKind, Logged, Observation, Read
 from gossip.sim.judge.checker_state import CheckerState, Finding
 
 _LOGGED_WITHIN = 1.0
-"""Seconds for which a node collects old keys before it logs them in one warning."""
+"""Seconds for which a node collects old keys before it logs them, up to 20 per warning."""
 
 
 class OldKeyChecker:

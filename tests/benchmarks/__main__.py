@@ -85,6 +85,10 @@ def main() -> None:
             parser.error(str(error))
     # Handle SIGTERM like Ctrl-C, so that the cleanup code stops every node.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # Do the same when the terminal closes, unless `nohup` is in use. Serf agents would otherwise
+    # keep running, because SIGHUP only makes them reload their configuration.
+    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
+        signal.signal(signal.SIGHUP, signal.default_int_handler)
     origin = f"Revision {revision}; {serf_version}{machine.describe()}.\n"
     print(origin)
     if options.write:

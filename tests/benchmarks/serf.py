@@ -24,8 +24,8 @@ def program() -> Path:
     found = shutil.which("serf", path=os.pathsep.join([str(UNPACKED), *os.get_exec_path()]))
     if found is None:
         raise FileNotFoundError(
-            "the comparison with Serf needs the `serf` program, which is missing. Install Debian's"
-            " `serf` package, or put the program on PATH."
+            "the comparison with Serf needs the `serf` program, which is missing. Run `make serf`"
+            " to unpack Debian's package into the checkout, or put the program on PATH."
         )
     return Path(found)
 

@@ -65,7 +65,7 @@ def test_missing_serf_stops_benchmarks_with_advice(monkeypatch, tmp_path, capsys
     with pytest.raises(SystemExit) as stopped:
         main()
     assert stopped.value.code == 2
-    assert "Install Debian's `serf` package" in capsys.readouterr().err
+    assert "Run `make serf`" in capsys.readouterr().err
 
 
 def test_benchmarks_page_in_docs_has_same_headings_as_generated_report() -> None:

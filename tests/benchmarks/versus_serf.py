@@ -145,7 +145,11 @@ METHOD = (
     " UDP, whereas gossipnode sends them immediately over connections that it keeps open."
     " gossipnode reports a suspicion early, and waits for a minute before it declares the node"
     " dead. Serf doesn't report suspicions to clients, so its first report already declares the"
-    " node dead."
+    " node dead.\n\n"
+    "The crashes in this benchmark favor gossipnode. When a process is killed, the operating system"
+    " closes its connections and refuses new ones, which gossipnode notices immediately. Serf has"
+    " to wait until a probe times out. A machine that loses power or its network sends no such"
+    " signal, so use the results for a frozen node to compare that case."
 )
 FIGURES = {
     "message": Figure(

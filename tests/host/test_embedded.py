@@ -239,7 +239,7 @@ def test_no_lifespan_warning_is_logged_once_and_only_if_lifespan_is_off(
         assert eventually(lambda: answer(port, "/"), within=60) == answer(port, "/")
         process.child.terminate()
         process.ended()
-    assert process.text.count("no_lifespan") == warnings
+    assert process.text.count("event=no_lifespan") == warnings
 
 
 async def test_embedded_node_does_not_start_during_django_tests(

@@ -11,6 +11,7 @@ from math import inf
 from pathlib import Path
 
 import pytest
+import structlog
 from hypothesis import HealthCheck, settings
 from pytest_django import DjangoDbBlocker
 from redis.asyncio import Redis
@@ -119,6 +120,15 @@ def _no_node_in_memory() -> None:
     need to see what happens when no node is running.
     """
     registry.set_fallback(_NoNodeInMemory())
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _unconfigured_structlog() -> None:
+    """Undo the side effect of `capture_logs()` in earlier test modules.
+
+    It leaves structlog configured, so the node would print its log to standard output from then on.
+    """
+    structlog.reset_defaults()
 
 
 @pytest.fixture(scope="session")

@@ -81,10 +81,10 @@ def test_standby_logs_worker_failure_after_kill_but_not_after_graceful_stop(star
     logged(second, "carrying_tags")
     first.stop()
     logged(second, "event=node ")
-    assert "worker_failing" not in second.output.read_text()
+    assert "event=worker_failing" not in second.output.read_text()
     logged(third := start("worker3"), "carrying_tags")
     second.kill()
-    logged(third, "worker_failing")
+    logged(third, "event=worker_failing")
 
 
 def test_process_with_same_redis_prefix_but_different_database_is_rejected(start, server, tmp_path):

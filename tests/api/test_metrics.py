@@ -15,6 +15,7 @@ from gossip.core.stats import COUNTERS, Stats
 from gossip.runtime.instruments import Histogram, LayerCounts
 from tests.support.fake_port import FakePort
 from tests.support.process import ROOT
+from tests.support.system import needs_proc
 
 RENAMED_FIELDS = {
     **dict.fromkeys(("totalPeers", "activePeers", "suspectedPeers"), "gossip_members"),
@@ -158,6 +159,7 @@ async def test_deprecated_channel_layer_counters_are_reported_as_zero(
         assert found[f"gossip_layer_{name}_total", "web"] == 0
 
 
+@needs_proc
 async def test_the_metrics_include_memory_and_open_files_of_the_process(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
@@ -176,6 +178,7 @@ async def test_a_refusal_reason_chosen_by_a_peer_cannot_forge_a_metric(
     assert found["gossip_ready", ""] == 1
 
 
+@needs_proc
 async def test_the_alert_rules_and_the_dashboard_query_only_existing_metrics(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:

@@ -354,6 +354,8 @@ def test_peers_endpoint_lists_active_nodes(first: Client) -> None:
 
 
 def test_stats_endpoint_counts_peers_messages_and_gossip_rounds(first: Client) -> None:
+    # `lastGossipTime` is null until the first round.
+    eventually(lambda: first.stats()["lastGossipTime"])
     before = first.stats()
     assert before["totalPeers"] >= before["activePeers"] >= 1
     counters = "messagesSent", "messagesReceived", "gossipRounds", "lastGossipTime"

@@ -12,6 +12,7 @@ from django.conf.urls.i18n import i18n_patterns
 from django.contrib import admin
 from django.contrib.auth.backends import BaseBackend
 from django.contrib.auth.models import User
+from django.db.backends.signals import connection_created
 from django.test import override_settings
 from django.urls import path
 from django.utils import translation
@@ -43,6 +44,28 @@ class SlowBackend(BaseBackend):
     def authenticate(self, request, username, password):
         self.checked.append(password)
         assert self.finish.wait(30)
+
+
+@pytest.fixture(autouse=True)
+def _close_request_connections():
+    """Close the database connections that the threads of the requests opened.
+
+    Django closes a connection after each request, unless the database is in memory, as in tests.
+    """
+    opened = []
+
+    def record(connection, **_):
+        if threading.current_thread() is not threading.main_thread():
+            opened.append((threading.current_thread(), connection.connection))
+
+    connection_created.connect(record)
+    yield
+    connection_created.disconnect(record)
+    for thread, connection in opened:
+        # A thread that outlives the requests may use its connection again in a later test.
+        thread.join(0.1)
+        if not thread.is_alive():
+            connection.close()
 
 
 @pytest.fixture

@@ -80,7 +80,7 @@ def test_history_footer_counts_events(client: Client, port: FakePort) -> None:
     for number, footer in enumerate(("1 event", "2 events"), start=1):
         port.past.add(number, "peer_removed", "0xa", "node3")
         page = browse(client, "admin", "History")
-        assert re.search(rf'class="paginator"[^>]*>[^<]*\b{footer}\b', page)
+        assert re.search(rf"\b{footer}\b", page.partition('class="paginator"')[2])
         assert "Events" not in page
 
 

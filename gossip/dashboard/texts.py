@@ -58,8 +58,8 @@ LOST = Explanation(
     "A lost member stopped responding and hasn't returned. It may be down, or it may be"
     " unreachable and have writes that this node is missing.",
     with_code(
-        "Check the member's machine, and start the member again. If it is gone for good, remove it"
-        " with `gossipnode forget` or on the Members page of the admin."
+        "Check the member's machine. If the member has stopped, start it again. If it is gone for"
+        " good, remove it with `gossipnode forget` or on the Members page of the admin."
     ),
 )
 OTHER = Explanation(

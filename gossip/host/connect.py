@@ -145,7 +145,9 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
     Raises:
         ConfigurationError: If the settings can't be used.
         gossip.services.Unavailable: If no node is found in time.
-        RuntimeError: If this process runs a different node, or is already attached to one.
+        RuntimeError: If this process runs a different node, or is already attached to one. With
+            Redis, this also applies to the same node, so you can't nest these blocks or use one in
+            the node's ASGI server.
 
     Examples:
         Wait up to 30 seconds for the project's node, and then write a key::

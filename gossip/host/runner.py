@@ -39,10 +39,11 @@ Startup has these steps:
    and development nodes don't. Publish changes on the channel layer (`gossip.layer`). If the layer
    is shared, the worker publishes. If it is in memory, each process that runs jobs does.
 
-A stop can interrupt any step, and undoes the steps in reverse order. After a stop signal, a process
-that is serving requests first continues for `GOSSIP_DRAIN_TIME`. If the server is *recycling* the
-process, that is, replacing it with a new one, the process first waits until another one holds the
-tags that were set at run time (see `gossip.runtime.shared_tags`).
+A stop can interrupt any step, and undoes the steps in reverse order, except that the port is closed
+last. After a stop signal, a process that is serving requests first continues for
+`GOSSIP_DRAIN_TIME`. If the server is *recycling* the process, that is, replacing it with a new one,
+the process first waits until another one holds the tags that were set at run time (see
+`gossip.runtime.shared_tags`).
 
 If the engine fails, a standalone process or `rungossip` exits, and a node in a site's own server
 restarts. The exception is a node whose database was taken over by a different node. That node stays

@@ -2,8 +2,9 @@
 
 The worker renews the lease several times per term. A worker that was paused, for example by a
 signal, a suspended virtual machine or a slow disk, may have lost the lease without noticing. So if
-its ownership was last confirmed more than a third of a term ago, the node does nothing until either
-the lease is renewed or the database confirms that the epoch is unchanged.
+its ownership was last confirmed more than a third of a term ago, the node handles no events until
+either the lease is renewed or the database confirms that the epoch is unchanged. Reads from other
+processes wait for such a confirmation only once the lease has expired.
 
 While Redis is unreachable, the epoch decides. Normally no other worker can acquire the lease then,
 but it is possible that only this worker is cut off from Redis.
@@ -61,7 +62,7 @@ class LeaseGuard:
 
     @property
     def late(self) -> bool:
-        """Whether the worker must call `check` to confirm its ownership before it does anything."""
+        """Whether the worker must call `check` to confirm its ownership before handling events."""
         return self._taken_over or self._clock() - self._confirmed_at > self._lease.term / TRUSTED
 
     async def check(self) -> None:

@@ -136,7 +136,10 @@ class _Cache:
         return await self._use(lambda backend: backend.set(KEY, plain, LIFETIME))
 
     async def read(self) -> snapshot.ClusterSnapshot | None:
-        """Return the cached snapshot, or None if it is missing or unchanged since the last read."""
+        """Return the cached snapshot.
+
+        Returns None if the snapshot is missing, can't be read, or is unchanged since the last read.
+        """
         found: list[snapshot.ClusterSnapshot] = []
 
         def get(backend: BaseCache) -> None:

@@ -170,7 +170,8 @@ class Sockets:
 class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
     """Handles one connection until it closes or is upgraded to a WebSocket.
 
-    The application finds this object in `scope["state"]["connection"]`.
+    `RequestGuard` finds this object in `scope["state"]["connection"]`, and removes it from there
+    before calling the application.
     """
 
     def __init__(self, sockets: Sockets, tls: FollowedTls | None, **options: Any) -> None:

@@ -92,7 +92,10 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     worker: str = ""
     """The host name and ID of the process that runs the node. It is empty without Redis."""
     standby_since: int | None = None
-    """When the standby was found, as Unix time in milliseconds. It is None without Redis."""
+    """When the standby was found, as Unix time in milliseconds.
+
+    It is None if there is no standby, or if the node doesn't use Redis.
+    """
     web_processes: int = 0
     """The number of other processes that are connected to the one that runs the node.
 

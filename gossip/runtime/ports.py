@@ -135,14 +135,14 @@ class Journal(Protocol):
         """The database's error message while it is failing, or None while it works."""
 
     async def wait_for_room(self) -> None:
-        """Wait until the backlog is no longer full."""
+        """If the backlog is full, wait until it has shrunk to half of its limit."""
 
     async def wait_ended(self) -> None:
         """Wait until the journal's thread ends, and raise its exception if it had one.
 
-        `EpochOver` means that another process has taken over, and that writes which this process
-        hadn't acknowledged yet aren't stored. Any other exception is a bug. In either case, the
-        journal stores nothing more.
+        `TakenOver` means that another process has taken over this node (`EpochOver`) or its
+        database (`DatabaseLost`), and that the writes that were still queued aren't stored. Any
+        other exception is a bug. In either case, the journal stores nothing more.
         """
 
     async def close(self) -> None:

@@ -38,7 +38,8 @@ This must stay below 30, after which gunicorn kills a process that hasn't stoppe
 _MAX_CHANGED: Final = 1_000
 """The number of changed tag names that an engine remembers.
 
-After more changes than that, it can't safely merge an older table, so it rejects all offers.
+Once that many different tags have changed, the next change makes the engine reject all offers,
+because it can no longer safely merge an older table.
 """
 
 

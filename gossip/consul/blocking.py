@@ -246,8 +246,8 @@ def require_complete() -> None:
     """Raise `Unavailable` if the last read may be missing keys or members.
 
     Consul clients don't check `Gossip-Stale`, so a proxy would drop routes after an incomplete
-    response. A node on the minority side of a partition may still respond, because it has all the
-    data, and its catalog keeps the services of the unreachable members.
+    response. A node on the minority side of a partition may still respond, because it has the data
+    from before the partition, and its catalog keeps the services of the unreachable members.
     """
     if (stale := mark()) not in {None, Mark.MINORITY}:
         raise Unavailable(f"this node may lack keys or members ({stale}): ask another one")

@@ -3,11 +3,11 @@
 A tag whose value is a URL or `host:port` is an instance of the service with the tag's name. The tag
 `NAME.tags` holds the Consul tags of that instance, as a JSON list or separated by commas.
 
-A node that has lost contact with most of the cluster can't tell whether the other members are down
-or it is cut off from them. If a service would be left without a healthy instance, the node keeps
-reporting the last instances as `passing`, so that a proxy doesn't drop the route. An error response
-would also preserve the route, but the survivor of a two-node cluster could then never serve the
-catalog again.
+A node that has lost contact with at least half of the cluster can't tell whether the other members
+are down or it is cut off from them. If a service would be left without a healthy instance, the node
+keeps reporting the last instances as `passing`, so that a proxy doesn't drop the route. An error
+response would also preserve the route, but the survivor of a two-node cluster could then never
+serve the catalog again.
 """
 
 import re

@@ -92,8 +92,8 @@ class _Scan:
 
 async def page(query: PageParams, now: int) -> KeysPage:
     """Return one page of folders and keys. Raise `Unavailable` if the node can't list keys."""
-    # `now` is the node's last reported time, which is out of date if this process has lost contact
-    # with the worker. Use the local clock if it is later, so that expired keys are still hidden.
+    # `now` was read before the members were fetched, which can take seconds. Use the current time
+    # if it is later, so that keys that have expired in the meantime are hidden.
     scan = _Scan(query, max(now, time.time_ns() // 1_000_000))
     await scan.run()
     cut_short = not scan.full and scan.scanned >= MAX_SCANNED

@@ -47,7 +47,7 @@ class MemberTableRow(NamedTuple):
     software: str
     tags: list[str]
     data: str
-    """Whether the member had the same data as this node at the last comparison, as a label."""
+    """`in sync` or `differs`, ignoring entries in transit, or an empty string if it is unknown."""
     link: str
     """How the connection to the member is encrypted, or an empty string if there is none."""
 

@@ -40,7 +40,7 @@ class Service(NamedTuple):
     values: list[TagValue]
     left_out: int
     href: str
-    """The URL of the Members view, filtered to the members that have the tag."""
+    """The URL of the Members view, with a search for the tag's name followed by `=`."""
 
 
 def services(query: PageParams, all_members: list[MemberView]) -> Page[Service]:

@@ -235,7 +235,7 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
         # The reasons behind the headline are shown as its details, not as separate notices. Lost
-        # members get no details, because the headline already names them.
+        # members get no details, because the headline already names or counts them.
         "details": [reason for reason, word in reasons if word == head.word != texts.LOST],
         "reasons": [(reason, word) for reason, word in reasons if word != head.word],
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),

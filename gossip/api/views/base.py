@@ -29,7 +29,7 @@ _NEGOTIATOR: Final = FirstRenderer()
 
 
 def outside_transactions(view: Callable[..., Any]) -> Callable[..., Any]:
-    """Exempt a view from `ATOMIC_REQUESTS`, since the node's views don't use the database."""
+    """Exempt a view from `ATOMIC_REQUESTS`, which Django doesn't allow for async views."""
     for alias in connections:
         view = non_atomic_requests(using=alias)(view)
     return view
@@ -54,7 +54,9 @@ class NodeView(APIView):
     schema = None
 
     needs: ClassVar[Mapping[str, AccessLevel]] = {}
-    """The access level that each HTTP method requires. `HEAD` and `OPTIONS` are added implicitly.
+    """The access level that each HTTP method requires.
+
+    `HEAD` requires the same as `GET`. `gossip.api.urls` adds `OPTIONS` to its routes.
     """
     parameters: ClassVar[Mapping[str, Collection[str]]] = {}
     """The query parameters that each HTTP method accepts. `GET` uses the fields of `query`."""

@@ -160,7 +160,7 @@ class BatchView(NodeView):
 
 
 class StateView(NodeView):
-    """Lists entries with their versions at `/gossip/state`. Peers download the data from here."""
+    """Lists entries with their versions at `/gossip/state`."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     query = PageQuerySerializer()

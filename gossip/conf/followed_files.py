@@ -20,7 +20,7 @@ LONGEST: Final = 16 * 1024 * 1024
 
 
 class UnusableFile(Exception):
-    """A file cannot be used. The message says why, and never quotes the file's content."""
+    """A file cannot be used. The message says why, without quoting a line or a value from it."""
 
 
 class WatchedFiles(Generic[T]):

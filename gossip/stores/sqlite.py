@@ -113,7 +113,8 @@ class Connection(sqlite3.Connection):
         """Run a checkpoint if at least `EARLIER` rows have changed, without waiting for readers."""
         if self.total_changes - self._moved >= EARLIER:
             self._moved = self.total_changes
-            # Ignore errors here. The next commit will fail too, and report the error to its caller.
+            # Ignore errors, because the commits are already safe in the write-ahead log. If the
+            # problem also makes a later commit fail, that commit reports it to its caller.
             with suppress(sqlite3.Error):
                 self.cursor().execute("PRAGMA wal_checkpoint(PASSIVE)")
 

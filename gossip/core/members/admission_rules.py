@@ -34,7 +34,7 @@ class Admission(StrEnum):
     """What a node requires of its peers (`GOSSIP_ADMISSION`)."""
 
     OFF = "off"
-    """No authentication. Any node that can connect may join."""
+    """No authentication. Any node may join, unless it belongs to a cluster with another name."""
     ACCEPT = "accept"
     """Nodes authenticate if both are able to, but unauthenticated peers may also join."""
     REQUIRE = "require"

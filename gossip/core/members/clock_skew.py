@@ -80,8 +80,8 @@ class Clocks:
         `expect_others`).
         """
         now, wall = self._context.now
-        # Legacy signer nodes don't report their time, but a connection to one still shows that we
-        # aren't cut off.
+        # We ignore the timestamps of legacy nodes that sign their heartbeats, because signing can
+        # take seconds. A connection to such a node still shows that we aren't cut off.
         connected = self._skews() or any(member.responsive for member in self._legacy())
         return min(wall, self.majority_time()) if connected or now >= self._alone_from else 0
 

@@ -32,7 +32,7 @@ from gossip.core.members.timeouts import LEAST_SEARCH
 from gossip.core.wire import addresses
 
 MAX_BACKOFF = 300.0
-"""The maximum number of seconds between retries of a failing address, for any cluster size."""
+"""The longest exponential backoff for an address, in seconds, whatever the cluster size."""
 OURSELVES = "this node itself answers there"
 """The cause that is reported for a URL that leads back to this node."""
 _MAX_CAUSES = 8

@@ -269,7 +269,8 @@ class FailureDetector:
         """Probe a connected member immediately, because it may have failed."""
         if node_id not in self._probes:
             self._begin(node_id)
-            # Skip the indirect probe. The node that suspected the member has already made one.
+            # Skip the indirect probe. Usually, we are checking another node's suspicion, so that
+            # node has already failed to reach the member.
             self._probes[node_id].helpers = ()
             self._probes[node_id].deadline += self.timeout
         relayed = max((link.timing.relayed_at for link in self._links.to(node_id)), default=-inf)

@@ -44,7 +44,7 @@ _SAMPLE = 100
 full mesh, so small clusters aren't sampled."""
 SHUFFLE_INTERVAL = 30.0
 """The average number of seconds between connection attempts to random unconnected members. The
-attempts are more frequent while this node is several connections short."""
+attempts are more frequent while this node has fewer connections than it aims for."""
 UNREACHABLE_INTERVAL = 10.0
 """The longest delay, in seconds, before retrying a member that is alive but unreachable from here.
 With more than ten such members, it grows by a second per member to limit the total rate. For a

@@ -75,8 +75,9 @@ class PeerRecord(
     """For a node that accepts no connections, the ID of a peer that monitors it (see
     `witnesses`)."""
     founders: str = ""
-    """A hash of the members that the node knows. It is set while the node offers to bootstrap a new
-    cluster (see `bootstrap`)."""
+    """A hash of the IDs of the active members, including the node itself. It is set while the node
+    offers to bootstrap a new cluster that is small enough for a full mesh, but isn't connected to
+    all of those members (see `bootstrap`)."""
     heartbeat: int = 0
     """The node's heartbeat interval, in milliseconds. It is 0 for release 0.8 and earlier, which by
     default send no heartbeats to native peers, and don't understand a signed `leave`."""

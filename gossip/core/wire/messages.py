@@ -93,8 +93,8 @@ class PeerList(Body, frozen=True):
 
     records: tuple[PeerRecord, ...]
     refused: int = 0
-    """The number of records that were dropped as malformed. If the list exceeded the length limit,
-    all the excess records together count as one."""
+    """The number of records that were dropped because they were malformed or had no gossip
+    endpoint. If the list exceeded the length limit, all the excess records count as one."""
 
 
 class Leave(Body, frozen=True):

@@ -58,7 +58,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the operator set `max_ttl`. If so, `hops_left` enforces it as a strict maximum."""
     heartbeat_interval: float = 10.0
     """`GOSSIP_HEARTBEAT_INTERVAL`: the time between two heartbeats to each peer. It is also the
-    longest wait for the `join` of a node that we dialed."""
+    timeout for the `join` of a node that we dialed, but that timeout is at least three seconds."""
     heartbeat_interval_is_set: bool = False
     """This has no effect, because nodes always send heartbeats. It is still accepted so that
     simulator scenarios that were written for release 0.8 keep working."""
@@ -69,7 +69,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     to be silent on this link."""
     suspicion_timeout_is_set: bool = False
     """Whether the operator set `suspicion_timeout`. If so, a member must be silent for at least
-    that long before this node suspects it."""
+    that long before this node suspects it, unless the member's process is known to be gone."""
     cleanup_timeout: float = 60.0
     """`GOSSIP_CLEANUP_TIMEOUT`: how long a suspected member has to show that it is alive before it
     is declared dead."""

@@ -103,7 +103,8 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     ping_open: bool = False
     """Whether we are still waiting for the ack to the ping that was sent at `pinged_at`."""
     clear_at: float = -inf
-    """When a ping that tests for saturation was last acked promptly, showing spare capacity."""
+    """When a ping that tests for saturation was last acked promptly, showing spare capacity. This
+    is recorded only in a cluster of 32 nodes or more."""
     kept_alive_at: float = -inf
     """When we last sent a keep-alive ping because the link was approaching its idle timeout."""
     sent_at: float = -inf

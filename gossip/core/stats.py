@@ -147,7 +147,8 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     started: int = 0
     """When this process started the node, as Unix time in milliseconds."""
     version: int
-    """The number of updates that this node has applied, from both clients and peers."""
+    """The number of updates that this node has applied since it started. This includes the entries
+    that it loaded from its database, as well as updates from clients and peers."""
     last_updated: int
     """When the last update was applied, as Unix time in milliseconds, or 0 before the first."""
     live: int

@@ -7,8 +7,9 @@ are the keys that were sent to it earlier, and the keys that it sent to us.
 A tombstone counts towards that size only if a legacy node holds its key. Clients can delete any
 number of keys that never existed, and those tombstones must not keep new values from legacy nodes.
 So tombstones have an allowance in addition to the limit. Once it is used up, a legacy node receives
-a tombstone only for a key that it is known to hold. If it turns out to have a value for another
-deleted key, `state_sync` sends it the tombstone after reading its state.
+a tombstone only for a key that at least one legacy node is known to hold. If a legacy node turns
+out to have a value for another deleted key, `state_sync` sends it the tombstone after reading its
+state.
 
 Each legacy member is assigned one bit, and each of our keys has at most one mask of those bits.
 Memory use therefore grows with our own data, which has a quota, and not with what legacy nodes

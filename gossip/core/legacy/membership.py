@@ -11,9 +11,9 @@ the connection, we request the same information over HTTP.
 A TypeScript node sends on only one connection for each endpoint. When a connection that it opened
 closes, it stops sending to that endpoint, even if another connection is open. So we respond to its
 `join` on the first connection, and don't open a second one in return. We normally leave the
-connections that it opened open until it sends `leave`, and we send on the newest. When it does send
-`leave`, we close all connections to it, including our own, because release 1.13 can hang after
-SIGTERM while any connection remains.
+connections that it opened open until it sends `leave`, and we send updates and heartbeats on the
+newest. When it does send `leave`, we close all connections to it, including our own, because
+release 1.13 can hang after SIGTERM while any connection remains.
 
 A legacy node may *claim* the ID of a native member, which happens when an upgrade is rolled back. A
 legacy node can't authenticate, so it is given the ID only once the member has stopped responding or

@@ -59,8 +59,8 @@ _LARGE = 100
 than a list of the part's entry hashes.
 """
 MAX_FORWARDED_PAGE = 50
-"""The entries of a pull that has only one page are forwarded like new writes if there are at most
-this many. See `_overtakes_pushes` for an exception. The number is a guess.
+"""If a single page covers all the requested ranges and has at most this many entries, they are
+forwarded like new writes. See `_overtakes_pushes` for an exception. The number is a guess.
 """
 _BACKOFF = 0.02
 """Each entry that we reject delays the next pull from the same peer by this many seconds."""
@@ -334,7 +334,8 @@ class AntiEntropy:
     ) -> Iterator[None]:
         """Merge a page, and append the entries that weren't rejected to `taken`.
 
-        `only` is True if this is the only page of its pull.
+        `only` is True if this is the only page for the requested ranges. The same pull may request
+        other ranges separately.
         """
         # Don't forward the entries of a large pull (see `MAX_FORWARDED_PAGE`). After a partition
         # heals, every node downloads the same large set of entries, and forwarding them would flood

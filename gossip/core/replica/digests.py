@@ -48,7 +48,7 @@ class Stage(StrEnum):
     COMPLETE = "complete"
     FETCHING = "fetching"
     SEARCHING = "searching"
-    """The node has no peer from which it can download the data."""
+    """The node has no peer from which it can download the data, or its download has stalled."""
 
 
 class Root(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -26,9 +26,10 @@ class Phase(Enum):
     `/gossip/state` return what the node has, with a `Gossip-Stale` header. `services.get` still
     raises for a missing key.
 
-    Until the node has `caught_up`, it rejects conditional writes. It also rejects the delete of a
-    key that it doesn't have, although a provisional or stalled node accepts such a delete in a
-    batch. Other writes are accepted in every phase, and replicate once the node has a peer.
+    Until the node has `caught_up`, it rejects conditional writes and writes with `copies="all"`. It
+    also rejects the delete of a key that it doesn't have, although a provisional or stalled node
+    accepts such a delete in a batch. Other writes are accepted in every phase, and replicate once
+    the node has a peer.
 
     An HTTP watch can't report `synced` while the node's data is incomplete.
     """

@@ -58,7 +58,8 @@ INSTALLED_APPS = [
 ]
 
 # Middleware that you add also applies to the node's views, but not to static files or WebSockets.
-# Only a cluster key stops others from joining at /ws, where they could read and write all keys.
+# Use a cluster key or a members file to stop others from joining at /ws, where they could read and
+# write all keys.
 MIDDLEWARE = [
     "gossip.api.middleware.HostCheck",
     "django.middleware.security.SecurityMiddleware",

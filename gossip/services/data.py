@@ -110,13 +110,13 @@ def get(key: str) -> Entry | None:
     Don't use the result itself to test a flag. An `Entry` is always truthy, even when the stored
     value is `False`.
 
-    You can call this function from async code, but use `aget` if you can. This function doesn't
-    wait there for a new node to finish its download. If the node runs in another process, it also
-    blocks the event loop until the node responds.
+    You can call this function from async code, but use `aget` if you can. This function blocks the
+    event loop while it waits for the node.
 
-    If that process is frozen, this function reads the node's database instead. The first such call
-    blocks the event loop for up to 3.5 seconds. Later calls go straight to the database, and wait
-    at most 2.5 seconds each.
+    In the node's own event loop, such as in an async view, this function doesn't wait for a new
+    node to finish its download. If the node runs in another process that is frozen, a call from
+    such a view reads the node's database instead. The first such call blocks the event loop for up
+    to 3.5 seconds. Later calls go straight to the database, and wait at most 2.5 seconds each.
 
     Args:
         key: The key to read.

@@ -236,8 +236,9 @@ class Health:
     Attributes:
         status: `"healthy"`, `"degraded"` or `"isolated"`.
         reasons: A description of each problem that the node has detected. Each one starts with a
-            code and a colon, as in `"lost: node3 since 2027-01-01T01:56:33Z"`, so use `startswith`
-            to look for a code. The troubleshooting page of the manual explains the codes.
+            code. A colon and details usually follow, as in
+            `"lost: node3 since 2027-01-01T01:56:33Z"`, so use `reason.partition(":")[0]` to get the
+            code. The troubleshooting page of the manual explains the codes.
         total: The number of other members, not counting lost ones.
         active: How many of the other members are active.
         suspected: How many of the other members have stopped responding.

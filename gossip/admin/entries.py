@@ -1,7 +1,7 @@
 """The model admin for entries, which reads the database and writes through `gossip.services`.
 
 The database contains the node's own writes as soon as they are acknowledged, and entries from
-peers about 50 ms after they arrive. If a row is damaged, the admin displays only its key.
+peers about 50 to 250 ms after they arrive. If a row is damaged, the admin displays only its key.
 """
 
 from contextlib import suppress

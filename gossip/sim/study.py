@@ -30,7 +30,7 @@ _STARTED = 2.0
 _FORMED_WITHIN = 300.0
 _SETTLE = 20.0
 """Seconds that the cluster gets to settle after startup and after churn, so that they don't affect
-the next measurement. It is also the extra time allowed for removing killed members.
+the next measurement. It is also the extra time allowed for marking killed members as lost.
 """
 _LULL = 10.0
 """Seconds in each of the consecutive windows that are compared to see if traffic is falling."""
@@ -119,9 +119,9 @@ class Study(msgspec.Struct, kw_only=True):
     suspected: int = 0
     """The number of times that any node suspected a member that was running."""
     removed: int = 0
-    """The number of times that any node removed a member that was running."""
+    """The number of times that any node marked a running member as lost."""
     gone: list[float] = []
-    """For each killed node, the times until the other nodes removed it from their member lists."""
+    """For each killed node, the times until the other nodes marked it as lost."""
 
     @property
     def coverage(self) -> list[float]:
@@ -346,7 +346,10 @@ class _Run:
             self._until_gone(ended)
 
     def _until_gone(self, ended: dict[str, float]) -> None:
-        """Wait until all nodes have removed the killed members. `ended` has each kill's time."""
+        """Allow time for the nodes to mark the killed members as lost, and record when they did.
+
+        `ended` has the time at which each member was killed.
+        """
         cluster, up = self._cluster, self._cluster.up
         config = up[0].config
         due = cluster.now + config.cleanup_timeout + config.suspicion_timeout + _SETTLE

@@ -80,8 +80,9 @@ class WatchChecker:
             causes = (
                 state.writes[key].gone(followed, notified.at + state.slack, ahead) if count else []
             )
-            # If a node receives a tombstone that it has discarded, it treats the tombstone as new
-            # and notifies the watcher again.
+            # A node normally rejects a tombstone that it has already discarded. It can accept the
+            # tombstone again, for example after its clock is set back, and then notifies the
+            # watcher a second time.
             dropped = state.memories[node][key].dropped_at >= state.running[node].at
             if count and count >= len(causes) and not dropped:
                 state.find("twice", node, key, "the watcher heard the same delete again")

@@ -143,3 +143,13 @@ async def test_deleting_unknown_member_gets_404_and_connected_member_gets_409(
     answers = [await client.delete(f"/gossip/peers/{name}") for name in ("0xd/", "0xd", "0xa")]
     assert [answer.status_code for answer in answers] == [200, 404, 409]
     assert (await client.get("/gossip/peers?status=lost")).json()["peers"] == []
+
+
+@pytest.mark.usefixtures("cluster")
+async def test_deleting_member_with_if_match_returns_400_and_keeps_member(
+    client: httpx.AsyncClient,
+) -> None:
+    response = await client.delete("/gossip/peers/0xd", headers={"If-Match": '"1-00000000"'})
+    assert response.status_code == 400
+    lost = (await client.get("/gossip/peers?status=lost")).json()["peers"]
+    assert [member["nodeId"] for member in lost] == ["0xd"]

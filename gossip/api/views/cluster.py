@@ -67,6 +67,7 @@ class PeerView(NodeView):
 
     async def delete(self, request: Request, id: str) -> Response:  # noqa: A002  (as in the path)
         """Forget a member that will not come back."""
+        parsers.refuse_conditions(request, "Forgetting a member doesn't support condition headers")
         node_id = parsers.key_in_path(request, id)
         await services.aforget(node_id)
         return Response({"success": True, "message": f"Member '{node_id}' forgotten"})

@@ -19,7 +19,7 @@ from errno import EADDRNOTAVAIL, EAFNOSUPPORT, ENETUNREACH
 from typing import Any, Final, NamedTuple
 
 from gossip.conf.parsers import HostRule
-from gossip.core.wire.addresses import forbidden
+from gossip.core.wire.addresses import embedded_ipv4, forbidden
 from gossip.runtime.tasks import in_thread
 
 MAX_PENDING: Final = 256
@@ -157,7 +157,10 @@ class Resolver:
         reason = forbidden(str(address), loopback_allowed=loopback_allowed)
         if reason is not None:
             return f"forbidden ({reason})"
-        if _matches(self._deny, host, address):
+        # A denied IPv4 network also covers its 6to4 and NAT64 addresses. An allowed one doesn't,
+        # because those addresses lead through a gateway, possibly to a different host.
+        forms = address, embedded_ipv4(address) or address
+        if any(_matches(self._deny, host, form) for form in forms):
             return "in GOSSIP_DIAL_DENY"
         if self._allow and not _matches(self._allow, host, address):
             return "not in GOSSIP_DIAL_ALLOW"

@@ -74,6 +74,21 @@ async def test_denied_ipv4_network_covers_ipv4_mapped_ipv6_addresses() -> None:
     assert "GOSSIP_DIAL_DENY" in refusal
 
 
+@pytest.mark.parametrize("host", ["2002:c000:201::1", "64:ff9b::192.0.2.1"])
+async def test_6to4_and_nat64_addresses_are_denied_by_ipv4_or_ipv6_rule(host: str) -> None:
+    assert (await resolve(host, deny=[LOOPBACK])).refusals == []
+    for rule in ELSEWHERE, ipaddress.ip_network(host):
+        admitted, refusals = await resolve(host, deny=[rule])
+        assert admitted == []
+        assert refusals == [f"{ipaddress.ip_address(host)}: in GOSSIP_DIAL_DENY"]
+
+
+@pytest.mark.parametrize("host", ["2002:c000:201::1", "64:ff9b::192.0.2.1"])
+async def test_6to4_and_nat64_addresses_are_allowed_only_by_ipv6_rule(host: str) -> None:
+    assert (await resolve(host, allow=[ELSEWHERE])).admitted == []
+    assert (await resolve(host, allow=[ipaddress.ip_network(host)])).refusals == []
+
+
 @pytest.mark.parametrize("allowed", [ELSEWHERE, "other.example"])
 async def test_address_outside_gossip_dial_allow_is_rejected(allowed: HostRule) -> None:
     admitted, refusals = await resolve("127.0.0.1", allow=[allowed])

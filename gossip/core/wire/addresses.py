@@ -15,6 +15,8 @@ _DEFAULT_PORTS = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 _METADATA = frozenset(
     ipaddress.ip_address(address) for address in ("fd00:ec2::254", "100.100.100.200", "192.0.0.192")
 )
+# The well-known NAT64 prefix of RFC 6052. The last 32 bits of an address are an IPv4 address.
+_NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 
 
 # Matches whitespace, characters that aren't allowed in URLs, and characters that URL parsers
@@ -80,14 +82,27 @@ def without_final_dot(url: str) -> str:
     return url.replace(netloc, _final_dot.sub("", netloc), 1)
 
 
+def embedded_ipv4(
+    address: ipaddress.IPv4Address | ipaddress.IPv6Address,
+) -> ipaddress.IPv4Address | None:
+    """Return the IPv4 address inside an IPv4-mapped, 6to4 or NAT64 address, or None otherwise.
+
+    A network can choose its own NAT64 prefix, but only the well-known one is recognized.
+    """
+    if isinstance(address, ipaddress.IPv4Address):
+        return None
+    if address in _NAT64:
+        return ipaddress.IPv4Address(address.packed[-4:])
+    return address.ipv4_mapped or address.sixtofour
+
+
 def forbidden(address: str, *, loopback_allowed: bool) -> str | None:
     """Return why the node must not connect to this IP address, or None if it may.
 
-    An IPv4-mapped or 6to4 address is checked as the IPv4 address that it contains.
+    An IPv4-mapped, 6to4 or NAT64 address is checked as the IPv4 address that it contains.
     """
     ip = ipaddress.ip_address(address.partition("%")[0])
-    wrapped = ip.ipv4_mapped or ip.sixtofour if isinstance(ip, ipaddress.IPv6Address) else None
-    ip = wrapped or ip
+    ip = embedded_ipv4(ip) or ip
     if ip in _METADATA:
         return "metadata"
     if ip.is_link_local:

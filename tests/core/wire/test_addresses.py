@@ -77,6 +77,8 @@ def test_api_url_must_be_http_or_https(url: object, accepted: bool) -> None:
         ("fe80::1%eth0", "link-local"),
         ("::ffff:169.254.169.254", "link-local"),
         ("2002:a9fe:a9fe::1", "link-local"),
+        ("64:ff9b::169.254.0.1", "link-local"),
+        ("64:ff9b::192.0.2.1", None),
         ("100.100.100.200", "metadata"),
         ("192.0.0.192", "metadata"),
         ("fd00:ec2::254", "metadata"),

@@ -224,7 +224,9 @@ class LegacyStates:
             if page is None:
                 peer.new = False
                 return
-            self._broadcaster.send(writable[:1], page)
+            # Use the newest connection. If the peer has restarted, an older one may still look open
+            # although nothing reads from it.
+            self._broadcaster.send(writable[-1:], page)
             yield
 
     def page(

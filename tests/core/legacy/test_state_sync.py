@@ -114,6 +114,17 @@ def test_a_restarted_legacy_node_gets_the_state_and_its_own_is_fetched() -> None
     assert fetches(alive(subject, 5, 0, link=2)) == [STATE]
 
 
+def test_restarted_legacy_node_receives_data_on_new_connection_while_old_one_is_open() -> None:
+    # A machine that loses power doesn't close its connections, so the first one still looks open.
+    subject = Subject()
+    subject.hold(*keys(3))
+    subject.legacy(1, "p")
+    subject.accept(2)
+    # A restarted legacy node reports version 0, because it has lost its data.
+    effects = subject.receive(2, legacy_join("p") | {"version": 0})
+    assert (pushed(effects, 1), pushed(effects, 2)) == ([], ["k0", "k1", "k2"])
+
+
 # The id of a dialed peer
 
 

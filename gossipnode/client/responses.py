@@ -185,6 +185,7 @@ def _failure(response: httpx.Response, payload: dict[str, Any], message: str) ->
 
 def lost_response_hint(request: httpx.Request) -> str:
     """Return a text that says what may have happened if the response to this request is lost."""
-    if request.url.raw_path.endswith(b"/gossip/messages"):
+    path, _, _ = request.url.raw_path.partition(b"?")
+    if path.endswith(b"/gossip/messages"):
         return "the message may have been sent"
     return "the write may have happened"

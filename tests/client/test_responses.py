@@ -16,7 +16,7 @@ from gossipnode.client import (
     UnexpectedAnswer,
 )
 from gossipnode.client.batches import Export
-from gossipnode.client.responses import fields, require_caught_up
+from gossipnode.client.responses import fields, lost_response_hint, require_caught_up
 from tests.client.responses import answer, refused
 
 
@@ -101,3 +101,8 @@ def test_export_with_stale_header_raises_unless_partial_export_is_allowed(mark: 
     Export("", partial=True).check(marked)
     with pytest.raises(Unavailable, match=mark):
         Export("").check(marked)
+
+
+def test_lost_response_to_query_reports_that_message_may_have_been_sent() -> None:
+    query = httpx.Request("POST", "http://node.example/gossip/messages?heartbeat=2")
+    assert lost_response_hint(query) == "the message may have been sent"

@@ -65,7 +65,7 @@ def lines(source: BufferedReader, longest: int) -> Generator[bytes, None, None]:
     try:
         while line := text.readline(longest):
             yield line.encode()
-            number += 1
+            number += line.count("\n")
     except UnicodeError:
         raise Undecodable(number, _is_not(encoding)) from None
     finally:

@@ -54,3 +54,8 @@ def test_lines_before_undecodable_line_are_still_yielded() -> None:
     assert [next(source), next(source)] == [b"a\n", b"b\n"]
     with pytest.raises(Undecodable, match=r"^line 3 is not UTF-8"):
         next(source)
+
+
+def test_decoding_error_counts_long_line_as_one_line() -> None:
+    with pytest.raises(Undecodable, match="line 2 is not UTF-8"):
+        read(b"a" * 30 + b"\r\n" + b"b" * 30 + b"\xff", longest=10)

@@ -31,7 +31,9 @@ It leaves time for a second name server, which the system tries after five secon
 """
 
 _MAX_TEXT = 200
-_ERRNO = re.compile(r"\[Errno (\d+)\]")
+# Match at most three digits. The message can include text from the remote host, and `os.strerror`
+# raises `OverflowError` for a huge number.
+_ERRNO = re.compile(r"\[Errno (\d{1,3})\]")
 # The errors that a machine without IPv6 reports for an IPv6 address. They say nothing about the
 # remote host.
 _LOCAL_ERRNOS = frozenset({EADDRNOTAVAIL, EAFNOSUPPORT, ENETUNREACH})

@@ -28,6 +28,7 @@ from gossip.transport.resolver import cause
             socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution"),
             "temporary failure in name resolution",
         ),
+        (ConnectionError("HTTP 302 to [Errno 99999999999]"), "HTTP 302 to [Errno 99999999999]"),
         (ConnectionResetError(), "the other end broke off the connection"),
         (ConnectionError("said \x1b[31m" + "x" * 1_000), "said ?[31m" + "x" * 190),
     ],

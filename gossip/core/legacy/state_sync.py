@@ -209,24 +209,24 @@ class LegacyStates:
             peer.entries, peer.new = self._broadcaster.state.entries(), True
 
     def send_rest(self, node_id: str) -> None:
-        """Continue the full transfer to a legacy node, until all of its connections are blocked."""
+        """Continue the full transfer to a legacy node, until its newest connection is blocked."""
         self._context.work(self._send_pages(node_id))
 
     def _send_pages(self, node_id: str) -> Iterator[None]:
         # Look up the peer again for each page. Between pages, it may have rejoined, or another task
         # may have finished the transfer.
         while (peer := self._peers.get(node_id)) is not None and peer.new:
-            links = self._context.links.to(node_id)
-            writable = [link for link in links if link.usable and link.blocked_since is None]
+            # Use only the newest connection. If the peer has restarted, an older one may still look
+            # open although nothing reads from it.
+            newest = [link for link in self._context.links.legacy() if link.peer == node_id]
+            writable = [link for link in newest if link.blocked_since is None]
             if not writable:
                 return
             page = self.page(node_id, peer.entries, self._context.config.limits.slice_entries)
             if page is None:
                 peer.new = False
                 return
-            # Use the newest connection. If the peer has restarted, an older one may still look open
-            # although nothing reads from it.
-            self._broadcaster.send(writable[-1:], page)
+            self._broadcaster.send(writable, page)
             yield
 
     def page(

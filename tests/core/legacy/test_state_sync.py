@@ -125,6 +125,16 @@ def test_restarted_legacy_node_receives_data_on_new_connection_while_old_one_is_
     assert (pushed(effects, 1), pushed(effects, 2)) == ([], ["k0", "k1", "k2"])
 
 
+def test_full_transfer_waits_for_blocked_new_connection_instead_of_using_old_one() -> None:
+    subject = Subject()
+    subject.hold(*keys(3))
+    subject.legacy(1, "p")
+    subject.accept(2)
+    subject.handle(LinkBlocked(LinkId(2)))
+    assert pushed(subject.receive(2, legacy_join("p") | {"version": 0}), 1) == []
+    assert pushed(subject.handle(LinkWritable(LinkId(2))), 2) == ["k0", "k1", "k2"]
+
+
 # The id of a dialed peer
 
 

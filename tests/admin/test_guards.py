@@ -48,24 +48,25 @@ class SlowBackend(BaseBackend):
 
 @pytest.fixture(autouse=True)
 def _close_request_connections():
-    """Close the database connections that the threads of the requests opened.
+    """Close the database connections that other threads opened during the test.
 
     Django closes a connection after each request, unless the database is in memory, as in tests.
+    The async ORM methods also open a connection, in a thread that all tests share. If that one
+    stayed open, `close_old_connections()` would fail in later tests that have no database access.
     """
     opened = []
 
     def record(connection, **_):
         if threading.current_thread() is not threading.main_thread():
-            opened.append((threading.current_thread(), connection.connection))
+            opened.append(connection)
 
     connection_created.connect(record)
     yield
     connection_created.disconnect(record)
-    for thread, connection in opened:
-        # A thread that outlives the requests may use its connection again in a later test.
-        thread.join(0.1)
-        if not thread.is_alive():
-            connection.close()
+    for wrapper in opened:
+        # Django's own `close()` does nothing for a database in memory.
+        wrapper.connection.close()
+        wrapper.connection = None
 
 
 @pytest.fixture

@@ -31,8 +31,10 @@ T = TypeVar("T")
 Members: TypeAlias = frozenset[tuple[str, str]]
 
 KEYS: Final = 16
-"""The maximum number of cluster keys. A rotation needs only two, and every handshake includes the
-names of all keys.
+"""The maximum number of cluster keys.
+
+The limit is low because every handshake includes the names of all keys. Rotating a key needs only
+two.
 """
 MEMBERS: Final = 2 * Limits().members
 """The maximum number of member lines. A node is listed twice while its key pair is replaced."""
@@ -196,9 +198,14 @@ def _members(text: str) -> _Content[Members]:
 
 
 def _joined_to_comment(text: str, item: re.Pattern[str], noun: str) -> str:
-    """Return a warning about the first item that is joined to the text of a comment, if any."""
+    """Return a warning if a key or member is stuck to the end of a comment, or else "".
+
+    For example, appending a key to a file without a final newline can produce `# our
+    keysgossipkey_…`. Only the first such line is reported.
+    """
     for number, line in enumerate(text.splitlines(), 1):
-        # An item right after the `#` that begins a line was switched off on purpose.
+        # Strip the leading `#`, so that we don't warn about a key or member that was commented out
+        # on purpose, as in `#gossipkey_…`.
         content = line.lstrip("\ufeff# \t")
         starts = (found.start() for found in item.finditer(content))
         if "#" in line and any(start and not content[start - 1].isspace() for start in starts):

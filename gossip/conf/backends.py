@@ -35,7 +35,7 @@ def separate(
     *,
     node_url: str | None = None,
 ) -> tuple[NodeSettings, dict[str, dict[str, Any]]]:
-    """Move the node's tables to a separate database with the alias `gossip`, as in a site.
+    """Configure a separate database, with the alias `gossip`, for the node's tables.
 
     Returns new values for the `GOSSIP` and `DATABASES` settings. The `default` database keeps its
     location, unless that is the node's SQLite file. In that case, `default` moves to `file`.
@@ -79,7 +79,8 @@ def node_cache_of(settings: NodeSettings) -> dict[str, Any]:
         "BACKEND": "gossip.host.redis.cache.NodeRedisCache",
         # Use a list, because Django splits a string at commas, and a socket path may contain one.
         "LOCATION": [url.service or _address(url)],
-        # Use the same prefix as the lease's keys, so that one Redis ACL rule covers both.
+        # Use the same prefix as the Redis keys of the worker's lease, so that one Redis ACL rule
+        # covers both the cache and the lease.
         "KEY_PREFIX": f"{{{settings.redis_prefix}}}:cache",
         "OPTIONS": {
             "serializer": "gossip.host.redis.cache.JsonSerializer",

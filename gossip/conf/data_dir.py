@@ -42,9 +42,10 @@ _log = get_logger()
 
 
 def borrow(node: NodeSettings, theirs: Path) -> NodeSettings:
-    """Return settings that make a site's `runserver` use the other commands' directory, `theirs`.
+    """Return settings for `runserver` with the data directory changed to `theirs`.
 
-    Logs a warning if this leaves a node's data in the port's own directory unused.
+    `theirs` is the directory that the project's other `manage.py` commands use. This logs a warning
+    if the original directory, `data/<PORT>`, has data that will now be unused.
     """
     if theirs != node.data_dir and _has_store(node.data_dir):
         detail = (
@@ -70,8 +71,9 @@ def share_in(environ: MutableMapping[str, str]) -> None:
 
     Call this before the settings are loaded. Raises `ConfigurationError`.
     """
-    # The settings may still load a `.env` file, so validate only variables that don't depend on
-    # others. Leave `GOSSIP_DATA_DIR` unset, because `load_dotenv()` wouldn't replace it.
+    # Load only the variables that determine the directory. The others may be incomplete, because
+    # Django's settings may still load a `.env` file. Store the chosen directory in a private
+    # variable: if we set `GOSSIP_DATA_DIR`, `load_dotenv()` would ignore the value in `.env`.
     names = ("PORT", "GOSSIP_DATA_DIR", "PUBLIC_URL", "GOSSIP_PUBLIC_URL")
     peers = ("GOSSIP_BOOTSTRAP_PEERS", "P2P_BOOTSTRAP_PEERS")
     node = load({name: environ.get(name, "") for name in (*names, *peers)}, Path())
@@ -96,7 +98,8 @@ def warn_of_port_in_dotenv(environ: Mapping[str, str]) -> None:
     in_file = dotenv_assignments(Path())
     if not text_of(in_file, "PORT") or "GOSSIP_DATA_DIR" in in_file:
         return
-    # The value may be invalid, or refer to another variable. Then we can't tell what it will be.
+    # Skip the warning if `PORT` can't be parsed, as with `PORT=${WEB_PORT}`. We then can't tell
+    # which directory the other commands will use.
     with suppress(ConfigurationError):
         their_port, our_port = FIELDS["port"].read(in_file), FIELDS["port"].read(environ)
         default = FIELDS["data_dir"].read({}, our_port)
@@ -112,7 +115,7 @@ def warn_of_port_in_dotenv(environ: Mapping[str, str]) -> None:
 
 
 def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
-    """Warn if a site's `runserver` has another data directory because it doesn't read `PORT`.
+    """Warn if `runserver`, which ignores `PORT`, doesn't share other commands' data directory.
 
     Args:
         node: The settings of `runserver`, which listens on its default port.
@@ -128,7 +131,10 @@ def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
 
 
 def prepare(node: NodeSettings) -> None:
-    """Create the data directory. In development, add the marker file to a site's new default one.
+    """Create the data directory, and mark it as development data where that applies.
+
+    The marker file is only for a node that runs in development mode inside the user's own Django
+    project. It is added if the node uses its default directory, and that has no data yet.
 
     Raises `ConfigurationError` if the directory can't be written.
     """
@@ -152,8 +158,9 @@ def refusal(node: NodeSettings) -> str | None:
     If there is a message, this process must neither run the node nor read its database.
     """
     joins = node.bootstrap_peers or node.found_after is None
-    # The first node of a cluster has no bootstrap peers, so check the other cluster settings too.
-    # They count only if `DEBUG` is off, because a developer's machine may have them as well.
+    # The first node of a cluster has no bootstrap peers, so also look for a cluster name, keys file
+    # or members file. Ignore these three if `DEBUG` is on, because a developer's machine may have
+    # them as well.
     names_cluster = node.cluster or node.cluster_keys_file or node.members_file
     if not (joins or (names_cluster and not settings.DEBUG)) or not _is_marked(node):
         return None

@@ -169,7 +169,8 @@ def usual_options(database: Mapping[str, Any]) -> dict[str, Any]:
     if options.get("factory") is Connection:
         ours = sqlite_in(Path())["OPTIONS"]
     elif SESSION in options.get("options", ""):
-        # The project may have appended settings of its own, such as `search_path`.
+        # Remove only our session settings from the string. The project may have appended its own,
+        # such as `search_path`.
         options["options"] = options["options"].replace(SESSION, "")
         ours = CONNECTION | {"options": ""}
     else:

@@ -29,7 +29,7 @@ _SHORT_TOKEN: Final = 16
 _PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-by-a-long-token"})
 """Example tokens from the documentation of earlier releases, which anyone could guess."""
 _HEARTBEATS: Final = 3
-"""The number of heartbeats per suspicion timeout when one setting is derived from the other."""
+"""The suspicion timeout divided by the heartbeat interval, when one is derived from the other."""
 _OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
 _CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 """Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
@@ -92,7 +92,8 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
     """Yield a warning for each variable that has another value in `given` than in `environ`."""
     for variable in FIELDS.values():
         name = variable.name
-        # A name without our prefix, such as `PORT`, may mean something else to the project.
+        # Warn only about `GOSSIP_` and `P2P_` variables. The project may use other names, such as
+        # `PORT`, for its own purposes.
         if name.startswith(_OUR_PREFIXES) and name in given and text_of(environ, name):
             with suppress(ConfigurationError):
                 if _meaning(variable, environ, port) == _meaning(variable, given, port):
@@ -104,7 +105,10 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
 
 
 def _meaning(variable: Variable[Any], texts: Mapping[str, str], port: int) -> object:
-    """Return a variable's value for comparison. `auto` differs from the number it stands for."""
+    """Return the variable's parsed value, or `AUTO` if it is left at its default of `auto`.
+
+    This keeps `auto` from comparing equal to an explicitly configured number.
+    """
     if variable.default == AUTO and not variable.is_set(texts):
         return AUTO
     return variable.read(texts, port)
@@ -119,8 +123,8 @@ def unread(given: Mapping[str, object], node: NodeSettings) -> Iterator[str]:
     for field, variable in (*FIELDS.items(), ("bootstrap_peers", OLD_BOOTSTRAP_PEERS)):
         if text_of(texts, variable.name) in {"", node.environ_at_load.get(variable.name)}:
             continue
-        # Skip a value that the node has anyway. The project may have applied it with `load_given`
-        # or `dataclasses.replace`.
+        # Don't report the variable if the node's setting already has this value. The project may
+        # have applied it with `load_given` or `dataclasses.replace`.
         with suppress(ConfigurationError):
             value = _absolute(variable.read(texts, node.port), Path.cwd())
             wanted = replace(node, **{field: value})
@@ -275,7 +279,7 @@ def dotenv_assignments(cwd: Path) -> dict[str, str]:
 
 def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
     """Return a warning if `.env` sets `GOSSIP_` variables that are missing from `environ`."""
-    # `PORT` has no prefix, so it may be meant for another program.
+    # Don't warn about `PORT`, which may be meant for another program.
     names = sorted(dotenv_assignments(cwd).keys() - environ.keys() - _CLIENT_VARIABLES - {"PORT"})
     if not names:
         return None
@@ -305,8 +309,8 @@ def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
 def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
     borrows_directory = node.data_dir.name == str(DEFAULT_PORT) and node.port != DEFAULT_PORT
     if node.redis_url and borrows_directory and not text_of(environ, "GOSSIP_PUBLIC_URL"):
-        # This warning is needed only with Redis. Without Redis, the worker election compares the
-        # processes' actual URLs.
+        # This process and the worker may announce different ports. Warn here only if they use
+        # Redis. Without Redis, their actual URLs are compared when the worker is elected.
         yield (
             f"this process listens on port {node.port}, but a worker announces port {DEFAULT_PORT}"
             " by default: give all processes the same PUBLIC_URL and GOSSIP_PUBLIC_URL"

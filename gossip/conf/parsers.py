@@ -43,8 +43,10 @@ _LABEL = re.compile(r"[A-Za-z0-9._-]{1,64}", re.ASCII)
 # proxy would resolve.
 _BASE_PATH = re.compile(r"(/(?!\.{1,2}(/|$))[A-Za-z0-9._~-]+)*/?", re.ASCII)
 _OWN_PATHS = ("/admin/", "/static/", "/gossip/data/", "/gossip/aside/")
-"""The prefixes that the path of `PUBLIC_URL` can't start with. In the node's own URLs, any path can
-follow them, so request paths would be ambiguous.
+"""Paths that `PUBLIC_URL` must not use as its prefix, because the node serves URLs below them.
+
+For example, with the prefix `/gossip/data/`, a request for `/gossip/data/admin/` could mean either
+a key or the admin.
 """
 _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no": False}
 _EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
@@ -63,7 +65,10 @@ class InvalidValue(ValueError):
 
 @dataclass(frozen=True)
 class Parser(Generic[T_co]):
-    """A parsing function, and a description of valid values that follows "must be" in errors."""
+    """A parsing function, and a description of the values that it accepts.
+
+    Error messages put the description after "must be", as in "must be true or false".
+    """
 
     parse: Callable[[str], T_co]
     allowed: str
@@ -90,7 +95,7 @@ def integer(low: int, high: int) -> Parser[int]:
 
 
 def copies() -> Parser[Copies]:
-    """A number of nodes, or `all`."""
+    """Parse how many nodes must store a copy of a write: a number, or `all`."""
     number = integer(1, Limits().members)
 
     def parse(text: str) -> Copies:
@@ -224,7 +229,8 @@ def base_url() -> Parser[str]:
         if url is None or not node_js_takes(text) or not _BASE_PATH.fullmatch(url.path):
             raise InvalidValue(text)
         if f"{url.path}/".startswith(_OWN_PATHS):
-            # The node could not tell whether the proxy strips this prefix or passes it on.
+            # Reject a prefix that is also one of the node's own paths. The node couldn't tell
+            # whether a proxy had already stripped that prefix from a request.
             raise InvalidValue(text)
         return origin().parse(f"{url.scheme}://{url.netloc}") + url.path.removesuffix("/")
 

@@ -15,7 +15,7 @@ from redis.asyncio.sentinel import SentinelManagedConnection, SentinelManagedSSL
 from gossip.conf.redis_url import RedisUrl
 
 SILENCE: Final = 5.0
-"""Seconds without a message before a subscription sends a ping, and again before it reconnects."""
+"""Seconds of silence before a subscription pings Redis. After twice as long, it reconnects."""
 
 
 class _Pinging(Connection):

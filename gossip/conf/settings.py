@@ -330,7 +330,10 @@ class NodeSettings:
         unset="`*`, or `none` in your own Django project",
         engine=True,
     )
-    """The prefixes as configured. Use `published_prefixes`, which applies the default and `*`."""
+    """The key prefixes to publish on the channel layer, exactly as configured.
+
+    Read `published_prefixes` instead, which applies the default and removes a trailing `*`.
+    """
     layer_topics: tuple[str, ...] | None = variable(
         "GOSSIP_LAYER_TOPICS",
         parsers.either("none", parsers.list_of(parsers.line(Limits().key))),
@@ -339,7 +342,10 @@ class NodeSettings:
         " channel layer can read these messages.",
         engine=True,
     )
-    """The prefixes as configured. Use `published_topics`, which interprets `*`."""
+    """The topic prefixes to publish on the channel layer, exactly as configured.
+
+    Read `published_topics` instead, which removes a trailing `*`.
+    """
     database: Database | None = variable(
         "DATABASE_URL",
         parsers.optional(postgres()),
@@ -493,25 +499,37 @@ class NodeSettings:
     max_ttl_given: bool = False
     heartbeat_interval_given: bool = False
     suspicion_timeout_given: bool = False
-    """Whether these three variables were set to a number. A fixed hop limit or suspicion timeout
-    changes how the node behaves, even if it equals the number that `auto` stands for (see
-    `Config`)."""
+    """Whether the suspicion timeout was set to a number, rather than left as `auto`.
+
+    `max_ttl_given` and `heartbeat_interval_given` record the same for their settings. Setting a hop
+    limit or suspicion timeout changes how the node behaves, even if the number equals the default
+    (see `Config`).
+    """
     offline: str = ""
     """With `rungossip --offline`, the data directory whose copy is served. Otherwise empty."""
     embedded: bool = False
     """Whether the node is installed in a site (the user's own Django project), not standalone."""
     database_alias: str = "default"
-    """The alias of the node's database. It is `ALIAS` in a site, or after a `separate()` call."""
+    """The key of the node's database in `DATABASES`.
+
+    It is "gossip" if the node is installed in the user's own Django project, or if the settings
+    call `separate()`.
+    """
     beside_site: bool = False
-    """Whether this process is a site's `rungossip`, which serves the node's URLs but not the
-    site's.
+    """Whether this process is `rungossip` in the user's own Django project.
+
+    Such a process serves the node's URLs, but not the project's.
     """
     ignored: tuple[str, ...] = ()
-    """Variables such as `HOST` that a site's node ignores because their values are invalid. They
-    are assumed to be meant for the site itself.
+    """The names of variables, such as `HOST`, that were ignored because of invalid values.
+
+    This happens in the user's own Django project, which may use those names for something else.
     """
     binds_itself: bool = True
-    """False if another server opens the port, using its own options instead of `HOST`."""
+    """Whether the node itself controls which address it listens on, through `HOST`.
+
+    False if a server such as Daphne opens the port, using that server's own options.
+    """
     warnings: tuple[str, ...] = ()
     """Settings that work, but probably not as intended. One line each."""
     environ_at_load: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
@@ -521,7 +539,8 @@ class NodeSettings:
     def allows_development(self) -> bool:
         """Whether `DEBUG` may put this node into development mode (see `gossip.lookup`).
 
-        That is allowed only in a site whose settings don't suggest other nodes or processes.
+        The node must be installed in the user's own Django project. It must also appear to run
+        alone: without bootstrap peers, Redis or `GOSSIP_FOUND_AFTER=never`.
         """
         has_others = self.bootstrap_peers or self.redis_url or self.found_after is None
         return self.embedded and not has_others
@@ -582,8 +601,9 @@ class NodeSettings:
     def bound_to_loopback(self) -> bool:
         """Whether only this machine can reach the node, as far as the settings tell.
 
-        If another server opens the port, we trust `HOST` only if it was set explicitly. In a site,
-        we don't trust it even then, because a proxy may expose the site to everyone.
+        A server such as Daphne may listen on an address other than `HOST`. Under such a server, a
+        standalone node relies on `HOST` only if it was set explicitly. A node in the user's own
+        Django project returns False there, because a proxy may expose the project to everyone.
         """
         if "HOST" in self.ignored:
             return False

@@ -60,9 +60,10 @@ class Rights:
         return subject in listed if right == "tags" else subject.startswith(listed)
 
     def within(self, right: Right, prefix: str) -> list[str]:
-        """Return the prefixes at or below `prefix` for which the client has this right.
+        """Return the prefixes that start with `prefix` and for which the client has this right.
 
-        The result is sorted, and its prefixes don't overlap.
+        For example, if the client may read `app/a/` and `db/`, the result for `app/` is
+        `["app/a/"]`. The result is sorted, and its prefixes don't overlap.
         """
         if self.scope is None or self.allows(right, prefix):
             return [prefix]

@@ -36,7 +36,10 @@ STANDALONE_ONLY: Final = frozenset(
         *("DJANGO_SUPERUSER_USERNAME", "DJANGO_SUPERUSER_PASSWORD", "DJANGO_SUPERUSER_EMAIL"),
     }
 )
-"""Variables that only a standalone node reads. In a site, they belong to the site itself."""
+"""Variables that only a standalone node reads.
+
+A node in the user's own Django project ignores them, because they configure that project.
+"""
 
 
 def describe_variables() -> str:
@@ -61,8 +64,9 @@ def engine_digests(node: NodeSettings) -> Digests:
     for field, variable in FIELDS.items():
         if variable.engine:
             digests[variable.name] = set(map(_digest, _forms(node, field)))
-            # Compare the content of files too. Skip the client certificate, which may differ
-            # between machines, and missing files, because a web process doesn't need them.
+            # If the setting is a path, hash the file's content too. Skip the client certificate,
+            # because it may differ between machines. Also skip missing files, because a web process
+            # doesn't need them.
             if isinstance(file := getattr(node, field), Path) and field != "client_cert_file":
                 with suppress(OSError):
                     if file.is_file():
@@ -86,8 +90,9 @@ def _digest(form: object) -> bytes:
 def _forms(node: NodeSettings, field: str) -> Iterator[object]:
     match value := getattr(node, field):
         case tuple() if field == "bootstrap_peers":
-            # `load` removes the process's own URL from the list, and that URL's default depends on
-            # the port. So provide the list both without and with the URL.
+            # Yield the list both without and with this process's own URL. `load` has removed that
+            # URL, so processes on different ports can end up with different lists even though they
+            # were given the same one.
             for urls in value, (*value, node.gossip_public_url):
                 yield sorted({str(place(url)) for url in urls if url})
         case Path():
@@ -99,8 +104,9 @@ def _forms(node: NodeSettings, field: str) -> Iterator[object]:
         case Mapping():
             yield sorted(value.items())
         case _ if field == "heartbeat_interval":
-            # Only the value matters. Release 0.8 also includes whether the variable was set, so
-            # provide both forms to match either of its digests.
+            # Release 0.8 hashes the interval together with a flag for whether it was set
+            # explicitly. Only the interval matters, so yield it with both values of the flag to
+            # match a process that runs 0.8.
             yield from ((str(value), given) for given in (False, True))
         case _:
             yield str(value), getattr(node, f"{field}_given", None)

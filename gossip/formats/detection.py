@@ -12,7 +12,10 @@ from gossip.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, re
 
 ENTRY_FIELDS: Final = frozenset(FIELDS)
 _MAX_NAMES: Final = 12
-"""How many fields of the first JSON object to inspect. Normally, only `object` files have more."""
+"""The maximum number of fields of the first JSON object to inspect when detecting the format.
+
+Normally, only a plain mapping of keys to values (`Format.OBJECT`) has more.
+"""
 
 _is_base64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?").fullmatch
 
@@ -119,8 +122,8 @@ def _of_response(first: dict[str, Any]) -> Format | None:
     if success is False and "message" in first:
         raise ArchiveFault(f"it is a saved error of a node: {str(first['message'])[:200]!r}")
     for name, found in (("data", Format.DATA), ("state", Format.STATE)):
-        # If a tool has sorted the fields, `success` comes after the entries, and may be beyond the
-        # part of the file that we previewed.
+        # Assume that this is a node's response if the entries couldn't be previewed, even though we
+        # haven't seen `success`. A tool that sorts fields moves `success` after the entries.
         is_response = success is True or isinstance(first.get(name), _Unread)
         if is_response and first.keys() - {"success"} == {name}:
             return found
@@ -130,7 +133,10 @@ def _of_response(first: dict[str, Any]) -> Format | None:
 
 
 def _first_object(preview: Scanner) -> tuple[dict[str, Any], bool]:
-    """Return an object's first fields, and False if a second object is seen to follow it."""
+    """Return the first fields of the next JSON object, and whether it seems to be the only object.
+
+    The second result is False only if the preview reaches the start of another object.
+    """
     members: dict[str, Any] = {}
     with suppress(ArchiveFault):
         for name in islice(preview.names(), _MAX_NAMES):

@@ -52,7 +52,10 @@ class Reader:
         known: Format | None = None,
         prefix: str = "",
     ) -> None:
-        """Detect the format unless it is `known`. An export's versions can't exceed `latest`."""
+        """Prepare to read the file, and detect its format unless `known` specifies it.
+
+        `latest` is the highest version to accept for an entry in an export file.
+        """
         self._scanner = Scanner(parts)
         self._limits = limits
         self._latest = latest
@@ -62,7 +65,7 @@ class Reader:
         with _listing_accepted_formats():
             self.format = known or recognize(self._scanner)
         self.left_out = Counter[str]()
-        """Counts what the file contains that can't be imported, such as Consul folders, by kind."""
+        """The number of skipped items of each kind that can't be imported, like Consul folders."""
         self.changed = defaultdict[Reason, NamedKeys](NamedKeys)
         """The keys whose values can't be stored exactly, grouped by reason, such as rounding."""
 
@@ -76,14 +79,16 @@ class Reader:
             Format.CONSUL: self._consul,
         }
         entries = read[self.format]()
-        # A TOML file begins like a JSON array, so it fails only here. After the first entry, the
-        # format is evidently right, and a list of formats would distract from the actual error.
+        # If the first entry can't be parsed, list the accepted formats in the error, because the
+        # detected format may be wrong. For example, a TOML file that starts with `[section]` is
+        # mistaken for a JSON array. Errors in later entries omit the list, which would only
+        # distract once the format is known to be right.
         with _listing_accepted_formats():
             first = list(islice(entries, 1))
         yield from first
         yield from entries
 
-    # Formats
+    # One reading method for each file format
 
     def _export(self) -> Iterator[NumberedEntry]:
         values = self._scanner.values()
@@ -139,7 +144,7 @@ class Reader:
                 self.left_out["flags of Consul"] += 1
             yield item.line, Entry(key, 1, self._value(key, item, msgspec.json.encode(text)))
 
-    # Parts of formats
+    # Helpers that read one part of a file
 
     def _members(self) -> Iterator[NumberedEntry]:
         for key in self._scanner.names():
@@ -185,7 +190,7 @@ class Reader:
         if not found:
             refuse(line, f"the object has no member `{wanted[-1]}`")
 
-    # Entries
+    # Helpers that validate and build a single entry
 
     def _wants(self, key: str, line: int) -> bool:
         if not key.startswith(self._prefix):

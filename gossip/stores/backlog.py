@@ -28,7 +28,7 @@ class BacklogBatch(NamedTuple):
 
     entries: dict[str, Entry]
     dropped: dict[str, Entry]
-    """Tombstones to replace by their hashes, after the entries are written."""
+    """Tombstones to discard after `entries` are written. Their hashes are saved in their place."""
     peers: dict[str, PeerRecord | None]
     """Maps each node ID to the member to save, or to None to delete that member."""
     records: dict[int, Record]
@@ -64,9 +64,9 @@ class Backlog:
     def add_entry(self, entry: Entry) -> None:
         """Queue an entry, replacing any queued entry for the same key."""
         self._waiting.entries[entry.key] = entry
-        # Cancel the removal of the key's tombstone if the tombstone wins over this entry. The
-        # upsert will reject the entry, so removing the tombstone as well would leave the key with
-        # no row.
+        # The key may have a tombstone that is queued for removal. Cancel the removal unless this
+        # entry supersedes the tombstone. Otherwise, the database would reject the entry and then
+        # delete the tombstone, leaving the key with no row.
         dropped = self._waiting.dropped.get(entry.key)
         if dropped is not None and not entry.supersedes(dropped):
             del self._waiting.dropped[entry.key]

@@ -93,7 +93,8 @@ def repair_index(alias: str) -> None:
     """
     if connections[alias].vendor != "sqlite":
         return
-    # `execute` returns the driver's own cursor, whose errors Django would not translate.
+    # Use `wrap_database_errors` to convert `sqlite3` errors to Django's. `execute` returns the
+    # driver's own cursor, so errors from `fetchone` wouldn't be converted otherwise.
     with connections[alias].cursor() as cursor, connections[alias].wrap_database_errors:
         [verdict] = cursor.execute("PRAGMA integrity_check(gossip_entry)").fetchone()
         if verdict == "ok":

@@ -50,13 +50,14 @@ def entry_from_row(row: Row) -> Entry:
         value = None if text is None else text.encode()
     except UnicodeEncodeError:
         raise RowDamaged("a text is not UTF-8") from None
-    # Save memory by sharing one object between equal values.
+    # Save memory: entries with the same origin share one string, and a timestamp that equals the
+    # version shares its integer object.
     origin, timestamp = interned(origin), version if timestamp == version else timestamp
     if not _plainly_has_hash(value, value_hash):
         if value is None or not _has_hash(canonical, value, value_hash):
             raise RowDamaged("the value does not match its hash")
-        # Normalize numbers that an earlier release formatted differently. Only values that fail the
-        # fast check above can contain them.
+        # Normalize numbers that an earlier release formatted differently. Values that pass
+        # `_plainly_has_hash` contain no such numbers, so they skip this step.
         value = respelled(value)
     entry = Entry(key, version, value, expires_at, timestamp, origin, signature, value_hash)
     if stored_hash(entry.hashes()) != entry_hash:

@@ -94,7 +94,10 @@ def table_names(alias: str) -> set[str]:
 
 
 def lacks_file(alias: str) -> bool:
-    """Return True if the database is a missing SQLite file, and False if in doubt."""
+    """Return True if the database uses SQLite and its file doesn't exist.
+
+    Returns False if the file can't be checked, for example because permission is denied.
+    """
     try:
         if connections[alias].vendor == "sqlite":
             Path(connections[alias].settings_dict["NAME"]).stat()

@@ -114,7 +114,8 @@ def _may_be(file: Path, alias: str) -> bool:
     try:
         return connection.vendor == "sqlite" and file.samefile(connection.settings_dict["NAME"])
     except OSError:
-        # One of the files can't be found, as with an in-memory test database. Don't warn.
+        # One of the files can't be found, as with an in-memory test database. Assume that they are
+        # the same file, so that the caller doesn't warn about an unused database.
         return True
 
 

@@ -22,15 +22,16 @@ import msgspec
 from gossip.core.errors import ConfigurationError
 
 NO_PORT = 0
-"""The port number in the lock file of a development node, or of `rungossip --no-web` without Redis.
-Neither serves HTTP.
+"""The port number that a process writes to the lock file if it doesn't serve HTTP.
+
+This applies to a development node, and to `rungossip --no-web` without Redis.
 """
 
 
 class LockHolder(msgspec.Struct, frozen=True):
     """The process that holds the lock, as it describes itself in the lock file.
 
-    An import or a worker that uses Redis leaves the fields after `shared` at their defaults.
+    Data imports and workers that use Redis set only `pid`, `port`, `since` and `shared`.
     """
 
     pid: int
@@ -118,7 +119,10 @@ class EngineLock:
             os.utime(self.path)
 
     def last_request(self) -> int | None:
-        """Return a number that changes with each `request`; None once the file is gone."""
+        """Return the lock file's modification time, or None if the file is gone.
+
+        Another process updates this time by calling `request`, to ask for the lock.
+        """
         with suppress(OSError):
             return self.path.stat().st_mtime_ns
         return None

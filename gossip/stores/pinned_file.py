@@ -43,7 +43,8 @@ class _Pin:
         """The open connections to the file. It is emptied when the file is lost for good."""
 
     def is_lost(self) -> bool:
-        # Check the file a second time, in case it has just returned together with its directory.
+        # If the directory exists without the original file, the loss is permanent. Check the file
+        # again before concluding that, because both may have reappeared after the first check.
         if self._check() and os.access(self._path.parent, os.F_OK) and self._check():
             self.connections.clear()
         return self._lost
@@ -54,7 +55,8 @@ class _Pin:
         except (FileNotFoundError, NotADirectoryError):
             self._lost = self._first is not None
         except OSError:
-            # Other errors don't show that the file is gone, and SQLite reports a failing disk.
+            # Keep the previous result, because other errors don't mean that the file is gone. If
+            # the disk is failing, SQLite reports that itself.
             pass
         else:
             self._first = self._first or found
@@ -64,7 +66,7 @@ class _Pin:
 
 
 def path_of(alias: str) -> Path:
-    """Return the path of a SQLite database. For other databases, the result is never pinned."""
+    """Return the database's `NAME` setting as a path, which is meaningful only for SQLite."""
     return Path(connections[alias].settings_dict["NAME"] or "")
 
 
@@ -97,8 +99,8 @@ def is_lost(path: Path) -> bool:
 
 
 def connections_to(path: Path) -> WeakSet[sqlite3.Connection]:
-    """Return the set that a connection to this file must be in for as long as it is open.
+    """Return the set of open connections to this file, in which each connection must register.
 
-    A lost file can be accepted again only while this set isn't empty.
+    If the file disappears and comes back, it is used again only if a connection has stayed open.
     """
     return pin.connections if (pin := _pinned.get(path)) else WeakSet()

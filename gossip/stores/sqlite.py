@@ -35,7 +35,7 @@ CHECKPOINT: Final = 1_000
 This is SQLite's default. The commit doesn't return until the checkpoint has finished.
 """
 EARLIER: Final = 50
-"""After this many changed rows, the journal runs an early checkpoint if no write is waiting."""
+"""The number of changed rows after which an idle journal runs a checkpoint ahead of time."""
 
 _FORKED: Final = (
     "this process was forked while its parent had the file open, so SQLite would lose writes here:"
@@ -148,7 +148,7 @@ def is_inherited(file: str | Path) -> bool:
 
 def _close_before_fork() -> None:
     """Close this thread's idle SQLite connections, so that a forked child doesn't inherit them."""
-    # Don't access `connections` if none is open, because Django may not be configured yet.
+    # Skip Django's `connections` if no SQLite file is open. Django may not be configured yet.
     for each in connections.all(initialized_only=True) if _open else ():
         if each.connection in _open and not each.connection.in_use:
             each.close()

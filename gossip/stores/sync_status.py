@@ -43,7 +43,7 @@ _UPSERT = """
 
 def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
     """Replace the stored sync status."""
-    # The keyword names are stored in the database, where they identify the rows.
+    # Don't rename `standing` or `withheld`. These keywords are saved as the names of the rows.
     _write(alias, standing=replace(sync_status, withheld=()), withheld=sync_status.withheld)
 
 
@@ -72,11 +72,14 @@ def replace_cluster(alias: str, name: str) -> bool:
 
 
 def is_complete(alias: str) -> bool:
-    """Return True if the initial sync has finished, so a missing key can be reported as missing."""
+    """Return True if the node has finished its initial sync.
+
+    Until then, a key that is missing from the database may still exist in the cluster.
+    """
     if not (parts := _parts(alias, "standing")):
-        # Either no node has run on this database, or only an earlier release, whose data counts as
-        # complete. Check for the status again, because a node's first start may have saved both its
-        # node row and its status between the two queries.
+        # No sync status is stored. If there is a node row, an earlier release wrote this database,
+        # and its data counts as complete. However, a new node may have saved both its row and its
+        # status since our first query, so confirm that the status is still missing.
         return NodeRow.objects.using(alias).exists() and not _parts(alias, "standing")
     try:
         return _decoded(parts, "standing", SyncStatus).complete
@@ -109,8 +112,9 @@ def _load(alias: str, before: NodeRow) -> SyncStatus:
 def _parts(alias: str, *names: str) -> dict[str, bytes | None]:
     """Map each of these rows that exists to its content, or to None if its checksum is wrong."""
     connection = connections[alias]
-    # Cast, because SQLite stores any type in any column. Use raw SQL, because a models module may
-    # read a key at import, and the ORM cannot cast while the models load.
+    # Cast the content to bytes, because SQLite allows any type in any column. Use raw SQL, because
+    # a project's `models.py` may read a key while it is being imported, and the ORM's `Cast`
+    # doesn't work until all models are loaded.
     cast = f"CAST(content AS {BinaryField().db_type(connection)})"
     wanted = f"part IN ({', '.join(['%s'] * len(names))})"
     with connection.cursor() as cursor:

@@ -30,13 +30,19 @@ _LIMITS: Final = Limits()
 _RECORDS: Final = 1_000
 """The number of hashes in a full block. New hashes are added to the last block until it is full."""
 BLOCKS: Final = _LIMITS.tombstone_hashes // _RECORDS + 1
-"""The number of blocks to keep of each kind (hashes or signed tombstones), with a partial one."""
+"""The maximum number of blocks to keep, including one extra for the partly filled last block.
+
+The limit applies separately to blocks of hashes and blocks of signed tombstones.
+"""
 _AT_ONCE: Final = 50
 """The maximum number of blocks to fetch in one query."""
 
 
 def append_hashes(alias: str, tombstones: Collection[Entry]) -> None:
-    """Save the hashes of these tombstones, or signed ones in full. Call this in a transaction."""
+    """Save a hash of each unsigned tombstone, and a full copy of each signed one.
+
+    Call this in a transaction.
+    """
     for signed in False, True:
         items = [_item(it) for it in tombstones if (it.signature is not None) == signed]
         if items:
@@ -79,7 +85,10 @@ def _is_intact(signed: object, content: bytes | None, checksum: object) -> bool:
 
 
 def hashes_after(alias: str, last: int) -> tuple[Restored, int] | None:
-    """Return the content and the last ID of the next blocks after ID `last`, or None if done."""
+    """Read the next batch of hash blocks, whose IDs are greater than `last`.
+
+    Returns their content and the ID to pass as `last` next time, or None if no blocks are left.
+    """
     rows = HashBlockRow.objects.using(alias).filter(id__gt=last).order_by("id")
     if not (blocks := _blocks(rows, _AT_ONCE)):
         return None

@@ -44,7 +44,11 @@ class Transactions:
     """
 
     def __init__(self, alias: str, epoch: int, node_id: str | None = None) -> None:
-        """`node_id` distinguishes a takeover by another node from one by our own standby."""
+        """Prepare to write to the database `alias` on behalf of the node `node_id`.
+
+        If another process takes over the database, `node_id` is used to tell whether that process
+        is a different node or a standby worker of this node.
+        """
         self.in_doubt = False
         """Whether a failed commit may actually have succeeded. The next success resets this."""
         self.file = path_of(alias)
@@ -57,13 +61,14 @@ class Transactions:
         """The driver's connection, set when all statements have run and only the commit remains."""
 
     def commit(self, written: Sequence[Entry], learned: BacklogBatch) -> None:
-        """Store local writes and a part of the backlog, all or none.
+        """Save local writes (`written`) and background changes (`learned`) in one transaction.
 
         Raises `django.db.Error`, or `TakenOver` if another process has taken over.
         """
         if is_lost(self.file):
-            # If the whole directory is missing, it may come back, and writes can then resume only
-            # if the connection has stayed open.
+            # Close the connection only if the file is lost for good. If its whole directory is
+            # missing, the file may come back, and writes can then resume only if the connection has
+            # stayed open.
             if not connections_to(self.file):
                 self._empty_lost_log()
             raise DatabaseFailure(
@@ -107,7 +112,8 @@ class Transactions:
         # and there is nothing to do.
         if (driver := connections[self._alias].connection) is not None:
             with suppress(OSError, sqlite3.Error):
-                # The log may have the only copy of acknowledged writes.
+                # Make a rescue copy first, because the write-ahead log may have the only copy of
+                # acknowledged writes.
                 if Path(f"{self.file}-wal").exists():
                     with closing(sqlite.Connection(self._rescue)) as copy:
                         driver.backup(copy)

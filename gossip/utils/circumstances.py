@@ -44,13 +44,14 @@ def _is_runner() -> bool:
     Both import the project before they call `setup_test_environment`.
     """
     if "pytest_django" in sys.modules:
-        # pytest sets the variable while it runs. Child processes inherit it, but not the plugin.
+        # Require both the plugin and `PYTEST_VERSION`, which pytest sets while it runs. The
+        # variable alone isn't enough, because processes that a test starts inherit it.
         return "PYTEST_VERSION" in os.environ
     return sys.argv[1:2] == ["test"] and sys.argv[0].endswith(_DJANGO_PROGRAMS)
 
 
 _IS_RUNNER: Final = _is_runner()
-"""Computed once, because every read calls `is_tested`."""
+"""Whether this process is a test runner. It is cached because every read of a key checks it."""
 
 
 _MAIN_GREENLET: Final = (
@@ -60,7 +61,10 @@ _MAIN_GREENLET: Final = (
 
 
 def suspended_test_frame() -> FrameType | None:
-    """Return the test runner's stack frame if its greenlet is suspended, as by Playwright."""
+    """Return the test runner's stack frame if its greenlet is suspended, or else None.
+
+    For example, Playwright suspends that greenlet while it waits for the browser.
+    """
     return None if _MAIN_GREENLET is None else _MAIN_GREENLET.gr_frame
 
 
@@ -107,7 +111,8 @@ def _uwsgi_will_fork() -> bool:
         return False
     if master := uwsgi.masterpid():
         return bool(master == os.getpid())
-    # Without a master, the process that has loaded the site forks, and then serves too.
+    # If uWSGI has no master process, the process that loaded Django forks the other workers and
+    # then becomes a worker itself. Its worker ID is 0 until then.
     return bool(uwsgi.worker_id() == 0 and uwsgi.numproc > 1)
 
 

@@ -37,7 +37,10 @@ def get_logger() -> Any:
 
 
 class _Logger:
-    """Chooses the destination for each event, because a program may configure structlog late."""
+    """Sends events to structlog if that is configured, and otherwise to `logging`.
+
+    It checks for each event, because a program may configure structlog after creating the logger.
+    """
 
     def __getattr__(self, name: str) -> Any:
         if "structlog" in sys.modules:

@@ -36,7 +36,8 @@ def named_file(variable: str, path: Path) -> str:
 
     An operator may have set the variable to a file's content, such as a key, instead of its path.
     """
-    # `Path.exists` raises an error for a name that is too long.
+    # Find the longest part of the path that exists. Use `os.path.exists`, because `Path.exists`
+    # raises an error for a name that is too long.
     there = next((each for each in (path, *path.parents) if os.path.exists(each)), Path())  # noqa: PTH110
     missing = str(path.relative_to(there))
     # The text before an @ may be the password in a URL.

@@ -7,9 +7,9 @@ import msgspec
 EVENT_STREAM: Final = "text/event-stream"
 HEADERS: Final = {
     "Content-Type": EVENT_STREAM,
-    # A proxy that compresses would hold events back until its own buffer is full.
+    # `no-transform` tells proxies not to compress the stream, which would delay events in a buffer.
     "Cache-Control": "no-store, no-transform",
-    # nginx would hold events back until its buffer is full.
+    # Turn off nginx's buffering, which would hold events back until the buffer is full.
     "X-Accel-Buffering": "no",
 }
 RETRY: Final = 3_000

@@ -1,7 +1,8 @@
 """Tracks event streams, blocking queries and peer connections, to end them when the server stops.
 
-A stopping server waits for its requests to finish, but these requests may never finish by
-themselves. If the node stops only after the server's last request, they must be ended first.
+A stopping server waits for its requests to finish, but streaming requests may never finish by
+themselves. Some servers stop the node only after the last request, so the streams must be ended
+before that.
 """
 
 from collections.abc import Callable, Iterator
@@ -10,9 +11,10 @@ from contextvars import ContextVar
 from typing import Final
 
 IN_REQUEST: Final = ContextVar("in_request", default=False)
-"""Whether the current task serves an HTTP request, or a WebSocket that isn't a site's own.
+"""Whether the current task serves a request whose streams must end when the server stops.
 
-Only the streams of such tasks are ended. Watches for background jobs and signals keep running.
+This is true for HTTP requests and the node's WebSockets. It is false for the host project's own
+WebSockets, background jobs and signals, so their watches keep running.
 """
 
 

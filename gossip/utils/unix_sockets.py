@@ -17,7 +17,10 @@ LONGEST_PATH: Final = 103
 DESCRIPTORS: Final = Path("/proc/self/fd")
 """The directory in which Linux provides a path for each open file of the process."""
 LINKS: Final = Path("/tmp")  # noqa: S108  # `short_path` creates a private directory in it.
-"""The directory for temporary links on other systems. The path in `TMPDIR` may be too long."""
+"""The directory for temporary symlinks on systems without `/proc`.
+
+We don't use `TMPDIR`, because its path may itself be too long for a socket.
+"""
 
 
 @contextmanager

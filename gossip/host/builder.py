@@ -51,7 +51,7 @@ class EngineBuilder:
     """
 
     def __init__(self, settings: NodeSettings) -> None:
-        """Read the admission and TLS files. This doesn't require winning the election."""
+        """Read the cluster key, member and TLS files. A standby process can do this too."""
         self._settings = settings
         self._files = AdmissionFiles(settings)
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)

@@ -19,21 +19,22 @@ def has_added_app() -> bool:
 
 
 def mistakes(settings: Any) -> Iterator[str]:
-    """Return warnings about Django settings that don't configure the node as their author expects.
+    """Return warnings about node options that are set in the wrong place or too late.
 
     Raises:
         SystemExit: The mistake would leave the node's views without their permission checks.
     """
     node = settings.GOSSIP
-    # A checkout that has a `GOSSIP` dictionary is treated as a site, so its node is embedded.
+    # `node.embedded` is also True if a standalone project defines `GOSSIP` as a dictionary by
+    # mistake, because that is how a site configures an embedded node.
     return _dict_in_checkout(settings, node) if node.embedded else _set_in_vain(settings, node)
 
 
 def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
     """Yield a warning if the standalone project has a `GOSSIP` dictionary, as a site would.
 
-    We can't simply read the dictionary as a standalone node's variables. The node may have run with
-    it already, and its data is then in the directory and the database that a site would use.
+    The dictionary makes the node use an embedded node's data directory and database. We don't
+    switch to the standalone locations automatically, because the node may already have stored data.
     """
     is_named_so = getattr(settings, "ASGI_APPLICATION", "") == "gossipnode.asgi.application"
     if not (is_named_so and "gossip.api.middleware.HostCheck" in settings.MIDDLEWARE):

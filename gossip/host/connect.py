@@ -33,7 +33,7 @@ FIND_WITHIN: Final = 5.0
 
 _connections: Final[dict[int, "_Connection"]] = {}
 _connecting: Final[dict[int, threading.Lock]] = {}
-"""Both dictionaries are keyed by process ID, so that a forked child opens its own connection.
+"""`_connections` and `_connecting` are keyed by process ID, so that a forked child reconnects.
 
 Threads don't survive a fork, and uWSGI forks without calling Python's fork hooks.
 """
@@ -91,15 +91,16 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
         nonlocal last
         try:
             found = await worker_address(redis, settings.redis_prefix)
-            # If Redis rejects writes, the lease expires even though the worker is alive, so try the
-            # worker's local socket. Don't do so while a worker holds the lease: that worker is
-            # about to publish its address, and switching addresses would abort calls.
+            # If the lease has expired, try the worker's Unix socket. The worker may be alive but
+            # unable to renew the lease, because Redis rejects writes. If the lease is held, wait
+            # for its holder to publish an address instead, since switching addresses later would
+            # abort calls in progress.
             if found is None and await is_vacant(redis, settings.redis_prefix):
                 last = None
                 return local_address(settings.data_dir)
         except RedisUnavailable:
-            # No standby can take over while Redis is down, so the last known address is still
-            # valid.
+            # Use the worker's last known address, or else its Unix socket. The worker is probably
+            # unchanged, because a standby needs Redis to take over.
             if address := last or local_address(settings.data_dir):
                 return address
             raise

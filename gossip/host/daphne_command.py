@@ -24,7 +24,7 @@ def prepare() -> None:
     """Set `PORT` and `HOST` to Daphne's address. Call this before the settings are loaded.
 
     Raises:
-        SystemExit: The variables contradict the address, or this version of Daphne is unsupported.
+        SystemExit: `PORT` or `HOST` contradicts the address, or this Daphne version is unsupported.
     """
     try:
         server_internals.check(server_internals.DAPHNE)
@@ -42,9 +42,9 @@ def install() -> None:
 
     from gossip.host.servers.daphne_server import GuardedServer
 
-    # Compare the variables with the command line again, because the settings may have changed them
-    # with `load_dotenv(override=True)`. A node that other machines can reach might then assume that
-    # it listens only on the loopback interface.
+    # Check `PORT` and `HOST` against Daphne's command line again, because `settings.py` may have
+    # overwritten them with `load_dotenv(override=True)`. Without this check, Daphne could listen on
+    # 0.0.0.0 while the node reads `HOST=127.0.0.1` and assumes that other machines can't reach it.
     if launch().address:
         prepare()
     CommandLineInterface.server_class = GuardedServer
@@ -92,8 +92,8 @@ def with_reactor(main: Callable[[asyncio.Event], Coroutine[Any, Any, int | None]
 def is_running() -> bool:
     """Return True if this process is the `daphne` command.
 
-    The `asgi.py` of releases before 0.8 calls this function and `settle_address`, and an owner who
-    has edited that file keeps it when upgrading.
+    This function and `settle_address` exist for backward compatibility. The `asgi.py` of releases
+    before 0.8 calls them, and users who have edited that file keep it when they upgrade.
     """
     return launch().command == "daphne"
 

@@ -36,7 +36,7 @@ _WATCH_EVERY: Final = 0.1
 _log = get_logger()
 _starting: Final[dict[int, Lock]] = {}
 _threads: Final[dict[int, "_NodeThread"]] = {}
-"""Both dictionaries are keyed by process ID, because threads don't survive a fork."""
+"""`_starting` and `_threads` are keyed by process ID, because threads don't survive a fork."""
 
 
 def start() -> registry.NodeHandle:

@@ -40,7 +40,10 @@ class Election(Protocol):
 
     @property
     def last_epoch(self) -> int:
-        """The latest epoch that other processes have seen. They ignore workers with a lower one."""
+        """The latest epoch (the count of engine starts) that the node's processes have seen.
+
+        A new worker needs a greater epoch, because those processes ignore outdated workers.
+        """
 
     @property
     def has_successor(self) -> bool:
@@ -119,8 +122,9 @@ class _LockElection:
 
     def _has_directory(self) -> bool:
         try:
-            # Check the lock file too. Deleting a directory removes its files first, and another
-            # attempt to acquire the lock would recreate the file.
+            # Treat a missing lock file as a deleted data directory. `rm -r` removes the files
+            # before the directory, and trying to lock again in between would recreate the lock
+            # file.
             self._lock.path.stat()
             return os.path.samestat(self._directory, self._settings.data_dir.stat())
         except OSError as error:
@@ -140,8 +144,8 @@ class _LockElection:
             )
         except DirectoryTaken as taken:
             if development:
-                # A development node must not wait as a standby. By the time it won the election,
-                # the node might have joined a cluster.
+                # Fail instead of waiting for the lock. A development node runs without peers, and
+                # the lock's current holder might join a cluster before releasing the lock.
                 raise
             if self._gives_way(taken):
                 self._lock.request()

@@ -64,7 +64,7 @@ class EmbeddedApplication:
         self._starting: asyncio.Event | None = None
         self._listener = process.Listener()
         self.expects_lifespan = True
-        """Whether the first call should be a lifespan event, as nothing else starts the node."""
+        """Whether to warn if a request arrives before the lifespan event that starts the node."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle one HTTP request, one WebSocket, or the lifespan events."""
@@ -153,8 +153,9 @@ class EmbeddedApplication:
                 _drain_before_the_server_stops(settings.GOSSIP.drain_time / 1000)
             yield
         finally:
-            # A server other than Daphne may be replacing only this process (recycling it). Daphne
-            # runs a single process, so it never does that.
+            # Call `recycle` if the server may be replacing only this process, so that the node's
+            # tags are handed over first. That isn't the case under Daphne (which passes `ending`),
+            # since it runs a single process, or after a stop signal has started a drain.
             if ending is None and not registry.draining():
                 runner.recycle()
             else:
@@ -171,19 +172,20 @@ async def _end_streams_at_stop(listener: process.Listener) -> None:
     found = await listener.end_streams_once_closed()
     if not found and not settings.GOSSIP.drain_time:
         # The listening socket wasn't found, so end the streams on a stop signal instead. This
-        # covers every case except recycling, which sends no signal. If a drain time is set, the
-        # streams end after the drain anyway.
+        # doesn't cover a server that replaces a single process, because it sends no signal. With
+        # `GOSSIP_DRAIN_TIME`, no handler is needed: the streams end after the drain.
         process.chain_stop_handler(STREAMS.end)
 
 
 async def _detect_stop_once_tagged(runner: Runner) -> None:
     """Watch for stop signals once this process holds tags that were set at run time.
 
-    A process that is being recycled must first hand its tags to another process, but one whose
-    whole server is stopping must not wait for that. Only a stop comes with a signal. In a
-    process without tags, this function leaves the signal handlers alone.
+    If the server replaces only this process, the process waits to hand the node's tags to another
+    one. A stop signal means that the whole server is stopping, so the process skips that wait.
+    Until there are tags, this function leaves the signal handlers alone.
 
-    A signal that arrives before the tags is missed, so that stop may wait for `REPLACED_WITHIN`.
+    A signal that arrives before the first tag is set goes unnoticed. Shutdown may then be delayed
+    by up to `REPLACED_WITHIN` seconds.
     """
     await runner.tagged.wait()
     process.chain_stop_handler(runner.note_stop_signal)

@@ -35,7 +35,8 @@ class Role(Enum):
     WEB = auto()
     """The `daphne` or `runserver` command of a standalone node.
 
-    It is the only process on its port too, but people often start `rungossip` next to it.
+    Like `rungossip`, it is the only process on its port. People often run `rungossip` for the same
+    node at the same time.
     """
     SIBLING = auto()
     """A process of a server such as uvicorn, which may run several processes on one port."""
@@ -108,8 +109,9 @@ class Launch(NamedTuple):
                 f"{' and '.join(unset)} must be set to what daphne listens on, because the node"
                 " can't work that out from -u, --fd or -e"
             )
-        # Our `runserver` prefers the variables to its defaults, so they only have to match what was
-        # typed. Daphne doesn't read the variables, so they have to match its defaults too.
+        # Check that `PORT` and `HOST` match the address that the server will bind. Our `runserver`
+        # falls back to these variables, so only an address on the command line can conflict. Daphne
+        # ignores them, so its default address can conflict too.
         for name, value in (address if is_daphne else self.typed).items():
             if (given := text_of(environ, name)) and _normalized(given) != _normalized(value):
                 option = {"PORT": "-p", "HOST": "-b"}[name] if is_daphne else "its address"

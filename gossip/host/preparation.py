@@ -56,8 +56,9 @@ def prepare_tables(settings: NodeSettings) -> None:
     _keep_files_private(settings)
     is_separated = alias != "default" and not settings.embedded
     if is_separated:
-        # Check before creating the node's tables. If the start is refused because the keys are
-        # still in the project's database, commands must not find empty tables and report no keys.
+        # Check whether the node's keys are still in the project's database, which aborts startup.
+        # Do so before creating the node's tables, or later commands would find those empty tables
+        # and report that there are no keys.
         _wait_for_project_database(settings)
     prepare_database(alias=alias)
     if unused := unused_state(settings.data_dir, alias=alias):
@@ -122,9 +123,13 @@ def _make_first_user(settings: NodeSettings) -> None:
 
 
 def _keep_files_private(settings: NodeSettings) -> None:
-    """Make the node's files private, in case an earlier release or a restored backup didn't."""
+    """Make the node's files accessible only to their owner.
+
+    Files from an earlier release or a restored backup may have wider permissions.
+    """
     names = (KEY_FILE, SECRET_FILE, ELSEWHERE_FILE)
     keep_private(*(settings.data_dir / name for name in names))
     if connections[settings.database_alias].vendor != "sqlite":
-        # Opening a SQLite file makes it private, but nothing opens it after a move to PostgreSQL.
+        # Restrict the permissions of any SQLite files left over from before a move to PostgreSQL.
+        # The node normally does that when it opens them, but it no longer opens these.
         keep_private(*files_of(settings.data_dir / SQLITE_FILE))

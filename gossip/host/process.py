@@ -21,7 +21,10 @@ from gossip.utils.log import get_logger
 from gossip.utils.streams import STREAMS
 
 EXIT_GRACE: Final = 0.5
-"""Seconds that threads get to finish before a forced exit. The whole stop may take 5 seconds."""
+"""Seconds that threads get to finish before a forced exit.
+
+This is short because the whole shutdown must fit into 5 seconds.
+"""
 SOCKETS: Final = 3_000
 """The maximum number of accepted sockets, both HTTP and WebSocket.
 
@@ -184,9 +187,9 @@ def _is_at(name: object, address: Sequence[Any]) -> bool:
         return bool(name[1] == port)
     if not isinstance(name, str) or name.endswith(f"/{SOCKET}"):
         return False
-    # For a Unix socket, gunicorn reports only the first two characters of the path, as host and
-    # port. These could also match the node's own socket, which closes whenever the node fails, so
-    # that socket is excluded above.
+    # For a Unix socket, gunicorn reports the first two characters of the path as the host and port,
+    # so `/run/web.sock` becomes `("/", "r")`. The node's RPC socket could match those too. It is
+    # excluded above, because it closes whenever the node fails, even if the server keeps running.
     return name == host or tuple(name[:2]) == (host, port)
 
 
@@ -214,7 +217,10 @@ def force_exit(code: int) -> NoReturn:
 
 
 def force_exit_soon(code: int) -> None:
-    """Exit with this code after a short delay, inside a third-party command that would return 0."""
+    """Schedule an exit with this code in `EXIT_GRACE` seconds, and return immediately.
+
+    Use this inside a third-party command, such as `daphne`, that would otherwise exit with 0.
+    """
     last = threading.Timer(EXIT_GRACE, os._exit, (code,))
     last.daemon = code == 0
     last.start()

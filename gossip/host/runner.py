@@ -139,9 +139,9 @@ class Runner:
         self._recycled = False
         self._server_stopping = False
         self.signalled = False
-        """Whether a signal has asked this node to stop."""
+        """Whether a signal such as SIGTERM has asked this node to stop."""
         self.tagged = asyncio.Event()
-        """Set once this process holds tags that were set at run time."""
+        """Set once this process has a copy of node tags that the application set at run time."""
         self.started = asyncio.Event()
         """Set once this process is ready for requests, or an embedded node has failed to start."""
 
@@ -160,23 +160,34 @@ class Runner:
         Unlike `stop`, this makes `run` wait, for up to `REPLACED_WITHIN` seconds, until another
         process holds the tags that were set at run time.
         """
-        # With Redis, a worker holds the tags, so a web process has none to hand over.
+        # With Redis, don't wait to hand over the node's tags. The `rungossip --no-web` process
+        # keeps them, so they survive the exit of a web process.
         self._recycled = self._settings.redis_url is None
         self._stop_requested.set()
 
     def note_stop_signal(self) -> None:
-        """Record that the whole server may be stopping, so `recycle` won't wait for a successor."""
+        """Record that the whole server may be stopping, rather than replacing this one process.
+
+        `run` then doesn't wait for a replacement process to receive the node's tags.
+        """
         self._server_stopping = True
 
     async def run(self) -> None:
-        """Run the node, or a client of it, until `stop`. Raises `GossipError` on failure."""
+        """Run the node, or a client of the node, until `stop` or `recycle` is called.
+
+        Raises `GossipError` if the node can't start, fails, or doesn't stop in time, except in two
+        cases. In a site's own server (`Role.IN_SITE`), a failure to start or run is logged and the
+        node is restarted. If a different node takes the database over, this node stays down, and
+        the call keeps waiting until it is stopped.
+        """
         if self._role is not Role.DEVELOPMENT:
-            # A development process skips this, because after its own node stops, it must be able to
-            # use the node of another process.
+            # Declare that this runner provides the process's node. Skip this for a node that
+            # started automatically in development: after that node stops, the process must be able
+            # to use a node in another process.
             registry.claim()
         if not self._role.is_guest:
-            # A worker needs a high limit too, because it has a socket for each watcher in its web
-            # processes.
+            # Raise the file descriptor limit, even under `rungossip --no-web`. That process needs a
+            # socket for each watcher in the node's web processes.
             process.raise_limit()
         if not self._settings.embedded and (unread := unread_dotenv(os.environ, Path.cwd())):
             _log.warning("dotenv_ignored", detail=unread)
@@ -186,8 +197,8 @@ class Runner:
             if self._drain_for:
                 await _first(task, registry.drain(self._drain_for))
             if self._recycled:
-                # Stop the jobs before waiting, because the site has shut down and may have closed
-                # resources that they need.
+                # Stop the background jobs before waiting to hand over the tags. The site has
+                # already shut down, and may have closed resources that the jobs need.
                 await self._jobs.stop()
                 await _first(task, self._hand_over_tags())
         finally:
@@ -256,8 +267,8 @@ class Runner:
             # exception is a site's web process with Redis. It never runs the node, and must be able
             # to read a restored database without a restart.
             if not (is_client and settings.embedded):
-                # A site restarts its node after a failure, and the next attempt must not accept a
-                # replaced file either.
+                # If the database file was replaced, remember that across retries. A site restarts
+                # its node after a failure, and the restarted node must reject the new file too.
                 retries = self._role is Role.IN_SITE
                 held.enter_context(pinned(settings.database_alias, remember_loss=retries))
             if is_client:
@@ -284,9 +295,10 @@ class Runner:
             try:
                 await self._lead(election, builder, remote, tags)
             except DatabaseLost as lost:
-                # Stay down without exiting. A retry or a restart would take the database back, and
-                # the two nodes would take it from each other forever. If we hold the directory's
-                # lock, keeping it also stops our other processes from trying.
+                # A different node has taken over our database. Leave our node stopped, but don't
+                # exit: after a restart, the two nodes would take the database from each other
+                # forever. Staying alive also keeps any lock on the data directory, which stops our
+                # other processes from starting the node.
                 registry.give_up(str(lost))
                 await self._wait(asyncio.Event().wait())
 
@@ -352,9 +364,9 @@ class Runner:
         return self._settings.published_prefixes, self._settings.published_topics
 
     async def _leave(self, engine: Engine, election: Election) -> None:
-        # Wait for a connection even if the node isn't ready yet. A process can take over the node
-        # while its server is stopping, and a peer that has just received its `join` would otherwise
-        # miss the `leave`.
+        # In a site, wait for a peer connection on which to send `leave`, even if the node isn't
+        # ready yet. This process may have taken over the node during the server's shutdown, and a
+        # peer that has just received our `join` needs our `leave` too.
         if self._role is Role.IN_SITE and engine.error is None:
             await _wait_for_a_link(engine)
         # Don't announce that we're leaving if a standby is going to take over this node.
@@ -430,11 +442,12 @@ async def _wait_for_a_link(engine: Engine) -> None:
     """
     with suppress(TimeoutError):
         async with asyncio.timeout(REDIAL_WITHIN):
-            # If the node has only just taken over, `_active` waits for its first connection
-            # attempts.
+            # Check whether any active member accepts connections. Just after a takeover, `_active`
+            # doesn't return until the node has made its first connection attempts.
             if any(view.record.gossip_endpoint for view in await _active(engine)):
-                # Close incoming connections, so that the node opens its own. They may pass through
-                # another process of the server, which could close them at any moment.
+                # Close incoming connections, so that the node opens outgoing ones. An incoming
+                # connection may pass through another process of the server, which could close it at
+                # any moment.
                 await engine.close_accepted_links()
             while True:
                 # Sleep before the first check too, because the node may not have noticed yet that

@@ -72,16 +72,19 @@ def _is_ours(node: NodeSettings, role: Role, holder: LockHolder) -> bool:
         # Don't become a client of a development node, which would ignore our settings, such as
         # peers and cluster keys.
         return False
-    # While a site is being deployed, it may have two servers on two different ports.
+    # Don't compare ports if either process has no port. Don't compare them in a site either, which
+    # may run two servers on different ports during a deployment.
     if role in {Role.WORKER, Role.IN_SITE} or holder.port == NO_PORT:
         return True
     if holder.port == node.port:
         if role is Role.WEB and holder.web:
-            # Two servers can't bind one port. But if Daphne listens on a Unix socket or a file
-            # descriptor, `PORT` may be that of a proxy or a supervisor in front of several Daphnes.
+            # Two web servers with the same `PORT` can share a node only if this one doesn't bind
+            # that port. That is the case when Daphne listens on a Unix socket or a file descriptor,
+            # and `PORT` belongs to a proxy or a supervisor in front of several Daphnes.
             return not launch().address and holder.url == node.public_url
         return role is Role.SIBLING
-    # The default URL contains the port, so on different ports the URLs match only if they were set.
+    # The two processes have different ports, so their default public URLs would differ too. If the
+    # URLs are equal, the operator has configured the processes as one node.
     return holder.url == node.public_url or _is_web_and_rungossip(node, role, holder)
 
 
@@ -104,7 +107,8 @@ def _compare_urls(node: NodeSettings, role: Role, holder: LockHolder) -> None:
     is_web = role is Role.WEB
     ours, theirs = (node.public_url, node.gossip_public_url), (holder.url, holder.endpoint)
     defaults = _default_urls(node.port), _default_urls(holder.port)
-    # With the default URLs, each of two servers announces a port that it really listens on.
+    # Don't warn if both servers use their default URLs. Each then announces its own port, so peers
+    # can reach the node whichever server runs it.
     both_right = role.has_port and (ours, theirs) == defaults
     if is_web == holder.web or ours == theirs or both_right:
         return

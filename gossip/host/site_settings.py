@@ -31,8 +31,9 @@ def node_settings(settings: Any) -> NodeSettings:
     if server.command != "runserver":
         return node
     if not any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS):
-        # Django's own `runserver` has no WebSockets, so it can't be a separate node on its port.
-        # Use the same data directory as the other `manage.py` commands.
+        # Ignore the port of `runserver` when choosing the data directory, so that it uses the same
+        # one as the other `manage.py` commands. Without Daphne, `runserver` has no WebSockets, so
+        # it can't run a separate node on its port.
         return data_dir.borrow(node, _load(settings, _without(server.address, {"PORT"})).data_dir)
     if not server.typed:
         data_dir.warn_of_ignored_port(node, _load(settings, {}))
@@ -57,8 +58,9 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
         node = load_given(given, environ, Path(getattr(settings, "BASE_DIR", "")).absolute())
     except ConfigurationError as error:
         raise ImproperlyConfigured(f"GOSSIP: {error}") from None
-    # Only these two commands count as binding `HOST` themselves. Other servers are assumed to be
-    # behind a proxy, which forwards requests from anywhere.
+    # Under `runserver` and `rungossip`, trust `HOST` to show whether other machines can reach the
+    # node. Assume that any other server is reachable even on a loopback address, because a proxy
+    # may forward remote requests to it.
     ours = launch().command in {"runserver", "rungossip"}
     misplaced = tuple(
         f"{variable.name} is ignored as a top-level setting: move it into the GOSSIP dictionary"
@@ -77,9 +79,10 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
 
 
 def _foreign(environ: Mapping[str, str]) -> Iterator[str]:
-    """Yield the names of variables without `GOSSIP_`, such as `HOST`, whose values are invalid.
+    """Yield the names of generic environment variables, such as `HOST`, that have invalid values.
 
-    We assume that the project uses these variables for its own purposes.
+    A name is generic if it doesn't start with `GOSSIP_`. The node ignores such a value, because the
+    project probably uses the variable for its own purposes.
     """
     for variable in VARIABLES:
         if variable.name in environ and not variable.name.startswith("GOSSIP_"):

@@ -116,7 +116,10 @@ class _Sender:
 
 
 _senders: Final[dict[int, _Sender]] = {}
-"""The senders by process ID, because servers written in C may fork without Python's fork hooks."""
+"""The signal sender of each process, keyed by process ID so that a forked child starts its own.
+
+A fork hook wouldn't be enough, because servers written in C may fork without calling it.
+"""
 
 
 async def _warn_without_node() -> None:

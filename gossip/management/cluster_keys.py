@@ -40,13 +40,14 @@ def holders() -> Iterator[str]:
     try:
         found = _from_services()
     except services.NoEngine as missing:
-        # Fall back to HTTP, because the command may have the node's port but not its data
-        # directory.
+        # Fall back to HTTP. This command may be configured with a different data directory than the
+        # running node, but with the right port.
         found = _over_http(missing)
-    # Remove duplicates. A member that becomes absent between the two requests is in both responses.
+    # Remove duplicates. Current and absent members are fetched separately, so a member that becomes
+    # absent in between is listed twice.
     for holder in sorted({holder.node_id: holder for holder in found}.values(), key=_order):
-        # After a restart, the node knows only a lost member's address until it reaches that member,
-        # so show its keys as "unknown".
+        # Show "unknown" for a lost member without cluster keys. After a restart, the node knows
+        # that member's address, but doesn't learn its keys until it reaches the member.
         keys = ",".join(holder.keys) or ("unknown" if holder.status == "lost" else "none")
         yield "\t".join(map(in_line, (keys, holder.status, holder.node_id, holder.name or "-")))
 

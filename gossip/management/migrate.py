@@ -49,14 +49,14 @@ class Command(migrate.Command):
         super().handle(*args, **options)
 
     def _name_tables_left_behind(self) -> None:
-        # Ignore database errors, because the user who migrates one database may not be able to
-        # access the other.
+        # Ignore database errors. This check reads both the node's and the project's database, and
+        # the user who runs `migrate` may have access to only one of them.
         with suppress(DatabaseFailure):
             try:
                 warnings = list(left_behind(ALIAS))
             except ConfigurationError as error:
-                # Only warn, because the fix may be to import the keys, which can need `migrate`
-                # first.
+                # The node's keys are still in the project's database. Warn instead of failing,
+                # because the operator may need to run `migrate` before importing those keys.
                 warnings = [str(error)]
             for warning in warnings:
                 self.stderr.write(f"gossipnode: {warning}")

@@ -88,8 +88,8 @@ def _with_request_log(application: Application) -> Application:
 
 
 async def _run_until_edit(runner: "Runner") -> int:
-    # Imported here, because if Django's setup failed, importing our models would raise a different
-    # error.
+    # Imported here, because the runner imports our models. If Django's setup has failed, a
+    # top-level import would raise a second error that hides the original one.
     from gossip.host.runner import run_command
 
     edit = in_thread(_wait_for_edit)

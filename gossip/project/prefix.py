@@ -38,14 +38,14 @@ class Prefixed:
         if any(name == STRIPPED for name, _ in scope["headers"]):
             return False
         path: str = scope["path"]
-        # A path that matches one of the node's routes has no prefix. For example, `/gossip/health`
-        # only appears to have one if the prefix is `/gossip`.
+        # If the whole path is one of the node's routes, treat it as having no prefix. For example,
+        # with the prefix `/gossip`, the path `/gossip/health` is the health route itself.
         return path.startswith(f"{self._prefix}/") and not _is_route(path)
 
 
 def _is_route(path: str) -> bool:
-    # The Consul-compatible API matches every path under `/v1/`, so a match proves nothing if the
-    # prefix is also `/v1`.
+    # Don't count paths under `/v1/` as routes. The Consul-compatible API matches all of them, so a
+    # `PUBLIC_URL` prefix of `/v1` would never be recognized.
     if path.startswith("/v1/"):
         return False
     try:

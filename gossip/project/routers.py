@@ -34,7 +34,7 @@ _HEADER_MIDDLEWARE: Final = (
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 )
-"""Middleware that does no I/O, so the short path can run it if the project has configured it."""
+"""Middleware that does no I/O, so `ApiHandler` can run it directly, without starting a thread."""
 NEUTRAL_MIDDLEWARE: Final = frozenset(
     {
         "gossip.api.middleware.HostCheck",
@@ -54,7 +54,8 @@ later isn't treated as neutral.
 AT_ONCE: Final = 16
 """How many new requests from one queue can run at the same time, each in its own thread.
 
-Requests that resume after their view has waited have as many slots again (see `Lane.outward`).
+Each queue has a second set of this many slots, for requests that resume after their view has
+waited, for example for a commit (see `Lane.outward`).
 """
 LOGINS_AT_ONCE: Final = 4
 """How many admin logins can run at the same time. This is low because each may hash a password."""
@@ -82,8 +83,8 @@ def http_router() -> Application:
     async def choose(scope: Scope, receive: Receive, send: Send) -> None:
         path = path_info(scope)
         is_short = (not rules and short.serves(path)) or (
-            # Send disallowed remote clients to the short path, which rejects them without reading
-            # the request body.
+            # Send disallowed remote clients to `ApiHandler`, which rejects them without reading the
+            # request body.
             is_refused_as_remote(scope) and path.removesuffix("/") not in PROBES
         )
         await (short if is_short else long)(scope, receive, send)

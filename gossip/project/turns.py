@@ -66,10 +66,10 @@ class Turn:
     async def around_view(
         self, view: Callable[[], Awaitable[HttpResponseBase]]
     ) -> HttpResponseBase:
-        """Call a node view, which holds no slot or database connection while it waits."""
+        """Call a node view, freeing the request's slot and database connections while it waits."""
         await close_connections()
-        # Release the slot only if the view suspends. Otherwise this callback is cancelled before
-        # the event loop can run it.
+        # Release the slot as soon as the view yields to the event loop. If the view returns without
+        # yielding, the callback is cancelled before it runs, and the request keeps its slot.
         if_it_waits = asyncio.get_running_loop().call_soon(self._release)
         try:
             response = await view()

@@ -29,8 +29,9 @@ async def open_layer(settings: NodeSettings) -> AsyncIterator[Any]:
     # Imported here, so that nodes without Redis don't need the Redis client library.
     from redis.exceptions import RedisError
 
-    # Never use a site's own layer, because it is flushed on exit. The site's consumers outlive a
-    # failed node, and must stay in their groups.
+    # In a site, create a separate channel layer, because this function flushes the layer on exit.
+    # Flushing the site's layer would remove its consumers from their groups whenever the node
+    # fails.
     if _has_our_layer(settings) and not settings.embedded:
         layer = get_channel_layer()
     else:

@@ -68,9 +68,10 @@ redis.call('UNLINK', unpack(KEYS, 4))
 return {'taken', tonumber(redis.call('GET', KEYS[2]) or '') or 0}
 """
 
-# A renewal doesn't acquire a released lease, because it may be an old call that arrived late. The
-# exception is if Redis has also lost the epoch that we wrote earlier. The released lease then comes
-# from an old Redis snapshot.
+# This script renews the lease. It normally fails if the lease was released, because a delayed
+# renewal must not undo the release. However, if the epoch in Redis is lower than the one that we
+# wrote earlier, Redis has restored an old snapshot. The release is then outdated, and the renewal
+# succeeds.
 _RENEW = """
 local holder = redis.call('GET', KEYS[1])
 local epoch, ours = tonumber(redis.call('GET', KEYS[2]) or '') or 0, tonumber(ARGV[3])
@@ -126,8 +127,8 @@ class Lease:
         self._milliseconds = round(term * 1000)
         self._clock = clock
         self._keys = [_key(prefix, name) for name in ("lease", "epoch", "standby", "place")]
-        # Release 0.1 kept a copy of the data and its last report in these keys. Acquiring the lease
-        # deletes them.
+        # These Redis keys are obsolete, and are deleted when the lease is acquired. Release 0.1
+        # used them for a copy of the node's data and its last report.
         self._of_release_0_1 = [_key(prefix, name) for name in ("entries", "order", "report")]
         self._take = Script(redis, _TAKE)
         self._renew = Script(redis, _RENEW)
@@ -157,7 +158,10 @@ class Lease:
 
     @property
     def held(self) -> bool:
-        """Whether our lease is unexpired, so no other worker can have it unless Redis lost it."""
+        """Whether we have acquired the lease and it hasn't expired, according to our own clock.
+
+        If Redis has lost its data, another worker may have acquired the lease anyway.
+        """
         return self.age < self.term
 
     async def acquire(self) -> bool:
@@ -218,8 +222,8 @@ class Lease:
             return True
         holder, milliseconds = found
         before, self._ends = self._ends, sent + milliseconds / 1000
-        # Count as a standby only after seeing a renewal. The lease of a killed worker also remains
-        # for a while, but its expiry time doesn't move.
+        # Set `stood_by` only if the lease's expiry time has advanced, which shows that its holder
+        # is alive. A killed worker's lease also remains for a while, but isn't renewed.
         self.stood_by = self.stood_by or self._ends - before > RENEWED * self.term
         self._free_from = self._ends - LEFT * self.term
         self._check_node(holder)

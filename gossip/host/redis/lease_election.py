@@ -43,12 +43,13 @@ from gossip.stores.rows import stored_epoch
 from gossip.utils.log import Outage, get_logger
 
 STANDBY_TIMEOUT_TERMS: Final = 2
-"""How many lease terms after it was last seen in Redis a standby counts as lost.
+"""A standby counts as lost once it has been missing from Redis for this many lease terms.
 
-Redis shows a standby for one term after its last poll, so the whole delay is about a term longer.
+The standby's key in Redis expires one term after its last poll, so detecting a dead standby takes
+about one term more than this.
 """
 RELEASE_TIMEOUT: Final = 0.3
-"""Seconds to wait for Redis to release the lease. The whole stop may take only 5 seconds."""
+"""Seconds to wait for Redis to release the lease. The whole shutdown must fit into 5 seconds."""
 
 _log = get_logger()
 
@@ -241,8 +242,8 @@ class LeaseElection:
 class StandbyMonitor:
     """Tracks whether the active worker has a standby.
 
-    Pass `stood_by=True` if this worker was the standby before it took over. The missing standby is
-    then reported from the start.
+    Pass `stood_by=True` if this worker was the standby before it took over. The health check then
+    warns immediately that no standby is left, until a new one appears.
     """
 
     def __init__(
@@ -276,7 +277,7 @@ class StandbyMonitor:
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """The health warning about a lost standby. There is none if there never was a standby."""
+        """A health warning if the worker has lost its standby, or else an empty tuple."""
         if self.since is not None or self._seen is None:
             return ()
         lost = datetime.fromtimestamp(self._seen / 1000, UTC)

@@ -25,8 +25,7 @@ from gossip.runtime.tasks import cancel, in_thread, report_failure
 from gossip.utils.log import Outage
 
 KEY: Final = "view"
-"""The cache key of the snapshot. It is a single one, so that a reader never gets parts of two
-snapshots."""
+"""The cache key that holds the whole snapshot, so that each read and write is atomic."""
 LIFETIME: Final = 86_400
 """Seconds until a cached snapshot expires, so that it disappears after its node is gone."""
 POLL_INTERVAL: Final = 1.0
@@ -36,7 +35,7 @@ LOCAL_POLL_INTERVAL: Final = 9.0
 REFRESH: Final = 10.0
 """Seconds after which an unchanged snapshot is written again, in case the cache has lost it."""
 REST: Final = 100
-"""After a snapshot, pause for this many times the CPU time that listing the members took.
+"""The pause between snapshots, as a multiple of the CPU time spent listing the members.
 
 This limits a large cluster's snapshots to 1% of the event loop's time. The pause is at least
 `POLL_INTERVAL` and at most `REFRESH`.

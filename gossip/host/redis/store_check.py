@@ -98,8 +98,8 @@ class WorkerCheck:
     async def verify(self, theirs: Store | None) -> None:
         """Raise `WrongWorker` if this process must not use the worker that published `theirs`.
 
-        The database is only read when the worker has changed. Workers of earlier releases publish
-        no store, and are always accepted.
+        The database is only read when the worker has changed. `theirs` is None for workers of
+        earlier releases, which don't describe their database and are always accepted.
         """
         if theirs is None:
             self._theirs, self._node.refusal = None, ""
@@ -131,7 +131,8 @@ class WorkerCheck:
     def _record(self, theirs: Store, match: Match) -> None:
         """Store the result of a comparison, and log what the operator has to do about it."""
         self._theirs, self._match, self._node.refusal = theirs, match, ""
-        # A shell or a job needs no database of its own, so only a server reports a missing one.
+        # If this process's database is unused or unreadable, warn only in a server. A shell or a
+        # job can use the worker without having a database.
         if match is Match.SAME or (match is not Match.OTHER and not registry.has_own_node()):
             return
         if match is Match.UNKNOWN:
@@ -143,8 +144,9 @@ class WorkerCheck:
             return
         ours, nearby = database_name(self._settings.database_alias), is_nearby(theirs)
         detail = advice(self._settings)
-        # A server in another container may have no access to the worker's file. It can serve
-        # without that file, provided that no node has used its own.
+        # Refuse the worker if it shares our file system, or if our database has different data.
+        # Otherwise only warn: our database is unused, and we may simply be in another container,
+        # without access to the worker's SQLite file.
         if nearby or match is Match.OTHER:
             self._node.refusal = f"{detail} (see store_differs in the log of this process)"
         if not nearby and match is Match.OTHER and _is_file(ours) and _is_file(theirs.database):

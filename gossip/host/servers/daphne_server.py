@@ -101,7 +101,7 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
 
 
 def _with_backlog(endpoint: str) -> str:
-    """Add our listen backlog to a TCP endpoint. Twisted's 50 delays bursts of connections."""
+    """Add `BACKLOG` to a TCP endpoint. Twisted's default of 50 delays bursts of connections."""
     unset = endpoint.startswith("tcp:port=") and "backlog=" not in endpoint
     return f"{endpoint}:backlog={BACKLOG}" if unset else endpoint
 
@@ -206,7 +206,11 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
         return interface(self.transport, None) if interface is ISSLTransport else None
 
     def registerProducer(self, producer: object, streaming: bool) -> None:  # noqa: N802
-        """Keep our own producer. With Twisted's, reading would continue while output waits."""
+        """Ignore the new producer, so that our `_Output` stays registered with the transport.
+
+        Twisted's producer would keep reading from a client whose output is still waiting to be
+        sent.
+        """
 
     def loseConnection(self) -> None:  # noqa: N802
         # Unregister our producer first, because a transport doesn't close while it has one.
@@ -239,6 +243,6 @@ class _Socket(ProtocolWrapper):  # type: ignore[misc] # Twisted's types are not 
             self.transport.resumeProducing()
 
     def _consumer_is_behind(self) -> bool:
-        """Return True if the application hasn't yet received WebSocket frames that were read."""
+        """Return True if incoming WebSocket frames are still queued for the application."""
         frames = getattr(self.wrappedProtocol, "application_queue", None)
         return frames is not None and not frames.empty()

@@ -21,7 +21,10 @@ class Needs(NamedTuple):
     has: str = ""
     """Attributes that must exist, because we override, call or import them."""
     uses: str = ""
-    """Names that the class's own methods must refer to: our hooks, and instance attributes."""
+    """Names that must appear in the code of the class's methods.
+
+    These are the hooks that we expect it to call, and the instance attributes that we rely on.
+    """
     accepts: str = ""
     """The keyword arguments that we pass to the class, and that older versions don't accept."""
 

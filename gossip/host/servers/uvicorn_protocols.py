@@ -45,7 +45,10 @@ MAX_BLOCKED: Final = 128
 REQUEST_TIMEOUT: Final = 30.0
 """Seconds that a client has to send a whole request or handshake. See also `PROGRESS`."""
 PROGRESS: Final = 65_536
-"""`REQUEST_TIMEOUT` restarts after this many bytes of a body, so 20 kbit/s is fast enough."""
+"""`REQUEST_TIMEOUT` restarts each time this many bytes of a request body have arrived.
+
+An upload as slow as 20 kbit/s therefore doesn't time out.
+"""
 CLOSE_TIMEOUT: Final = 2.0
 """Seconds that a client has to read our remaining output before the socket is dropped."""
 HEAD_LIMIT: Final = 16_384
@@ -55,7 +58,10 @@ HEADERS_LIMIT: Final = 500
 UNSENT_LIMIT: Final = 16_384
 """How many unsent bytes a socket may buffer before writing the response is paused."""
 PONGS_LIMIT: Final = 16_384
-"""How many bytes of unsent pongs a peer may cause. A normal peer pings every 20 seconds."""
+"""How many bytes of pongs may wait to be sent to a peer before its connection is dropped.
+
+A normal peer stays far below this limit, because it pings only every 20 seconds.
+"""
 
 _SHORT_HEAD: Final = re.compile(rb"(?:[^\r\n]+\r\n){1,100}\r\n")
 """Matches a complete request line and headers, with fewer lines than `HEADERS_LIMIT`."""

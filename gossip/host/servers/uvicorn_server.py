@@ -169,8 +169,8 @@ class RequestGuard:
                 asyncio.get_running_loop().call_soon(self._release_starts)
             self._started += 1
         await self._application(scope, receive, respond)
-        # If the application raises an exception, uvicorn closes the connection, so this call isn't
-        # needed.
+        # Let the connection start its next request. This needs no `finally`, because uvicorn closes
+        # the connection if the application raises an exception.
         connection.on_response_sent()
 
     def _release_starts(self) -> None:
@@ -226,7 +226,7 @@ def _is_a_defect(record: logging.LogRecord) -> bool:
 
 
 def _listen(settings: NodeSettings) -> socket.socket:
-    """Open the listening socket. Raises `ConfigurationError`, with the variable to change."""
+    """Open the listening socket, or raise a `ConfigurationError` that says what to change."""
     host, port = settings.host, settings.port
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     # Pass `IPPROTO_TCP` explicitly. Otherwise asyncio doesn't set `TCP_NODELAY`, and each response

@@ -70,7 +70,8 @@ class ImportPlan:
     def add(self, entry: Entry, line: int) -> None:
         """Add an entry from the source. Deleted and expired entries are kept only in a merge.
 
-        Raises `ArchiveFault` if a source that isn't merged has two different values for a key.
+        Raises `ArchiveFault` if the source has two different values for a key, except in a merge,
+        where the entries' versions decide.
         """
         if self.merges or entry.lasts(self._began):
             self.spool.add(entry, line, by_version=self.merges)
@@ -111,7 +112,7 @@ class ImportPlan:
         self.left_out[_ENDED] += 1
 
     def drop_owned(self, prefix: str) -> None:
-        """Drop the entries with this prefix that belong to a node."""
+        """Remove the node-owned keys that start with `prefix` from the import."""
         for entry in self.spool.entries(prefix):
             if owner_of(entry.key):
                 self.spool.drop(entry.key)

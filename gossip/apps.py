@@ -24,13 +24,14 @@ class GossipConfig(AppConfig):
         # Set up the node's database here and not in `ready()`, because other apps may use the
         # databases while their models load.
         django_project.configure(settings)
-        # This must also happen before the models load, because a models module may read a key.
+        # Install the lookup that serves `gossip.services` calls before the models load, because a
+        # models module may read a key.
         registry.set_fallback(Lookup())
 
     def ready(self) -> None:
         checks.register_all()
-        # Skip this for a standalone node's own admin site, which registers our models when it
-        # loads.
+        # Register our models with the admin, unless this is a standalone node with its own admin
+        # site. That site registers them itself when it loads.
         sites = {getattr(app, "default_site", None) for app in apps.get_app_configs()}
         if settings.GOSSIP.embedded or "gossip.admin.site.NodeAdminSite" not in sites:
             django_project.register()

@@ -206,7 +206,11 @@ def cookie_sessions(**_: Any) -> list[CheckMessage]:
 
 
 def wildcard_host(**_: Any) -> list[CheckMessage]:
-    """Return W013 if added code may treat the `*` in `ALLOWED_HOSTS` as allowing every host."""
+    """Return W013 if `ALLOWED_HOSTS` contains `*` and other packages may rely on that setting.
+
+    A standalone node checks host names itself, but an added app or a Channels origin validator
+    would accept every host.
+    """
     if settings.GOSSIP.embedded or is_tested():
         return []
     if "*" not in settings.ALLOWED_HOSTS or not (has_added_app() or _validates_origins()):

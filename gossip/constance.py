@@ -83,7 +83,8 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
     def set(self, key: str, value: Any) -> None:
         """Write the value of a setting, and send `config_updated` in this process."""
         old = self.get(key)
-        # Skip this write. If a setting's default is None, constance writes it on every read.
+        # Don't overwrite None with None. If a setting's default is None, constance tries to write
+        # that default on every read.
         if old is None and value is None:
             return
         # Convert a tuple to a list, because only a list's encoding starts with `_ENCODED`. The

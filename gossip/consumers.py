@@ -69,8 +69,8 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         code = None
         IN_REQUEST.set(True)
         try:
-            # Close the connection ourselves at shutdown. gunicorn only waits for WebSockets to
-            # close.
+            # Close the connection ourselves at shutdown, because gunicorn waits for open WebSockets
+            # but doesn't close them.
             with STREAMS.opened(self._close_soon):
                 while (message := await receive())["type"] == "websocket.receive":
                     await self.websocket_receive(message)

@@ -48,7 +48,10 @@ if TYPE_CHECKING:
     from gossip.stores.loading import Contents
 
 _PROBE_TIMEOUT: Final = 0.5
-"""Seconds to wait for a node that may be frozen. Under gevent, one read per minute may wait."""
+"""Seconds to wait for a response when checking whether the node is running.
+
+Under gevent, a read makes this check at most once a minute, and waits this long for a frozen node.
+"""
 
 _log = get_logger()
 
@@ -88,7 +91,7 @@ class Lookup(registry.Fallback):
         database without calling `_development_store`.
         """
         self._why_deployed = ""
-        """Why the database is unsafe for development mode, as of the last check, if it is."""
+        """The reason why the last check found the database unsafe for development mode, or ""."""
         self._quiet_until = 0.0
         """The monotonic time until which the warning `node_missing` is not repeated."""
 
@@ -103,8 +106,9 @@ class Lookup(registry.Fallback):
         return node if node is not None and node.client.connected else None
 
     def reader(self) -> NodePort | None:
-        # Don't read the database in a standalone node's own process, which exits if the node fails.
-        # A site keeps serving while it restarts its node, so it does need this fallback.
+        # Don't fall back to the database in a standalone node's own process, which exits if the
+        # node fails. A Django site does need the fallback, because it keeps serving requests while
+        # it restarts its node.
         if registry.has_own_node() and not settings.GOSSIP.embedded:
             return None
         if is_tested():
@@ -131,7 +135,8 @@ class Lookup(registry.Fallback):
             return
         self._quiet_until = now + WARN_EVERY
         node = settings.GOSSIP
-        # A process without threads reads the database even while the node is running.
+        # A process that can't use threads reads the database even while the node is running. In
+        # such a process, check that the node is really down before warning.
         if can_have_threads() or not (_may_run_elsewhere(node) or _responds(node)):
             detail = (
                 "reads use its database, and miss changes of peers;"
@@ -223,7 +228,8 @@ def _responds(node: NodeSettings) -> bool:
     if address := local_address(node.data_dir):
         with suppress(OSError), connected_socket(address.path) as probe:
             probe.settimeout(_PROBE_TIMEOUT)
-            # Send a whole request. The node refuses that quietly, but logs a silent connection.
+            # Send a complete HTTP request, which the node rejects without logging. Connecting
+            # without sending anything would leave a message in the node's log.
             probe.sendall(b"GET / HTTP/1.1\r\n\r\n")
             return bool(probe.recv(1_024))
     return False
@@ -286,13 +292,14 @@ def _may_be_laptop() -> bool:
 
 
 def _is_of_another_directory(node: NodeSettings, stored: "Contents") -> bool:
-    """Return True if a node with another data directory last used this server database."""
+    """Return True if a node with another data directory last used this PostgreSQL database."""
     alias = node.database_alias
     if stored.node_id is None or connections[alias].vendor == "sqlite":
         return False
     if node.node_id or node.node_state_file:
-        # The node ID is configured, so all containers with these settings share it. Check which
-        # database this data directory has recorded instead.
+        # A configured node ID can't tell data directories apart, because all containers with these
+        # settings share it. Instead, compare the database's name with the name that is saved in
+        # this data directory.
         return external_database(node.data_dir) != database_name(alias)
     from gossip.stores.identity import resolve
 

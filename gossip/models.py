@@ -148,7 +148,10 @@ class NodeRow(models.Model):
 
 
 class StandingRow(models.Model):
-    """One part of the node's sync status: see `gossip.stores.sync_status`."""
+    """One part of the node's saved sync status, which records how complete its data is.
+
+    `gossip.stores.sync_status` lists the parts.
+    """
 
     part = models.TextField(primary_key=True)
     content = models.BinaryField(help_text="JSON.")

@@ -27,8 +27,11 @@ _COPIES: tuple[Copies, ...] = (1, 2, 2, 3, "all")
 _SETTINGS = tuple(f"setting/{number}" for number in range(3))
 """Keys that clients write only if they are absent, like a program that stores its defaults."""
 _PAUSES = (0.0, 1.5, 5.0)
-"""Seconds between two related requests of one client. The checker treats writes within a second of
-each other as concurrent, so it takes a longer pause to prove that the second one was lost."""
+"""The possible pauses, in seconds, before a client deletes a key that it has just set or read.
+
+Some exceed one second, because the consistency checker treats writes that are closer together as
+concurrent, and couldn't prove that the delete was lost.
+"""
 
 
 class Clients:
@@ -44,7 +47,7 @@ class Clients:
         """Whether writers ask for their writes to be stored on several nodes."""
         self._rate = 0.0
         self._load = 0
-        """The number of calls to `load`. Each call stops the previous call's writer."""
+        """Counts the calls to `load`. A running write loop stops when this number changes."""
 
     def begin(self) -> None:
         """Start polling and watching all nodes."""
@@ -146,7 +149,7 @@ class Clients:
     def _get_each(
         host: Host, keys: Iterable[str], *, allow_stale: bool
     ) -> tuple[dict[str, Entry | None], list[str]]:
-        """Return the result for each key that the node answered, and the keys that it didn't."""
+        """Read each key. Return the results, and the keys that raised `Unsure` (503)."""
         services, entries, unsure = host.services, dict[str, Entry | None](), []
         for key in keys:
             try:
@@ -258,7 +261,7 @@ class Clients:
             host.services.batch(batch, copies, self._after_reply(batch, copies))
 
     def _after_reply(self, batch: list[KeyWrite], copies: Copies) -> Callable[[], None] | None:
-        """Return a callback that reads the keys on every node, if every node must have them."""
+        """For `copies="all"`, return a callback that reads the batch's keys on every node."""
 
         def read_everywhere() -> None:
             for each in filter(self._is_responsive, self._hosts.values()):

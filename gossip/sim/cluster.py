@@ -260,8 +260,8 @@ class Cluster:
         finding of each kind, followed by the history of the first affected key.
         """
         config = next(iter(self.hosts.values())).config
-        # A tombstone may be replicating at any moment. Retry the final reads, so that they don't
-        # differ just because of that.
+        # Try the final reads up to three times. Nodes may briefly disagree just because a tombstone
+        # is still replicating.
         for _ in range(3):
             if self.clients.poll_all():
                 break

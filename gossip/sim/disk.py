@@ -35,7 +35,7 @@ class Disk(msgspec.Struct):
     incarnation: int = 0
     sync_status: SyncStatus = NEW
     damaged: set[str] = msgspec.field(default_factory=set)
-    """Keys whose corrupt rows were removed at startup, and that haven't been stored again since."""
+    """The keys whose rows were found corrupt and removed at startup, until they are rewritten."""
     dropped: list[Entry] = msgspec.field(default_factory=list)
     """The discarded tombstones whose hashes are stored on this disk, oldest first."""
     failing: bool = False

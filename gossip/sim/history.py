@@ -16,7 +16,10 @@ from gossip.core.events import Copies
 from gossip.core.health import kind_of
 
 _SKIP_WARNING_INTERVAL = 60.0
-"""Seconds for which one warning about a skipped tombstone also covers the node's later deletes."""
+"""The minimum seconds between a node's warnings that it had no room to store a tombstone.
+
+The checker therefore lets one warning excuse further skipped tombstones for this long.
+"""
 
 
 class Observation(msgspec.Struct, eq=False, repr_omit_defaults=True):
@@ -38,7 +41,7 @@ class WriteInvoked(Observation):
     batch: int | None = None
     """A number that all writes of the same request share."""
     stale: str | None = None
-    """The node's staleness marker (`Node.stale`) at the time of the request."""
+    """The node's `Gossip-Stale` value when the request was sent: why its data may be incomplete."""
     conditional: bool = False
     """Whether the write has a condition, such as `if_absent` or an expected version."""
 
@@ -71,11 +74,11 @@ class Read(Observation):
     unsure: tuple[str, ...] = ()
     """Keys for which the node answered 503."""
     stale: str | None = None
-    """The staleness marker of these responses."""
+    """The `Gossip-Stale` value of these responses, which says why they may be incomplete."""
 
 
 class Watching(Observation):
-    """A client listed these keys and started watching them, until the process ends."""
+    """A client read these initial values, and now watches for changes until the node exits."""
 
     values: Mapping[str, bytes | None]
 
@@ -113,7 +116,7 @@ class Dropped(Observation):
 
 
 class Evicted(Observation):
-    """A node evicted the hash of this key's tombstone, and has no newer entry or hash for it."""
+    """A node forgot that this key was deleted, by evicting the hash of the key's last tombstone."""
 
     key: str
 
@@ -171,7 +174,7 @@ class ClientHistory:
     def __init__(self) -> None:
         self.records: list[Observation] = []
         self._skip_warnings: dict[str, list[float]] = {}
-        """For each node, the times at which it warned that it had skipped a tombstone."""
+        """For each node, the times at which it warned that it had no room to store a tombstone."""
         self._lasting: dict[tuple[str, FaultKind], list[InjectedFault]] = {}
 
     def add(self, record: Observation) -> None:
@@ -185,10 +188,11 @@ class ClientHistory:
             self._skip_warnings.setdefault(record.node, []).append(record.at)
 
     def may_skip_tombstone(self, delete: WriteInvoked, answered_at: float) -> bool:
-        """Return whether the documented quota limit lets this delete of a missing key be lost.
+        """Return whether the node was allowed to store no tombstone for a delete of a missing key.
 
-        A node that has no room for the tombstone must log a warning, unless it has done so within
-        the last minute. If the client asked for copies, the node must refuse the delete instead.
+        A node whose quota is full may skip the tombstone, but must have logged a warning during the
+        request or the minute before it. If the client asked for several copies, the node must
+        reject the delete instead.
         """
         return delete.copies == 1 and any(
             delete.at - _SKIP_WARNING_INTERVAL <= warned_at <= answered_at

@@ -63,7 +63,8 @@ class Ledger:
     ) -> None:
         """Record a reply, and raise `InvariantBroken` if it violates a guarantee.
 
-        `warned` is the result of `ClientHistory.may_skip_tombstone` for this batch.
+        `warned` means that the node logged that it has no room for tombstones. A delete of a
+        missing key then doesn't have to store one. See `ClientHistory.may_skip_tombstone`.
         """
         asked, batch = self._open.pop(reply.request, (None, ()))
         if asked != host:
@@ -111,12 +112,12 @@ class Ledger:
         _require(_covers(read(entry.key), entry), "acknowledged before it was visible", entry)
 
     def check_restored(self, host: str, disk: Disk, read: Lookup) -> None:
-        """Raise `InvariantBroken` unless a restarted process has every entry on its disk."""
+        """Raise `InvariantBroken` if a restarted node failed to load an entry from its disk."""
         for entry in disk.entries.values():
             _require(_covers(read(entry.key), entry), f"{host} restarted without it", entry)
 
     def missing(self, read: Lookup) -> list[Entry]:
-        """Return the acknowledged entries that a node is missing, unless it has newer ones."""
+        """Return the acknowledged entries for which `read` finds nothing or an older entry."""
         promised = self.acknowledged.values()
         return [entry for entry in promised if not _covers(read(entry.key), entry)]
 
@@ -129,7 +130,10 @@ class Ledger:
         ]
 
     def release(self, others: Iterable[Disk]) -> None:
-        """After a disk is lost, stop expecting the acknowledged entries that no other disk has."""
+        """Stop requiring the acknowledged writes whose only copy was on a disk that was lost.
+
+        `others` are the remaining disks.
+        """
         disks = list(others)
         self.acknowledged = {
             key: entry

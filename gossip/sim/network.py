@@ -69,8 +69,8 @@ class End:
         self.free = 0.0
         """The time at which all queued bytes will have been sent, if the bandwidth is limited."""
         self.horizon = 0.0
-        """The arrival time of the last frame that was sent in order. The next can't
-        arrive sooner.
+        """When the last in-order frame from this end arrives. To preserve the order, the next frame
+        is delivered no earlier.
         """
         self.usable = 0.0
         """The time at which the other end opens. No frame can arrive there earlier."""

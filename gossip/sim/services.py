@@ -53,10 +53,14 @@ class Services:
     # Reads
 
     def get(self, key: str, *, allow_stale: bool = False) -> Entry | None:
-        """Return the entry of a key, or None if it has no value. Raises `Unsure`.
+        """Return the entry of a key, or None if it has no value.
 
-        This doesn't wait; see `after_catch_up`. With `allow_stale`, a provisional or stalled node
-        reports a missing key as absent, as the HTTP API does with the `Gossip-Stale` header.
+        Raises `Unsure` if the node can't tell whether the key exists. This doesn't wait for the
+        initial sync; use `after_catch_up` for that.
+
+        `allow_stale` affects a node that is serving without having joined its cluster, or whose
+        initial sync is stuck. Such a node then returns None for a missing key, like the HTTP API,
+        which adds the `Gossip-Stale` header.
         """
         entry = self._node.get(key)
         if entry is not None and entry.lasts(self._process.clock().wall):
@@ -67,7 +71,8 @@ class Services:
     def entries(self, prefix: str = "", *, allow_stale: bool = False) -> list[Entry]:
         """List the entries that have a value, leaving out corrupt ones.
 
-        This raises `Unsure` and handles `allow_stale` in the same way as `get`.
+        Raises `Unsure` if the node's data may be incomplete. With `allow_stale`, list the entries
+        anyway in the cases where the HTTP API would respond with a `Gossip-Stale` header.
         """
         self._require_certainty(None, allow_stale=allow_stale)
         wall = self._process.clock().wall
@@ -114,7 +119,7 @@ class Services:
         return request
 
     def delete_prefix(self, prefix: str, copies: Copies = 1) -> None:
-        """Delete the keys that this node lists, like `services.delete_prefix`."""
+        """Delete the keys with this prefix that the node has, like `services.delete_prefix`."""
 
         def delete_listed() -> None:
             try:

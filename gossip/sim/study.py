@@ -24,16 +24,18 @@ from gossip.sim.network import End
 HEADERS = 60
 """Bytes of TCP, IP and WebSocket headers that are counted for each frame."""
 _JOINS = 50.0
-"""Nodes started per second. The rate is raised if starting all would take over `_STARTED`."""
+"""Nodes to start per second. Large clusters start faster, to finish within `_STARTED` seconds."""
 _STARTED = 2.0
 """Maximum number of seconds in which all nodes are started."""
 _FORMED_WITHIN = 300.0
 _SETTLE = 20.0
-"""Seconds that the cluster gets to settle after startup and after churn, so that they don't affect
-the next measurement. It is also the extra time allowed for marking killed members as lost.
+"""Seconds to let the cluster settle after startup or churn, before the next measurement.
+
+The study also waits this much longer than the configured timeouts for killed members to be marked
+as lost.
 """
 _LULL = 10.0
-"""Seconds in each of the consecutive windows that are compared to see if traffic is falling."""
+"""The length in seconds of each traffic sample, while waiting for startup traffic to subside."""
 _FALLS = 0.8
 """Traffic counts as falling if a window has less than this fraction of the previous window's bytes.
 Smaller drops happen by chance in small clusters.
@@ -101,21 +103,20 @@ class Study(msgspec.Struct, kw_only=True):
     everywhere: list[float | None] = []
     """For each write, the time until it arrived at the last node; None if that took too long."""
     hops: Counter[int] = msgspec.field(default_factory=Counter)
-    """For each hop count, the number of times that a write first reached a node in that many hops.
-    Only writes that reached all nodes are counted, and the writer itself counts as 0 hops.
+    """A histogram of the number of hops that writes took to first reach each node.
+
+    Only writes that reached all nodes are counted. The writer itself counts as 0 hops.
     """
     copies: float = 0.0
     """The average number of times that each node received each write."""
     noticed: list[float] = []
-    """For each killed process and each other node, the time until that node no longer listed the
-    member as active.
-    """
+    """Seconds that each surviving node took to stop listing a killed process as active."""
     hosts_noticed: list[float] = []
-    """Like `noticed`, but for hosts that lost power."""
+    """Seconds that each surviving node took to detect that another host had lost power."""
     missed: int = 0
-    """The number of times that a node failed to detect a killed process in time."""
+    """The number of times that a node didn't detect a killed process within two minutes."""
     hosts_missed: int = 0
-    """Like `missed`, but for hosts that lost power."""
+    """The number of times that a node didn't detect a host's power failure within two minutes."""
     suspected: int = 0
     """The number of times that any node suspected a member that was running."""
     removed: int = 0
@@ -149,7 +150,7 @@ class _Spreading(msgspec.Struct):
     lacking: list[Host]
     arrivals: list[float]
     away: dict[str, int]
-    """The number of hops to each node where it arrived."""
+    """Maps each node that has received the write to the number of hops that the write took."""
 
 
 _written = re.compile(rb'"(study/\d+)"').findall
@@ -245,7 +246,10 @@ class _Run:
         self._progress(f"at rest: {study.bytes:.0f} bytes/s from each node")
 
     def _crash(self, end: float) -> None:
-        """Kill a random node if two others stay up, and schedule the next crash, until `end`."""
+        """Kill a random node, and schedule its restart and the next crash.
+
+        The kill is skipped if it would leave fewer than two nodes. Crashes stop at the time `end`.
+        """
         cluster = self._cluster
         if cluster.now >= end:
             return

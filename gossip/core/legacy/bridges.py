@@ -36,12 +36,17 @@ class Bridges:
         self._context = context
         self._table = table
         self.others: dict[str, list[PeerRecord]] = {}
-        """Maps the `digest` of each legacy node's ID to its active bridges, excluding this node.
-        Empty if this node has no legacy peers.
+        """The other active gossipnode nodes that are connected to each legacy node.
+
+        The keys are hashes of the legacy nodes' IDs (`digest`). The dictionary is empty if this
+        node has no legacy peers.
         """
 
     def tick(self) -> None:
-        """Update `others` and the list of legacy peers in our descriptor. Called once a second."""
+        """Publish which legacy nodes we are connected to, and read the other members' lists.
+
+        Called once a second.
+        """
         context = self._context
         ours = sorted(digest(link.peer or "") for link in context.links.legacy())
         if (listed := "".join(ours[:MOST_LEGACY])) != context.me.legacy:
@@ -53,5 +58,5 @@ class Bridges:
                 self.others.setdefault(each, []).append(member.record)
 
     def of(self, node_id: str) -> list[PeerRecord]:
-        """Return the native nodes that are connected to this legacy peer, including this node."""
+        """Return the gossipnode nodes connected to this legacy peer, including this node."""
         return [self._context.me, *self.others.get(digest(node_id), ())]

@@ -24,10 +24,15 @@ from gossip.core.health import Problem
 from gossip.core.replica.state import StateMap, size_of
 
 _TOMBSTONE_ALLOWANCE = 0.25
-"""The size of the tombstones that legacy nodes may hold in addition to `legacy_state_bytes`, as a
-fraction of that limit. It is small because it adds to the memory that a legacy node needs."""
+"""Extra room for tombstones on a legacy node, as a fraction of the `legacy_state_bytes` limit.
+
+The fraction is small because it adds to the memory that a legacy node needs.
+"""
 _CLEARED = 10_000
-"""The number of keys whose masks are updated in one time slice, which takes a few milliseconds."""
+"""How many keys to process before yielding, when forgetting which keys a legacy peer holds.
+
+This many take a few milliseconds.
+"""
 
 
 class Holdings:
@@ -37,9 +42,13 @@ class Holdings:
         self._context = context
         self._state = state
         self._bits: dict[str, int] = {}
-        """The bit that stands for each legacy peer in a mask."""
+        """Maps each legacy peer's ID to the bit that represents that peer in `_masks`."""
         self._used = 0
-        """The bits that may still be set in some mask, and so can't be assigned to a new peer."""
+        """The bits that are reserved for legacy peers, one bit per peer.
+
+        A removed peer's bit stays reserved until it has been cleared for every key in `_masks`.
+        Otherwise, a new peer could reuse the bit and appear to hold the removed peer's keys.
+        """
         self._masks: dict[str, int] = {}
         """Maps each key to a bit mask of the legacy peers that hold that key."""
         self._tombstones: dict[str, int] = {}
@@ -48,7 +57,7 @@ class Holdings:
         """The sum of the sizes in `_tombstones`."""
         self._allowance = int(context.config.legacy_state_bytes * _TOMBSTONE_ALLOWANCE)
         self.lacking: set[str] = set()
-        """The peers from which a key may have been withheld while `restricted` was true."""
+        """The legacy peers that may be missing keys because we had paused sending them new keys."""
         state.on_forget = self._forget_key
 
     @property
@@ -80,13 +89,17 @@ class Holdings:
                 self.lacking.add(peer)
                 return False
             if self._exceeds_allowance(key):
-                # The peer isn't added to `lacking`, because it doesn't need this tombstone later.
+                # Skip this tombstone without scheduling it for later (`lacking`). As far as we
+                # know, the peer has no value to delete.
                 return False
         self.note(peer, key)
         return True
 
     def _exceeds_allowance(self, key: str) -> bool:
-        """Return whether the key has a tombstone that no peer holds and that doesn't fit."""
+        """Return whether sending this key would exceed the room for tombstones on legacy nodes.
+
+        The result is False for a live value, and for a key that a legacy peer already holds.
+        """
         size = self._size_if_deleted(key)
         if size == 0 or self._masks.get(key):
             return False
@@ -97,7 +110,10 @@ class Holdings:
         return size_of(entry) if entry is not None and entry.deleted else 0
 
     def _count_tombstone(self, key: str, size: int) -> None:
-        """Record the size of a key's tombstone, or 0 if no legacy peer holds one."""
+        """Update the total size of the tombstones that legacy peers hold.
+
+        `size` is the size of this key's tombstone. Pass 0 to stop counting the key.
+        """
         self._tombstone_size += size - self._tombstones.pop(key, 0)
         if size:
             self._tombstones[key] = size

@@ -44,13 +44,15 @@ from gossip.core.wire import addresses
 from gossip.core.wire.messages import Entries, Envelope, Heartbeat, Join, Leave, PeerList
 
 CLAIM_TIMEOUT = 15.0
-"""How many seconds a legacy node may wait for a native member's ID to become free. Two connection
-attempts to a host that is powered off take ten seconds.
+"""Seconds that a legacy node's `join` may wait if a gossipnode member already has the same ID.
+
+In that time, we check whether the member is alive. Two connection attempts to a host that is
+powered off take ten seconds.
 """
 
 
 class Claim(msgspec.Struct, frozen=True):
-    """A legacy node's `join` that is on hold because an active native member has the same ID."""
+    """A legacy node's `join` that is on hold because an active gossipnode member has its ID."""
 
     link: Link
     record: PeerRecord
@@ -61,7 +63,7 @@ class Claim(msgspec.Struct, frozen=True):
 
 
 class Claims:
-    """Prevents a legacy node from taking the id of a native member that is alive."""
+    """Prevents a legacy node from taking the ID of a gossipnode member that is still alive."""
 
     def __init__(self, context: Context, table: MemberTable, dials: DialScheduler) -> None:
         self._context = context
@@ -93,9 +95,9 @@ class Claims:
         )
 
     def settle(self) -> Iterator[Claim]:
-        """Yield the waiting claims whose native member is no longer active.
+        """Yield the legacy joins that can proceed because the ID's owner is no longer active.
 
-        Reject a claim if the member has responded, or if `CLAIM_TIMEOUT` has passed.
+        Reject a waiting join if the owner has responded, or if `CLAIM_TIMEOUT` has passed.
         """
         now = self._context.now.monotonic
         for claim in list(self._waiting.values()):
@@ -109,7 +111,7 @@ class Claims:
                 self._refuse(claim.link)
 
     def revoke(self) -> None:
-        """Close the links of legacy nodes whose id a native member has taken back."""
+        """Disconnect each legacy node whose ID is in use by a gossipnode member again."""
         for link in self._context.links:
             member = self._living(link.peer or "") if link.joined and not link.native else None
             if member is not None and member.verdict is Verdict.ALIVE:
@@ -188,13 +190,14 @@ class LegacyNodes:
             self._table.beat(link, beat.timestamp)
         elif (member := self._table.get(link.peer or "")) is not None:
             # Count a signed heartbeat but ignore its timestamp, because slow signing would look
-            # like a wrong clock. We don't wait to learn this peer's time either. If all peers sign
-            # their heartbeats, our own clock must decide when tombstones are discarded.
+            # like a wrong clock. Tombstone garbage collection doesn't wait to learn this peer's
+            # time either: if all peers sign their heartbeats, it has to rely on our own clock.
             member.heartbeats += 1
 
     def _identified(self, link: Link, node_id: str) -> None:
-        """Disconnect a peer whose placeholder ID is outdated, so that it rejoins with its real
-        ID.
+        """Disconnect a legacy peer that joined without an ID and has now obtained one.
+
+        The peer can then rejoin with its real ID instead of our placeholder.
         """
         for other in self._context.links.to(link.peer or ""):
             self._context.close(other, CloseCode.GOODBYE, "you have another id now")
@@ -204,8 +207,9 @@ class LegacyNodes:
                 self._dials.hint(member.url, node_id, loopback=member.loopback)
 
     def _forget_unnamed(self, successor: PeerRecord) -> None:
-        """Remove the disconnected placeholder member, if any, at the address of a node that
-        joined.
+        """Remove the placeholder member left over from when the joining node had no ID.
+
+        The placeholder is found by the node's address, and is kept if it is still connected.
         """
         if successor.gossip_endpoint is not None:
             member = self._table.get(name_at(successor.gossip_endpoint))
@@ -213,9 +217,7 @@ class LegacyNodes:
                 self._table.drop(member)
 
     def _join(self, link: Link, message: Envelope, record: PeerRecord) -> None:
-        """Handle a legacy `join`, which describes either the peer or a node that it forwards
-        for.
-        """
+        """Handle a legacy `join`, which is either the peer's own or forwarded from another node."""
         if link.peer is None:
             if message.ttl is None:
                 self._context.reject(link, "envelope", "the `join` of a peer needs `ttl` 0")
@@ -271,7 +273,7 @@ class LegacyNodes:
             self.states.unreadable(record.node_id, why)
 
     def tick(self) -> None:
-        """Resolve legacy nodes' claims to native IDs, and update which bridge forwards what."""
+        """Resolve ID conflicts with legacy nodes, and update which node relays to each of them."""
         self._claims.revoke()
         for claim in self._claims.settle():
             self._admit(claim.link, claim.record, empty=claim.empty)
@@ -303,7 +305,8 @@ class LegacyNodes:
         named = [record for record in records if record.gossip_endpoint is not None]
         fatal = sum(not addresses.node_js_takes(record.gossip_endpoint or "") for record in named)
         if fatal and links:
-            # Only count the addresses that Node.js would reject. The encoder omits them.
+            # Record in the statistics how many addresses Node.js would reject. There is no need to
+            # filter them here, because the encoder leaves them out of the list.
             context.refuse("unsafe-endpoint", fatal)
         for frame in context.encoder.discovery(named):
             context.send(links, frame)
@@ -339,8 +342,8 @@ class LegacyNodes:
         if identified is None:
             return
         link, record = identified
-        # Ignore the response if it describes a native node, which will send its own `join`, or this
-        # node itself.
+        # Ignore the response if we reached ourselves. Also ignore it if we reached another
+        # gossipnode node, because that node will send its own `join`.
         introduces_itself = link.native or record.native or record.node_id == self._config.node_id
         if not introduces_itself and not link.joined:
             self._admit(link, record)

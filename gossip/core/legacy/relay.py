@@ -37,11 +37,13 @@ from gossip.core.wire.fields import to_json
 from gossip.core.wire.messages import Heartbeat
 
 RECENT = 10_000
-"""How many recent updates a node remembers, so that it can resend them if another bridge fails."""
+"""How many recent updates to keep for resending, in case the node that relays them fails."""
 
 COPIES = 3
-"""How many bridges forward the same heartbeat to a node. One is not enough, because the legacy
-sender may not send it to every bridge."""
+"""How many nodes relay the same heartbeat to a legacy node.
+
+One is not enough, because the legacy sender may not send its heartbeat to every relaying node.
+"""
 MOST_BYTES = 8_192
 """The size in bytes of the largest heartbeat that is forwarded. An unsigned one has about 300."""
 MOST_A_SECOND = 10
@@ -53,7 +55,10 @@ _fields = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class _Senders(NamedTuple):
-    """The IDs of the native nodes that are connected to one legacy node, and the smallest ID."""
+    """The gossipnode nodes that can relay updates to one legacy node.
+
+    `first` is the smallest of their IDs. That node relays by default.
+    """
 
     ids: frozenset[str]
     first: str
@@ -72,10 +77,11 @@ class UpdateRelay:
         self._me = me = context.config.node_id
         self._alone = _Senders(frozenset([me]), me)
         self._senders: dict[str, _Senders] = {}
-        """Maps the ID of each legacy peer to the IDs of its bridges."""
+        """Maps each legacy peer's ID to the gossipnode nodes that are connected to that peer."""
         self._recent: deque[tuple[float, str]] = deque(maxlen=RECENT)
-        """The monotonic time and the key of each recently received update, in case the bridge that
-        should have forwarded it has failed.
+        """The monotonic time and the key of each recently received update.
+
+        We resend these updates if the node that should have relayed them to a legacy peer fails.
         """
 
     def forward(self, entry: Entry, source: Link) -> None:
@@ -84,8 +90,8 @@ class UpdateRelay:
         if not links:
             return
         self._recent.append((self._context.now.monotonic, entry.key))
-        # Call `grant` even for the legacy peers that another bridge sends to, so that we record
-        # that they hold the key.
+        # Call `grant` even if another node will relay the entry to this legacy peer, because
+        # `grant` also records that the peer holds the key.
         links = [link for link in links if link.peer != source.peer and self.grant(entry, link)]
         ours = [link for link in links if self._sends(entry, link)]
         self._context.stats.forwarded += self._states.push(entry, ours)
@@ -96,18 +102,20 @@ class UpdateRelay:
 
     def _sends(self, entry: Entry, link: Link) -> bool:
         ids, first = self._senders.get(link.peer or "", self._alone)
-        # The entry's origin sends it if the origin is a bridge, and otherwise the first bridge
-        # does. We can be the origin of a received entry if another node raised its version or
-        # imported it.
+        # The node that wrote the entry sends it, if that node is connected to the legacy peer.
+        # Otherwise, the connected node with the smallest ID does. A received entry can name us as
+        # its writer if another node raised its version or imported it.
         return self._me == (entry.origin if entry.origin in ids else first)
 
     def tick(self) -> None:
-        """Update the bridges of each legacy peer, and resend recent updates if one has
-        disappeared.
+        """Refresh the list of nodes that are connected to each legacy peer.
+
+        If one of those nodes has gone, it may have failed to relay recent updates. The remaining
+        node with the smallest ID resends them.
         """
         context = self._context
-        # Keep updates for long enough. A bridge can take up to `suspicion_timeout` to notice that
-        # its connection is dead.
+        # Keep updates for twice `suspicion_timeout`, because a relaying node can take that whole
+        # timeout to notice that its connection to a legacy peer is dead.
         oldest = context.now.monotonic - 2 * context.config.suspicion_timeout
         while self._recent and self._recent[0][0] < oldest:
             self._recent.popleft()
@@ -139,7 +147,11 @@ class HeartbeatRelay:
         self._taken = Counter[str | None]()
         """How many heartbeats each peer has sent us in this second."""
         self.named = BoundedDict[str, PeerRecord](context.config.limits.peer_list)
-        """The legacy nodes in native peers' peer lists that we weren't connected to, by ID."""
+        """Legacy nodes that other gossipnode nodes told us about, by ID.
+
+        We had no connection to them at the time. Before relaying a heartbeat from one of them, we
+        send its record to our legacy peers.
+        """
 
     def tick(self) -> None:
         """Reset the rate limit on forwarded heartbeats. Called once a second."""
@@ -150,8 +162,8 @@ class HeartbeatRelay:
         context = self._context
         self._taken[source.peer] += 1
         most = MOST_LEGACY if source.native else MOST_A_SECOND
-        # Never forward a heartbeat that has our ID as its sender. The next bridge would treat it as
-        # ours, and use its timestamp as the time on our clock.
+        # Never forward a heartbeat that has our ID as its sender. The next gossipnode node would
+        # treat it as ours, and use its timestamp as the time on our clock.
         forged = sender == context.config.node_id
         if forged or self._taken[source.peer] > most or not self._is_harmless(beat, frame):
             context.refuse("heartbeat")
@@ -164,8 +176,8 @@ class HeartbeatRelay:
             ]
             self._send(self._further(receivers), frame)
         elif sender in self.named:
-            # Send a peer list with the sender first, because legacy nodes ignore heartbeats from
-            # unknown nodes. If they already know the sender, they ignore the list.
+            # First send a peer list that introduces the heartbeat's sender, because legacy nodes
+            # ignore heartbeats from unknown nodes. Those that know the sender ignore the list.
             for names in context.encoder.discovery([self.named[sender]]):
                 self._send(legacy, names)
         left = min(ttl, max(1, context.config.max_ttl)) - 1
@@ -186,27 +198,28 @@ class HeartbeatRelay:
         return True
 
     def _receivers(self, source: Link) -> set[str]:
-        """Return the IDs of the bridges that receive this legacy peer's heartbeats directly.
+        """Return the IDs of the gossipnode nodes that get this legacy peer's heartbeats directly.
 
-        These are this node, and the other bridges that accept connections.
+        Besides this node, a node counts if it is connected to the peer and accepts connections.
         """
         bridges = self._bridges.of(source.peer or "")
         dialable = {each.node_id for each in bridges if each.gossip_endpoint is not None}
         return dialable | {self._context.config.node_id}
 
     def _sends(self, receivers: set[str], bridges: Iterable[PeerRecord]) -> bool:
-        """Whether this node is among the first `COPIES` bridges, by ID, that got the heartbeat.
+        """Return whether this node should relay a heartbeat to a particular legacy node.
 
-        `bridges` are the bridges of the destination, and `receivers` are the IDs of the bridges
-        that received the heartbeat.
+        A node is a candidate if it received the heartbeat (`receivers`) and is connected to the
+        destination (`bridges`). The `COPIES` candidates with the smallest IDs relay the heartbeat.
         """
         able = sorted(each.node_id for each in bridges if each.node_id in receivers)
         return self._context.config.node_id in able[:COPIES]
 
     def _further(self, receivers: set[str]) -> list[Link]:
-        """Return the connections to other bridges that need this heartbeat from us.
+        """Return the connections to gossipnode peers that should relay this heartbeat further.
 
-        There is at most one for each legacy node that none of the `receivers` is connected to.
+        `receivers` are the nodes that got the heartbeat directly. If a legacy node is connected to
+        none of them, choose one of our peers that is connected to it.
         """
         links = self._context.links
         if self._context.config.node_id not in sorted(receivers)[:COPIES]:

@@ -45,21 +45,25 @@ from gossip.core.wire.json_split import elements, entry_of, read_apart
 from gossip.core.wire.messages import Entries
 
 TURN = 12
-"""The length in seconds of each native node's turn to poll a legacy node. Polling is needed because
-legacy nodes take minutes to gossip a few keys, but each poll downloads all of their data.
+"""Seconds between polls of a legacy node. The gossipnode nodes take turns of this length.
+
+Polling is needed because legacy nodes take minutes to gossip a few keys, but each poll downloads
+all of their data.
 """
 LARGE = 1_048_576
 """A legacy node is polled less often if its response is larger than this many bytes."""
 LONG_TURN = 48
-"""The length of a turn in seconds if the legacy node's data is large. A change can take another ten
-seconds to show in a heartbeat, so it still reaches us within a minute.
+"""Seconds between polls of a legacy node whose data is large.
+
+The heartbeat that announces a change can take another ten seconds, so the change still reaches us
+within a minute.
 """
 JOIN_TIMEOUT = 1.0
 """How many seconds to wait for a peer's `join` before requesting its identity over HTTP."""
 ROUND = 20
 """The number of entries to send a legacy node in each round. More would increase idle traffic."""
 ROUND_BYTES = 16_384
-"""Stop adding entries to a legacy node's round once they reach this many bytes."""
+"""Stop adding entries to a gossip round for a legacy node once they total this many bytes."""
 _STATE = "/gossip/state"
 OWN_RECORD = "/gossip/peers?tag=legacy-node"
 """The HTTP request that identifies a peer that hasn't sent a `join`.
@@ -144,7 +148,7 @@ class _Peer(msgspec.Struct):
     gossiped: Entry | None = None
     """The last entry that a round sent to this peer in a `gossip` frame."""
     read_at: float = -inf
-    """When we last used our turn to request this peer's data, in monotonic seconds."""
+    """When we last made a scheduled request for this peer's data, in monotonic seconds."""
     applied: int = 0
     """The number of updates that the peer has applied, according to its last frame."""
     read: int = -1
@@ -158,7 +162,7 @@ class _Peer(msgspec.Struct):
 
     @property
     def turn(self) -> int:
-        """The length in seconds of each native node's turn to poll this peer."""
+        """Seconds between polls of this legacy peer. The gossipnode nodes take turns to poll it."""
         return LONG_TURN if self.large else TURN
 
 
@@ -232,7 +236,7 @@ class LegacyStates:
     def page(
         self, node_id: str, entries: Iterator[Entry], most: int, room: int = PAGE
     ) -> list[bytes] | None:
-        """Encode those of the next `most` entries that this peer may receive.
+        """Read up to `most` entries from the iterator, and encode the ones this peer may receive.
 
         Return None if the iterator is exhausted.
         """
@@ -260,7 +264,7 @@ class LegacyStates:
         return len(ready)
 
     def _send_lacking(self, node_id: str, peer: _Peer) -> None:
-        """Send a peer the keys that were withheld while `Holdings.restricted` was true."""
+        """Send a legacy peer the keys that it missed while sending new keys was paused."""
         holdings, entries = self.holdings, self._broadcaster.state.entries()
         holdings.lacking.discard(node_id)
         peer.entries = (entry for entry in entries if not holdings.holds(node_id, entry.key))
@@ -339,10 +343,10 @@ class LegacyStates:
         return not (strict or link.dialed is None or link.joined)
 
     def _has_turn(self, node_id: str, peer: _Peer) -> bool:
-        """Whether it is this node's turn to read this peer."""
+        """Return whether it is this node's turn to download this legacy peer's data."""
         if peer.large:
-            # Share long turns only among the nodes that are connected to this peer, so that no turn
-            # is wasted.
+            # A peer with a lot of data is polled rarely. Take turns only among the nodes that are
+            # connected to it, because any other node would waste its turn.
             records = self._bridges.of(node_id)
         else:
             records = [self._context.me, *(member.record for member in self._table.native())]
@@ -367,7 +371,10 @@ class LegacyStates:
         return url
 
     def fetched(self, event: Fetched) -> tuple[Link, PeerRecord] | None:
-        """Handle an HTTP response. If we asked who the peer is, return the link and the record."""
+        """Handle the HTTP response to a request for a peer's data or identity.
+
+        For an identity request, return the peer's connection and its member descriptor.
+        """
         link = self._context.links.get(self._fetching.pop(event.url, LinkId(-1)))
         callback: Callable[[bool], None] = self._callbacks.pop(event.url, lambda _: None)
         peer = None if link is None else self._peers.get(link.peer or "")

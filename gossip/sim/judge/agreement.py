@@ -24,34 +24,42 @@ _LONG = 150.0
 """Seconds for which a node with default settings may report that it is healthy while its data
 differs from that of its peers: two minutes, plus a few rounds to notice the difference."""
 _UNMARKED = 60.0
-"""Seconds in which a node with default settings either receives a key that most nodes have, or
-notices that it is cut off."""
+"""Seconds for which a node with default settings may be missing a key that most nodes have.
+
+After that, the node must either return the key or mark its responses as stale.
+"""
 _REPAIR_RESERVE = 15.0
-"""The part of the default time limits that is reserved for anti-entropy: three 5-second rounds."""
+"""Seconds that the checker's default deadlines allow for anti-entropy: three 5-second rounds."""
 _DETECTION_RESERVE = 30.0
-"""The part of `_UNMARKED`, in seconds, that a node may spend waiting for its suspicion timeout."""
+"""Seconds that the `_UNMARKED` deadline already allows for the suspicion timeout.
+
+The deadline is extended if a node's settings delay failure detection by more than this.
+"""
 _EVERY = 10.0
 """Seconds between two comparisons of one node with its peers."""
 
 
 class Configured(Observation):
-    """A node was given this configuration. A node without such a record has the default times."""
+    """Records a node's settings, so that the checker can extend its deadlines to suit them.
+
+    A node without this record is assumed to use the default intervals and timeouts.
+    """
 
     config: Config
 
 
 def repair_delay(config: Config) -> float:
-    """Return how many seconds longer than by default this node may need to repair its data.
+    """Return the extra seconds that anti-entropy may need with `config`, compared to the defaults.
 
-    The limits allow for three rounds. A round with only one peer is more likely to miss the nodes
-    that have the data, so a fanout of 1 doubles the number of rounds.
+    The checker normally allows three rounds. It allows six with a fanout of 1, because a round with
+    only one peer is more likely to miss the nodes that have the data.
     """
     rounds = 6 if config.fanout == 1 else 3
     return max(0.0, rounds * config.interval - _REPAIR_RESERVE)
 
 
 def detection_delay(config: Config) -> float:
-    """Return how many seconds longer than by default this node may need to suspect a member."""
+    """Return the extra seconds to allow for failure detection if `config` makes it slower."""
     timeout = config.suspicion_timeout if config.suspicion_timeout_is_set else 0.0
     return timeout + 8 * max(0.0, config.probe_interval - 1)
 
@@ -62,15 +70,16 @@ class AgreementChecker:
     def __init__(self, state: CheckerState) -> None:
         self._state = state
         self._repair_delay = self._detection_delay = 0.0
-        """The longest delays that the settings of any node cause."""
+        """Extra seconds to allow for anti-entropy and failure detection on the slowest node."""
         self._compared: dict[str, float] = {}
         self._odd: dict[str, dict[tuple[str, bytes | None], float]] = {}
-        """For each node that reports good health, the (key, value) pairs that differ from all of
-        its peers, and the time at which each difference was first seen.
+        """Tracks how long each node has disagreed with all reachable peers while reporting good
+        health. For each node, it maps a differing (key, value) pair to when it was first seen.
         """
         self._lacking: dict[str, dict[str, float]] = {}
-        """For each node and key, the time since which the node has reported the key as missing
-        without a stale marker, although most nodes have the key.
+        """For each node and key, when the node began to wrongly report the key as missing.
+
+        A response is wrong if most nodes have the key and the response isn't marked as stale.
         """
         self._met: set[str] = set()
         """The nodes that have listed at least one other member since they started."""
@@ -78,7 +87,7 @@ class AgreementChecker:
         """The nodes whose latest health check reported that they have all the data."""
 
     def take(self, record: Observation) -> None:
-        """Check this record."""
+        """Process the next record of the client history, and verify it if it is a health check."""
         node = record.node
         match record:
             case Configured(config=config):
@@ -97,8 +106,8 @@ class AgreementChecker:
         """Check that all running nodes are ready and return the same values."""
         state = self._state
         for node in state.running:
-            # A node reports `behind` for two minutes after it has rejected an entry because of its
-            # quota. In that case, require only that it is ready.
+            # If the node reports a quota problem, require only that it is ready. A node marks its
+            # data as incomplete for two minutes after it rejects an entry as over quota.
             health = state.health.get(node)
             if health and not (
                 health.ready if state.says(node, Problem.QUOTA) else is_complete(health)

@@ -24,7 +24,7 @@ from gossip.sim.judge.memory import Memory
 from gossip.sim.judge.writes import KeyWrites, Knowledge, TrackedWrite
 
 INCOMPLETE = (Mark.PROVISIONAL, Mark.BEHIND)
-"""The stale markers that mean that a node doesn't have all the data."""
+"""The values of the `Gossip-Stale` header that mean that a node doesn't have all the data."""
 _HELD_UP = (FaultKind.DISK, FaultKind.STALLED)
 
 
@@ -66,8 +66,10 @@ class CheckerState:
         self.health: dict[str, HealthChecked] = {}
         """The latest health check of each node's current process."""
         self._floor = -inf
-        """The highest tombstone garbage collection watermark that fast clocks may have caused.
-        Later writes get versions above the watermark, which may be in the future.
+        """Until this time, new writes may get versions that lie in the future.
+
+        A node gives new writes a higher version than the tombstones that it has garbage collected.
+        If clocks were fast during the collection, those tombstones may be dated in the future.
         """
         self.findings: dict[tuple[str, str], Finding] = {}
         self._completions = {r.write: r for r in history.records if isinstance(r, WriteCompleted)}
@@ -82,14 +84,18 @@ class CheckerState:
         return health is not None and problem in by_kind(health.reasons)
 
     def may_have_lost(self, node: str, key: str, since: float) -> bool:
-        """Return whether the node may have lost this key's row or tombstone hash since `since`."""
+        """Return whether the node may have lost its record of this key since the time `since`.
+
+        That happens through a disk fault, or when the node evicts the hash of the key's tombstone.
+        """
         evicted = self.memories[node][key].evicted_at >= since
         return evicted or self.faults.lost_disk(node, key, since, self.now)
 
     def offers(self, node: str, key: str, at: float) -> Knowledge:
-        """Return the part of a node's knowledge that a peer can pull from it.
+        """Return the writes to this key that a peer could learn of by syncing with the node.
 
-        Hashes of dropped tombstones are never sent.
+        A delete isn't included once its tombstone has been garbage collected. The node then keeps
+        only a hash of the tombstone, which it doesn't send to peers.
         """
         memory = self.memories[node][key]
         knowledge = memory.as_of(at)._replace(replaced=0)

@@ -38,8 +38,9 @@ class CopyChecker:
         self._promises: list[_Promise] = []
 
     def take(self, record: Observation) -> None:
-        """Remember the durability claims that this record makes, so that `finish` can
-        check them.
+        """Record how many disks should have a write, after an acknowledgement or a clean shutdown.
+
+        `finish` later checks that those writes survived.
         """
         match record:
             case WriteCompleted(refused=None) if record.write.copies != 1:
@@ -59,9 +60,10 @@ class CopyChecker:
                 ]
 
     def finish(self) -> None:
-        """Check that each promised write, or one that may replace it, survives on some node.
+        """Check that the writes that were reported as copied to other disks have survived.
 
-        A write may be gone if at least as many disks were lost as it had copies.
+        Some running node must return the write, or one that may supersede it. Losing a write with n
+        copies is tolerated if at least n disks were lost.
         """
         state = self._state
         for promise in self._promises:
@@ -92,11 +94,14 @@ class CopyChecker:
         )
 
     def _must_hand_over(self, stop: InjectedFault) -> bool:
-        """Return whether a stopping node was required to hand over its data or log a warning.
+        """Return whether a stopping node had to copy its data to a peer, or else log a warning.
 
-        This is required if the node wasn't killed or stalled while stopping, and had a peer that
-        wasn't stopped too. A node is exempt if it had no health check yet, or if it listed no other
-        members and didn't mark its responses as stale.
+        The node is exempt in any of these cases:
+
+        - It was killed or suspended while stopping.
+        - All its peers were stopped too.
+        - It had no health check yet.
+        - It listed no other members, and didn't mark its responses as stale.
         """
         state, faults, node = self._state, self._state.faults, stop.node
         span = stop.at, min(stop.until, stop.at + STOPS_WITHIN)
@@ -108,7 +113,10 @@ class CopyChecker:
         )
 
     def _has(self, node: str, key: str, knowledge: Knowledge) -> bool:
-        """Return whether this node's last response for the key is consistent with `knowledge`."""
+        """Return whether the node's last read of the key is at least as recent as `knowledge`.
+
+        A missing key counts if a delete or an expiry can explain it.
+        """
         state, writes = self._state, self._state.writes[key]
         if (value := state.values[node].get(key)) is None:
             ahead = state.faults.ahead(node, state.now, state.now)[1]

@@ -10,9 +10,9 @@ DOWN = (FaultKind.KILLED, FaultKind.STOPPED)
 STOPS_WITHIN = 5.0
 """Seconds from the request to stop until the process has ended."""
 _BLIP = 1.0
-"""The longest partition, in seconds, that loses frames without closing any connection."""
+"""A partition of up to this many seconds is assumed to leave connections open."""
 _LINKED = 30.0
-"""Seconds after a fault within which two nodes must reconnect and learn each other's time."""
+"""Seconds that two nodes are allowed after a fault to reconnect and compare their clocks."""
 _REMEMBERED = 90.0
 """Seconds for which a node may still use a peer's wrong time after that clock was corrected."""
 _RETRY = 5.0
@@ -20,7 +20,7 @@ _RETRY = 5.0
 
 
 class Faults:
-    """The faults of a whole history, including those that are still to come."""
+    """An index of all faults that were injected during a run, searchable by node and time."""
 
     def __init__(self, records: Iterable[Observation]) -> None:
         self._faults: dict[tuple[str, FaultKind], list[InjectedFault]] = defaultdict(list)
@@ -78,7 +78,7 @@ class Faults:
         )
 
     def linked(self, one: str, other: str, since: float, until: float) -> bool:
-        """Return whether two nodes must have had a working, fast connection throughout."""
+        """Return whether two nodes can be assumed to be well connected for the whole period."""
         return self.runs(other, since - _LINKED, until) and self.accepts(one, other, since, until)
 
     def lost_disk(self, node: str, key: str, since: float, until: float) -> bool:
@@ -87,7 +87,11 @@ class Faults:
         return any(fault.key in ("", key) for fault in self.during(node, since, until, *kinds))
 
     def stored_until(self, node: str, at: float) -> float:
-        """Return the latest time, up to `at`, when no fault was delaying the node's disk writes."""
+        """Return the time up to which the node's buffered writes should have reached its disk.
+
+        This is normally `at`. If a disk fault or a suspended process was delaying writes then, it
+        is the time at which the delay began.
+        """
         while held_up := [
             fault.at
             for fault in self.during(node, at - _RETRY, at, FaultKind.DISK, FaultKind.STALLED)
@@ -105,12 +109,14 @@ class Faults:
         return min(amounts), max(amounts)
 
     def most_ahead(self, node: str, since: float, until: float) -> tuple[float, float]:
-        """Return bounds on the offset of the majority time that the node calculated.
+        """Return the minimum and maximum error, in seconds, of the node's estimate of cluster time.
 
-        A correct clock counts only if the node must have seen it, and a wrong clock counts if the
-        node may have seen it. A node can't detect a wrong time that most clocks share. The checks
-        therefore allow keys to expire early, and versions to be in the future, by as much as the
-        majority was ahead.
+        A node estimates the time from the majority of the clocks that it sees, so it can't detect
+        an error that most of them share. If the majority is fast, the checker lets keys expire
+        early, and versions lie in the future, by the same amount.
+
+        The bounds assume the worst case: the node saw every wrong clock, but saw a peer's correct
+        clock only if the two were well connected.
         """
         peers = [peer for peer in self.nodes if peer != node]
         clocks = [(self.ahead(node, since, until), True)] + [

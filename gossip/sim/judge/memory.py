@@ -1,4 +1,4 @@
-"""What one node must remember of one key, and what a fault lets it forget."""
+"""Tracks which writes to a key a node has seen, and which of them a fault may have erased."""
 
 from math import inf
 
@@ -6,31 +6,34 @@ from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
 
 class Memory:
-    """What one node must know about one key, and when it learned each part."""
+    """The writes to one key that one node is expected to have seen, and when it saw them."""
 
     def __init__(self) -> None:
         self.now = Knowledge()
         self.shown: TrackedWrite | None = None
         """The write whose value the latest read returned."""
         self.damaged = False
-        """Whether the key's row was corrupted, and the node hasn't answered for the key since."""
+        """Whether the key's row was corrupted. Reset by the next successful read or write."""
         self.inherited = False
-        """Whether the node is expected to know the key only because it claimed to have
-        caught up.
-        """
+        """Whether the key is expected from the node's initial sync, but hasn't been read yet."""
         self.dropped_at = self.evicted_at = -inf
-        """When the node last dropped a tombstone of the key, and when it evicted the hash."""
+        """When the node last replaced this key's tombstone with a hash (`dropped_at`), and when it
+        last discarded such a hash as well (`evicted_at`).
+        """
         self._gains: list[tuple[float, bool, Knowledge]] = []
 
     def gain(self, at: float, knowledge: Knowledge, *, durable: bool = False) -> None:
-        """Add knowledge. Pass `durable` if the node has claimed that the write is on its disk."""
+        """Record that the node saw the writes in `knowledge` at the time `at`.
+
+        Pass `durable` if the node claimed that they are on its disk, so they must survive a crash.
+        """
         grown = self.now.plus(knowledge)
         if durable or grown != self.now:
             self._gains.append((at, durable, knowledge))
             self.now = grown
 
     def as_of(self, at: float) -> Knowledge:
-        """Return what the node knew at this time and has not forgotten since."""
+        """Return the writes that the node had seen by the time `at` and hasn't lost since."""
         knowledge = Knowledge()
         for gained, _, part in self._gains:
             if gained <= at:
@@ -38,17 +41,28 @@ class Memory:
         return knowledge
 
     def drop(self, at: float) -> None:
-        """Record that the node discarded a tombstone, which superseded all writes that it knew."""
+        """Record that the node garbage collected the key's tombstone.
+
+        All writes to the key that the node has seen so far now count as deleted (`Knowledge.old`).
+        """
         self.dropped_at = at
         self.gain(at, Knowledge(old=self.now.known | self.now.followed))
 
     def evict(self, at: float) -> None:
-        """Record that the node evicted the tombstone's hash. Only `Knowledge.old` is kept."""
+        """Record that the node discarded the hash by which it recognized this key as deleted.
+
+        The node may now accept deleted values again. Keep the set of those writes (`Knowledge.old`)
+        to check that a warning is logged if it does.
+        """
         self._gains = [(when, kept, Knowledge(old=part.old)) for when, kept, part in self._gains]
         self.now, self.shown, self.evicted_at = Knowledge(old=self.now.old), None, at
 
     def forget(self, since: float, *, durable: bool) -> None:
-        """Forget what the node learned from `since` on. Durable parts stay unless `durable`."""
+        """Stop expecting the node to have the writes that it saw at or after the time `since`.
+
+        With `durable=False`, as after a crash, writes that were confirmed to be on disk are still
+        expected. With `durable=True`, as after restoring a backup, they are forgotten too.
+        """
         kept = [gain for gain in self._gains if gain[0] < since or (gain[1] and not durable)]
         self._gains, self.now, self.shown = kept, Knowledge(), None
         for _, _, part in kept:

@@ -16,7 +16,10 @@ from gossip.sim.history import FaultKind, Logged, Observation, Read
 from gossip.sim.judge.checker_state import CheckerState, Finding
 
 _LOGGED_WITHIN = 1.0
-"""Seconds for which a node collects old keys before it logs them, up to 20 per warning."""
+"""Seconds that a node may take to log a warning after it accepts a possibly deleted key.
+
+The node collects such keys for this long, and then lists up to 20 in each warning.
+"""
 
 
 class OldKeyChecker:

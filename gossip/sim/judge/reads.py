@@ -54,7 +54,7 @@ from gossip.sim.judge.writes import Knowledge, TrackedWrite
 _OTHERS_WAIT = 60.0
 """Seconds that other nodes wait for an expired entry's writer to publish its tombstone."""
 _TICKS = 3.0
-"""Seconds within which a node must notice that an entry has expired, and tell its peers."""
+"""Seconds that a node is allowed for noticing an expired entry and telling its peers."""
 _REPAIR = 30.0
 """Seconds within which anti-entropy must deliver an entry whose push was lost."""
 _OF_PEERS = 1.5
@@ -62,32 +62,44 @@ _OF_PEERS = 1.5
 
 
 class ReadChecker:
-    """Checks reads and conditional writes, and records what each node must know from then on."""
+    """Checks the responses to reads and conditional writes.
+
+    It also records which writes each node has seen, so that a later response with an older value is
+    reported as a violation.
+    """
 
     def __init__(self, state: CheckerState, found_after: float) -> None:
         self._state = state
         self._found_after = found_after
         self._faults = state.faults
         self._settled: dict[str, dict[str, bytes | None]] = {}
-        """For each node and key, a read result that has already passed the checks. The same result
-        isn't checked again until the node learns or forgets something.
+        """Caches the last read result that was checked, by node and key.
+
+        The same result is skipped until the node sees another write to the key, becomes ready or
+        restarts.
         """
         self._since: dict[tuple[str, TrackedWrite], float] = {}
         """For each node and write, the time at which the node started returning that write."""
         self._new = set(state.faults.nodes)
-        """The nodes that haven't been ready yet with their current disk."""
+        """The new nodes. A node is new from its first start, or a disk wipe, until it is ready."""
         self._restarted: set[str] = set()
         """The nodes that have restarted with a complete copy of the data, and aren't ready yet."""
         self._began: dict[str, ProcessStarted] = {}
-        """The first start of each node with its current disk."""
+        """The record of each node's first start. Wiping the node's disk removes the record."""
         self._claims: dict[WriteInvoked, Knowledge] = {}
-        """For each unanswered "only if absent" write, what its node knows about the key."""
+        """Maps each pending "only if absent" write to the key's writes that its node has seen.
+
+        If the write succeeds, they show whether the key already had a value.
+        """
         self._deletes: dict[WriteInvoked, Knowledge] = {}
-        """What the node knew when it received each delete that still waits for its reply."""
+        """Maps each pending delete to the writes of that key that its node had seen beforehand.
+
+        If the reply is "not found", they show whether the key did have a value.
+        """
         self._batches: dict[int | None, list[TrackedWrite]] = defaultdict(list)
 
     def take(self, record: Observation) -> None:
-        """Check this record."""
+        """Process the next record of the client history, and check any response in it."""
         node = record.node
         match record:
             case Read():
@@ -120,7 +132,11 @@ class ReadChecker:
                 self._began.pop(node, None)
 
     def finish(self) -> None:
-        """Check the last responses as if each node knew all that any running node knows."""
+        """Check that every write has replicated by the end of the run.
+
+        Collect the writes that any running node has seen, and check each node's final reads against
+        all of them.
+        """
         state, nodes = self._state, self._state.running
         for key, writes in state.writes.items():
             knowledge = reduce(
@@ -136,7 +152,11 @@ class ReadChecker:
         return self._faults.ahead(node, self._state.now - self._state.slack, self._state.now)[1]
 
     def _learn(self, node: str, write: TrackedWrite, *, durable: bool = False) -> None:
-        """Record that the node knows this write, and the whole batch if it was the writer."""
+        """Record that the node has seen this write.
+
+        Batches are atomic. So if the client sent the write to this node as part of a batch, the
+        node must have the rest of the batch too.
+        """
         state, invoked = self._state, write.invoked
         for each in self._batches.get(invoked.batch, [write]) if node == invoked.node else [write]:
             key = each.invoked.key
@@ -222,9 +242,9 @@ class ReadChecker:
     def _absent(
         self, node: str, key: str, knowledge: Knowledge, ahead: float, kind: str = ""
     ) -> list[TrackedWrite]:
-        """Return the writes that explain why the key is missing.
+        """Return the deletes and expired writes that could explain why the key is missing.
 
-        If there are none, and the node should have had the key, record a finding.
+        If there are none, and the node should have had the key, record a violation.
         """
         state, writes = self._state, self._state.writes[key]
         causes = writes.gone(knowledge.followed, state.now + state.slack, ahead)
@@ -241,22 +261,26 @@ class ReadChecker:
         return []
 
     def _overdue(self, node: str, write: TrackedWrite, ttl: float) -> bool:
-        """Return whether the write must have expired, by the node's clock or by a timer."""
+        """Return whether the node should have stopped returning this write because of its TTL.
+
+        Normally the node's wall clock decides. If clocks are wrong, the entry must still expire
+        when a timer runs out, either on the writer or, later, on this node.
+        """
         faults, now, origin = self._faults, self._state.now - self._state.slack, write.invoked.node
         end = write.made_by + ttl
         if now + min(0.0, faults.ahead(node, now, self._state.now)[0]) >= end + write.fast:
             return True
         if now < end + _TICKS:
             return False
-        # If the node has evicted the tombstone's hash, it may no longer know that the writer
-        # published a tombstone for the expired entry.
+        # The writer publishes a tombstone when its entry expires. Don't expect this node to
+        # remember that tombstone if the node has since evicted the tombstone's hash.
         kept = self._state.memories[node][write.invoked.key].evicted_at < end
         ran = write.acknowledged < inf and faults.runs(origin, write.invoked.at, end + _TICKS)
         if kept and ran:
             reached = now >= end + _REPAIR or not faults.cuts(origin, node, write.invoked.at, now)
             if origin == node or (reached and faults.linked(origin, node, end, now)):
                 return faults.runs(node, end, self._state.now)
-        # A restart resets the timer.
+        # Fall back to this node's own expiry timer, which starts again when the node restarts.
         end = max(self._since[node, write], self._state.running[node].at) + ttl + _OTHERS_WAIT
         return now >= end + _TICKS and faults.runs(node, now - _TICKS, self._state.now)
 
@@ -299,10 +323,11 @@ class ReadChecker:
                 self._learn(member, write, durable=True)
 
     def _check_quota_refusal(self, write: TrackedWrite) -> None:
-        """Check that the quota refused a batch of deletes only for a documented reason.
+        """Report a violation if the node wrongly rejected a batch of deletes as over quota.
 
-        One of the keys must be missing. In addition, the client must have asked for copies, or the
-        node must have reported that its data is incomplete.
+        The rejection is allowed only if one of the keys is missing, so that its tombstone needs
+        extra room. Even then, the client must have asked for several copies, or the node must have
+        reported that its data is incomplete.
         """
         state, node = self._state, write.invoked.node
         batch = [each.invoked for each in self._batches.get(write.invoked.batch, [write])]
@@ -314,7 +339,10 @@ class ReadChecker:
             state.find("quota", node, write.invoked.key, "it refuses a delete for lack of room")
 
     def _check_not_found(self, delete: TrackedWrite, knowledge: Knowledge) -> None:
-        """Check a "not found" response like a read. The delete itself can't be its explanation."""
+        """Check that the key really could be missing when a delete returned "not found".
+
+        Another delete or an expiry may explain the missing key, but this delete doesn't count.
+        """
         node, key = delete.invoked.node, delete.invoked.key
         ahead = self._faults.ahead(node, delete.invoked.at, self._state.now)[1]
         self._absent(node, key, knowledge.plus(Knowledge(followed=delete.bit)), ahead, "missed")
@@ -322,7 +350,11 @@ class ReadChecker:
     # New and restarted nodes
 
     def _on_compared(self, node: str) -> None:
-        """Expect a restarted node to know what its peers knew, if it must have synced with one."""
+        """Record which writes a restarted node must have, now that it reports being ready.
+
+        The node must have the writes that all its peers had when it started. This isn't required if
+        the startup sync may have timed out, or if no bootstrap peer could supply all the data.
+        """
         state, faults, started = self._state, self._faults, self._state.running[node]
         self._restarted.remove(node)
         responded = any(
@@ -340,14 +372,22 @@ class ReadChecker:
             self._settled[node] = {}
 
     def _owed(self, node: str, key: str) -> Knowledge:
-        """Return what a new node must have fetched: whatever all of its possible sources knew."""
+        """Return the writes to this key that a new node must receive in its initial sync.
+
+        The checker doesn't know which peer the node downloaded from, so it requires only the writes
+        that every candidate peer had. Nothing is required if the node was allowed to bootstrap a
+        new cluster.
+        """
         if self._may_found(node):
             return Knowledge()
         peers = [peer for peer in self._faults.nodes if peer not in self._new]
         return self._offered(node, key, peers, self._began[node].at)
 
     def _offered(self, node: str, key: str, peers: list[str], began: float) -> Knowledge:
-        """Return what a pull after `began` must have delivered, whichever peer was the source."""
+        """Return the writes to this key that the node would get by syncing with any of `peers`.
+
+        These are the writes that the peers had in common at the time `began`.
+        """
         state = self._state
         sources = [
             peer
@@ -366,8 +406,8 @@ class ReadChecker:
     def _may_found(self, node: str) -> bool:
         """Return whether a new node was allowed to bootstrap a new cluster.
 
-        It was if none of its bootstrap peers has the data, or if it may have been unable to reach
-        those peers for `found_after` seconds.
+        That is allowed if none of its bootstrap peers has the cluster's data. It is also allowed
+        after `found_after` seconds, if faults may have kept the node from reaching those peers.
         """
         state, faults, started = self._state, self._faults, self._began[node]
         seeds = [seed for seed in started.seeds if seed not in self._new]

@@ -25,12 +25,14 @@ class WatchChecker:
         yet, and the time at which it was first read.
         """
         self._deletes: dict[tuple[str, str], tuple[int, int]] = {}
-        """For each node and key, the number of consecutive delete notifications, and the set of
-        writes that were already outdated before them.
+        """Used to detect duplicate delete notifications. For each node and key, it holds a pair:
+
+        - the number of deletes that the watcher has received since the last value;
+        - the bit set of writes that were outdated by then, and so can't explain those deletes.
         """
 
     def take(self, record: Observation) -> None:
-        """Check this record."""
+        """Process the next record of the client history, comparing notifications with reads."""
         node = record.node
         match record:
             case Read() if node in self._views:

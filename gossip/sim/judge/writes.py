@@ -25,7 +25,10 @@ from gossip.sim.judge.faults import Faults
 
 
 class Knowledge(NamedTuple):
-    """What a node must remember of one key, as sets of writes."""
+    """The writes to one key that a node has seen, and which of them are outdated.
+
+    Each field is a set of writes, stored as an integer with one bit per write.
+    """
 
     known: int = 0
     """The writes that the node has returned or acknowledged, or must have received from peers."""
@@ -34,8 +37,9 @@ class Knowledge(NamedTuple):
     replaced: int = 0
     """The writes that the node used to return, but no longer does."""
     old: int = 0
-    """The writes that were deleted by a tombstone that the node has since discarded. The node can
-    still recognize them as old.
+    """The writes that were deleted by a tombstone that the node has since garbage collected.
+
+    If the node accepts one of these values again, the checker expects a warning in the log.
     """
 
     def plus(self, other: "Knowledge") -> "Knowledge":
@@ -67,18 +71,23 @@ class TrackedWrite:
         """Whether the response means that nothing was written. That includes a conditional delete
         that found no value."""
         self.excused = not_found and (invoked.conditional or may_skip)
-        """Whether this is a delete of a missing key that doesn't have to write a tombstone."""
+        """Whether this delete found no value and was allowed to store no tombstone.
+
+        That applies if the delete was conditional, or if the node warned that it had no room.
+        """
         self.acknowledged = inf
-        """The time of the acknowledgement, if the write must have taken effect."""
+        """When the node acknowledged the write, or infinity if the write may have had no effect."""
         if completed is not None and not (self.refused or self.excused):
             self.acknowledged = completed.at
         self.made_by = self.acknowledged
-        """The latest time at which the node can have created the entry."""
+        """An upper bound on when the write was stored, used to work out when its TTL must end."""
         span = invoked.node, invoked.at, invoked.at if completed is None else completed.at
         own, most = faults.ahead(*span), faults.most_ahead(*span)
         self.slow = min(0.0, max(own[0], most[0]))
-        """How far the write's timestamp may be in the past, as a negative number of seconds. This
-        is 0 unless the writer's clock was slow and no majority of correct clocks made up for it.
+        """How far a slow clock may have backdated this write, in seconds (zero or negative).
+
+        For example, -30 means that the timestamp may be 30 seconds too early. The value is 0 if the
+        writer could correct its slow clock from the majority of the cluster's clocks.
         """
         self.fast = max(0.0, own[1], most[1])
         """How many seconds the write's timestamp may be in the future, because the writer's clock
@@ -93,7 +102,10 @@ class TrackedWrite:
 
     @property
     def knowledge(self) -> Knowledge:
-        """What a node knows if it knows this write."""
+        """The `Knowledge` that a node gains by seeing this write.
+
+        It consists of the write itself and the earlier writes that it makes outdated.
+        """
         return Knowledge(self.bit, self.follows)
 
     def may_be_gone(self, at: float, ahead: float) -> bool:
@@ -116,7 +128,11 @@ class KeyWrites:
         self.from_the_future = False
 
     def add(self, write: TrackedWrite, knowledge: Knowledge, slack: float) -> None:
-        """Add a write, and work out which writes it follows from its node's `knowledge`."""
+        """Add a write, and store the earlier writes that it must supersede in `write.follows`.
+
+        `knowledge` contains the writes that the writing node had already seen. With correct clocks,
+        the write also supersedes those that any node acknowledged over `slack` seconds earlier.
+        """
         write.follows = knowledge.known | knowledge.followed
         if not self.from_the_future and not write.slow:
             for earlier in self.all:
@@ -132,5 +148,9 @@ class KeyWrites:
         return (write for write in self.all if write.bit & bits and not write.refused)
 
     def gone(self, followed: int, at: float, ahead: float) -> list[TrackedWrite]:
-        """Return the deletes and possibly expired writes that aren't in the set `followed`."""
+        """Return the writes that could explain why the key is missing at the time `at`.
+
+        These are deletes, and writes whose TTL may have ended. `followed` is a bit set of writes to
+        skip, usually because a later write has superseded them.
+        """
         return [write for write in self.among(~followed) if write.may_be_gone(at, ahead)]

@@ -188,7 +188,7 @@ class AdmissionControl:
         return f"it belongs to {cluster or 'a cluster without a name'}"
 
     def _check_join(self, link: Link, join: Join) -> str | None:
-        """Return the reason to refuse a `join` that we won't challenge, or None to accept it."""
+        """Check a `join` for which we send no challenge. Return why to refuse it, or None."""
         node_id, proven = join.record.node_id, link.proven
         if self.awaits_proof(link):
             return "it proves nothing"
@@ -302,7 +302,7 @@ class AdmissionControl:
         return next((key for key in self._rules.keys if key.name in names), None)
 
     def _prove(self, link: Link, handshake: Handshake, role: bytes, keys: tuple[str, ...]) -> None:
-        """Send our proof, with the first of our cluster keys that has one of these names."""
+        """Send our proof, made with the first of our cluster keys whose name is in `keys`."""
         proof = handshake.prove(role, self._key, self._key_among(keys))
         self._context.send([link], framed(proof))
 
@@ -361,8 +361,9 @@ class AdmissionControl:
             raise EntryFault("record")
         row, record = read_row(text)
         if row.expires_at is not None:
-            # An expiry means that the row has a verdict, which anybody could have added, or that
-            # the node has left. A node that is joining would send neither.
+            # Reject a row with an expiry, because a joining node wouldn't send one. An expiry means
+            # that the node has left, or that the row marks it as suspected, dead or forgotten. That
+            # status isn't signed, so anybody could have added it.
             raise EntryFault("record")
         signed = Entry(row.key, row.version, row.value, None, self._context.now.wall, row.key)
         return Join(record, encode_entry(signed))
@@ -409,8 +410,9 @@ class AdmissionControl:
         """Apply new admission rules."""
         self._context.rules = rules
         self._changed_at = self._context.now.monotonic
-        # Disconnect newly excluded nodes before publishing our new row. Otherwise, the row would
-        # show them that no member that they know still shares a key with them.
+        # Disconnect newly excluded nodes before publishing our new list of key names. An excluded
+        # node that received the list could conclude that no member shares its key any more, and
+        # start to suspect the members that refuse it.
         self.tick()
         if rules.key_names != self._context.me.cluster_keys:
             self._context.me = msgspec.structs.replace(
@@ -487,7 +489,9 @@ class AdmissionControl:
 
 
 def _may_challenge_again(link: Link, handshake: Handshake, challenge: messages.Challenge) -> bool:
-    """Return True if it is safe to respond to a challenge after an earlier one or a `join`.
+    """Return True if it is safe to answer a challenge that asks us to authenticate again.
+
+    This applies to any challenge that follows an earlier challenge or the peer's `join`.
 
     Only the node that has already joined on this connection may ask again. Otherwise, a malicious
     member could relay the first challenge of a third node. Our response would have no encryption

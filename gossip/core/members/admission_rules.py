@@ -78,7 +78,7 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(key.name for key in self.keys)
 
     def accepted(self, names: tuple[str, ...]) -> str | None:
-        """The first of these key names that this node accepts."""
+        """Return the first of `names` that names one of our cluster keys, or None."""
         ours = self.key_names
         return next((name for name in names if name in ours), None)
 

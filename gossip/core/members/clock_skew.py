@@ -27,10 +27,12 @@ from gossip.core.members.member_list import MemberList
 _TOLERANCE = 1_000
 """Clocks that differ by less than this many milliseconds are treated as equal."""
 _WINDOW = 60_000
-"""How long a clock reading stays valid after the next one arrives, in milliseconds. Clock drift is
-negligible over this period."""
+"""How many milliseconds a sample of a peer's clock stays valid after the next sample arrives.
+
+Clock drift is negligible over this period.
+"""
 _MOST_READINGS = 16
-"""The maximum number of clock readings kept per connection. This normally covers a minute."""
+"""How many samples of a peer's clock to keep per connection. They normally cover a minute."""
 
 
 class Clocks:
@@ -130,8 +132,8 @@ def _filtered(timing: LinkTiming, sent: int, now: int) -> int:
     while kept and (kept[-1].offset <= new.offset or len(kept) >= _MOST_READINGS):
         kept.pop()
     kept.append(new)
-    # Discard expired readings. While a connection is saturated, every new reading is delayed, so
-    # keep the reading from before the saturation.
+    # Discard expired samples of the peer's clock. Samples don't expire while the connection is
+    # saturated, because the new ones arrive late and are less accurate.
     while now - max(kept[0].followed_at, timing.waited_at * 1000) >= _WINDOW:
         kept.popleft()
     return kept[0].offset

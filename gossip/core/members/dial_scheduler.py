@@ -70,8 +70,11 @@ class DialTarget(msgspec.Struct, kw_only=True):
     causes: list[str] = []
     """The distinct reasons why attempts failed, with the most recent last."""
     visits: int = 0
-    """The number of successful attempts since this node caught up. Each one increases the delay
-    before the next. `lost` and `redial_bootstrap` reset the count."""
+    """How many connections to this URL have succeeded since this node caught up on the data.
+
+    Each success lengthens the delay before we connect again. `lost` and `redial_bootstrap` reset
+    the count.
+    """
 
 
 def backoff(first: float, failures: int, longest: float) -> float:
@@ -102,8 +105,10 @@ class DialScheduler:
         dialable address is suspected at that time instead."""
         self._targets: dict[str, DialTarget] = {}
         self._booked: dict[AddressSource, float] = {}
-        """The state of the rate limiter: for each address source, the monotonic time of the last
-        reserved slot."""
+        """Limits the rate of connection attempts, separately for each address source.
+
+        Each attempt reserves a time slot. The value is the monotonic time of the last slot.
+        """
         self._overdue: list[str] = []
         """The IDs of stored members that have been lost for so long that we will soon forget
         them."""
@@ -272,9 +277,10 @@ class DialScheduler:
             return
         config, context = self._config, self._context
         overdue = len(self._overdue) if target.kind is AddressSource.OVERDUE else 0
-        # Every node retries this URL, so wait longer in a larger cluster to limit the total rate.
-        # Don't do so while searching for a cluster, because a new cluster can't start until each
-        # node has reached its own bootstrap peers.
+        # Other nodes may be retrying this URL too, so wait longer in a larger cluster to limit the
+        # total rate. Keep the wait short while this node is still searching for a cluster, because
+        # a bootstrap peer that we haven't reached delays the start of a new cluster until
+        # `found_after` expires.
         sharing = 1 if context.phase.searching else max(1, len(self._table.active()) + overdue)
         longest = min(config.dial_backoff_max * sharing, MAX_BACKOFF)
         wait = backoff(config.dial_backoff, target.failures, longest)
@@ -303,7 +309,8 @@ class DialScheduler:
         """
         self.refused.pop(url, None)
         self.redirects.joined(url, node_id)
-        # If a redirect to this URL remains, the node that sent it isn't the one that answered.
+        # The call above removed the redirect to this URL if the expected node answered. If the
+        # redirect is still there, a different node answered, so report it as failed.
         is_own = node_id == self._config.node_id
         self._report_failed_redirect(url, OURSELVES if is_own else "another node answers there")
         target = self._targets.get(url)
@@ -320,8 +327,8 @@ class DialScheduler:
             # bootstrap peer would end up connected to all of them.
             shared = self._config.dial_backoff_max * len(self._table.native())
             wait += self._context.rng.uniform(0, 2 * shared)
-        # Don't increase the backoff until we have caught up. If the bootstrap peer referred us to
-        # members that we can't reach, we need to try it again soon.
+        # Don't increase the backoff until this node has caught up on the cluster's data. If the
+        # bootstrap peer referred us to members that we can't reach, we need that peer again soon.
         target.visits += self._context.phase.caught_up
         target.due = self._context.now.monotonic + wait
 
@@ -377,10 +384,10 @@ class DialScheduler:
         return self._without_peers(self._config.bootstrap)
 
     def refusals(self) -> list[tuple[str, str]]:
-        """Return the URLs at which a node answered that we can't join, each with the cause.
+        """Return (URL, cause) pairs for the nodes that answered, but that we couldn't join.
 
-        Either one of the two nodes doesn't admit the other, or the node redirected us to a URL
-        that doesn't work.
+        Either one side refused to admit the other, or we were redirected to a URL that doesn't
+        work.
         """
         causes = {url: self.refused[url] for url in self._without_peers(self.refused)}
         for redirect in self.redirects.unresolved():

@@ -31,8 +31,9 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
     for rank, link in enumerate(_ranked(context, table, meshed=meshed)):
         member = table.get(link.peer or "")
         if member is None or EAGER not in member.record.capabilities:
-            # Older releases can't choose connections, so choose for them. They expect entries from
-            # a dozen peers or, in a rate-limited full mesh, from a few peers with neighbouring IDs.
+            # This peer runs an older release that can't request forwarded entries, so decide for
+            # it. Forward to at most a dozen such peers. In a full mesh that is large enough to be
+            # rate-limited, forward to the ones whose IDs are closest to ours instead.
             if meshed and table.paced:
                 link.chosen = rank < 3 * wanted
             else:
@@ -47,11 +48,14 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
 
 
 def _ranked(context: Context, table: MemberList, *, meshed: bool) -> list[Link]:
-    """Rank the connections to native peers, best first. Unresponsive peers come last."""
+    """Sort the connections to non-legacy peers, with the best for forwarding entries first.
+
+    Unresponsive peers come last.
+    """
     links, me = context.links.native(), context.config.node_id
     if meshed:
-        # In a full mesh, all nodes have the same peers. Prefer the nearest IDs in both directions
-        # around the ring, because those peers will choose us too.
+        # In a full mesh, all nodes have the same peers. Arrange the sorted node IDs in a ring, and
+        # prefer our nearest neighbours on both sides, because they will choose us too.
         links.sort(key=lambda link: ((link.peer or "") < me, link.peer or ""))
         distances = {link.id: min(at, len(links) - 1 - at) for at, link in enumerate(links)}
         return sorted(links, key=lambda link: (link.silent, distances[link.id]))

@@ -123,7 +123,10 @@ class ProbeSchedule:
         self.due = now + max(0.0, self._period - present) * self._interval
 
     def advance(self) -> bool:
-        """Return True if it is time to probe. Postpone `due` if the target was heard recently."""
+        """Return True if it is time to probe.
+
+        If the peer whose turn it is has recently sent a frame, postpone the probe by moving `due`.
+        """
         now = self._context.now.monotonic
         if now >= self.due and self._silent_since is None:
             last_frame = max(map(self._links.last_received_at, self._ring()[:1]), default=-inf)
@@ -133,12 +136,12 @@ class ProbeSchedule:
         return now >= self.due
 
     def silent(self) -> Iterator[str]:
-        """Yield the IDs of peers that were silent for a period, starting at the current target."""
+        """Yield the IDs of peers that have sent nothing for a probe period, in probing order."""
         since, received_at = self._silent_since, self._links.last_received_at
         return (each for each in self._ring() if since is None or received_at(each) <= since)
 
     def _ring(self) -> list[str]:
-        """The ids of the native peers, beginning with this period's target."""
+        """Return the IDs of the non-legacy peers, starting with the one to probe in this period."""
         peers = sorted(link.peer for link in self._links.native() if link.peer)
         if not peers:
             return []
@@ -182,7 +185,10 @@ class FailureDetector:
         """The pending probes, by the node ID of their target."""
         self._schedule = ProbeSchedule(context)
         self._lagged_at = -inf
-        """When our timer last fired so late that we could mistake our own delay for packet loss."""
+        """The monotonic time when the probe timer last fired more than about 50 ms late.
+
+        For a while afterwards, a slow ack may be this node's own fault rather than packet loss.
+        """
         self._due = 0.0
         """When the timer should fire next, either for a new probe or for a pending probe's
         deadline."""
@@ -345,9 +351,10 @@ class FailureDetector:
         """
         timing, now = link.timing, self._context.now.monotonic
         timing.round_trip += (took - timing.round_trip) / 8 if timing.round_trip else took
-        # `fastest` starts at 0, so the first ack from a distant peer also counts as packet loss.
-        # This is deliberate: if we waited for a second ack, a new full mesh would need a minute to
-        # notice real loss.
+        # Treat an ack as a sign of packet loss if it took much longer than the fastest one so far.
+        # `fastest` starts at 0, so the first ack from a distant peer counts too. This is
+        # deliberate: if we waited for a second ack, a new full mesh would need a minute to notice
+        # real loss.
         if took > timing.fastest + _RESENT and now - self._lagged_at > LOSSY_FOR:
             timing.resent_at = now
         timing.fastest = min(timing.fastest or took, took)
@@ -384,14 +391,15 @@ class FailureDetector:
         if helpers and not any(self._received_since(each, probe.indirect_at) for each in helpers):
             # No helper responded either, so this node may be the one that is cut off.
             self._adjust_self_doubt(ISOLATION_PENALTY)
-            # The helpers are a sample of our peers, so treat all peers as unresponsive.
+            # None of the peers that we asked for help responded. Assume that the same is true of
+            # the rest, and treat all peers as unresponsive.
             for link in self._links.native():
                 link.probe_failed_at = probe.indirect_at
         if member.status is Status.ACTIVE and not member.pending_suspicion:
             self._context.stats.probes_failed += 1
-            # Suspect a network partition unless every other peer acknowledged our request for help.
-            # Other frames don't count, because they may have arrived after the partition healed. A
-            # peer that we didn't ask may therefore be cut off too.
+            # Decide whether a network partition could explain the failed probe. Only the peers that
+            # acknowledged our request for an indirect probe count as being on our side. Other
+            # frames prove nothing, because they may have arrived after the partition healed.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
             silent = peers - probe.acked - {member.record.node_id}
             # Members without a link to us may be on the other side of a partition as well.
@@ -436,8 +444,8 @@ class FailureDetector:
         self._adjust_self_doubt(-1)
         now = self._context.now.monotonic
         if (member := self._table.get(node_id)) is not None:
-            # Record the sign of life here, because an ack through a helper isn't a frame from the
-            # member itself.
+            # Mark the member as alive here. If another peer relayed the ack, we received no frame
+            # from the member itself, so nothing has recorded this sign of life yet.
             member.mark_alive(now)
         late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:

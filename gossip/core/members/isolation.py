@@ -34,7 +34,10 @@ class Isolation:
         self.isolated = False
 
     def tick(self) -> None:
-        """End the isolation once some member is active, and no member is still `unheard`."""
+        """End this node's isolation once no member is shown as suspected because of it.
+
+        At least one member must also be active.
+        """
         if self.isolated and self._table.active() and not self.unheard():
             self.isolated = False
 

@@ -28,12 +28,15 @@ from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.messages import Envelope, Join, Roots
 
 _UNKNOWN_ROOT = Root(0, "0", stage=Stage.FETCHING)
-"""A placeholder for a peer's root hash until the real one arrives. Its stage stops this node from
-bootstrapping a new cluster in the meantime."""
+"""A placeholder for a peer's root hash until the real one arrives.
+
+It says that the peer is downloading data (`FETCHING`), which stops this node from bootstrapping a
+new cluster in the meantime.
+"""
 
 
 class JoinHandler:
-    """Handles the `join` handshake with native nodes."""
+    """Handles the `join` handshake with other gossipnode nodes, as opposed to legacy nodes."""
 
     def __init__(
         self,
@@ -51,8 +54,8 @@ class JoinHandler:
         self._data = data
         self._members = members
         self.introduced: Callable[[Link, PeerRecord, bool], None] = lambda *_: None
-        """A callback for each native node that joins. Its arguments are the connection, the node's
-        record, and whether the node is new to us."""
+        """A callback for each non-legacy node that joins. Its arguments are the connection, the
+        node's record, and whether the node is new to us."""
 
     def introduce(self, link: Link) -> None:
         """Send our `join`. If the peer must authenticate first, send only the greeting."""
@@ -98,7 +101,7 @@ class JoinHandler:
         context.links.changed()
 
     def joined(self, link: Link, message: Envelope, join: Join) -> None:
-        """Handle the `join` of a native node."""
+        """Handle a `join` from another gossipnode node, as opposed to a legacy node."""
         if link.joined:
             return
         if link.dialed is None:
@@ -114,8 +117,9 @@ class JoinHandler:
         new = self._table.get(node_id) is None
         context.links.identify(link, node_id)
         link.native = True
-        # Every release with `MESH` announces its large frames. Without this flag, we would blame
-        # each late response on a large frame, and tell all peers that our network is busy.
+        # A peer with the `MESH` capability warns us before it sends a large frame. Record that now.
+        # Otherwise, we would blame each of its late responses on an unannounced large frame, and
+        # tell all peers that our network is busy.
         link.timing.announces = MESH in join.record.capabilities
         try:
             self._table.introduced(link, join.row or b"")
@@ -145,7 +149,7 @@ class JoinHandler:
         return sum(peer is not None and peer.url is not None for peer in peers) >= CROWDED_DEGREE
 
     def _refer(self, link: Link) -> None:
-        """Send a joining node the rows of a dozen random members to try, and disconnect it."""
+        """Tell a joining node about a dozen random members to try instead, and disconnect it."""
         context, rows = self._context, self._table.broadcaster
         ids = [it.record.node_id for it in self._table.native() if it.url]
         chosen = map(rows.state.get, context.rng.sample(ids, min(SPARSE_DEGREE, len(ids))))

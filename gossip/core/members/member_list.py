@@ -41,13 +41,15 @@ class MemberList:
         self._of_status: dict[Status, dict[str, Member]] = {status: {} for status in Status}
         self._native: dict[str, Member] = {}
         self._older: dict[str, Member] = {}
-        """The active native members of older releases, which don't have the `MESH` capability."""
+        """The active members on an older gossipnode release, without the `MESH` capability."""
         self._unreachable: dict[str, Member] = {}
         self._lately: dict[str, Member] = {}
         """The members that recently became suspected or lost. `in_minority` removes old entries."""
         self._missed = 0
-        """The number of members in `_lately` that haven't been replaced by a node at the same
-        address."""
+        """The number of recently suspected or lost members (`_lately`).
+
+        Members that a new node at the same address has replaced aren't counted.
+        """
         self._count_at = -inf
         self._at = _Groups(dict)
         """The members, grouped by gossip endpoint."""
@@ -82,7 +84,7 @@ class MemberList:
         return self._of_status[status].values()
 
     def native(self) -> ValuesView[Member]:
-        """The native members that seem to be alive."""
+        """Return the active members that run gossipnode, as opposed to legacy TypeScript nodes."""
         return self._native.values()
 
     def unreachable(self) -> ValuesView[Member]:
@@ -127,9 +129,9 @@ class MemberList:
     def _replaced_at(self, url: str | None) -> int:
         """Count the suspected or lost members at this URL that a newer node has replaced.
 
-        Several nodes can run at one URL at the same time, for example behind a load balancer. To
-        avoid counting those, a node replaces only the node that started most recently before it,
-        and only if exactly one node is active at the URL.
+        A member counts as replaced only by the next node that started at the URL. The result is 0
+        unless exactly one node is active there, because several nodes can share a URL, for example
+        behind a load balancer.
         """
         me, members = self._context.me, self._at[url].values()
         own = [me] if me.gossip_endpoint == url else []

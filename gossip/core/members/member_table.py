@@ -67,14 +67,25 @@ from gossip.core.wire import addresses
 _SLICE_ROWS = 50
 """How many rows to merge before yielding to other work. Each row may need a signature check."""
 _LATE = 2.0
-"""The age, in seconds, from which a verdict counts as late. A normal push arrives much sooner."""
+"""A report against a member counts as late if it arrives this many seconds after its timestamp.
+
+The member then gets extra time to refute the report. A normal push arrives much sooner.
+"""
 _BACKDATED = 3.0
-"""How many seconds to backdate a suspicion that could be caused by a network partition. Receivers
-then treat it as late, even if their clock is a second behind."""
+"""How many seconds to backdate a suspicion that could be caused by a network partition.
+
+Receivers give a member extra time to refute a suspicion that is at least `_LATE` seconds old. This
+value is a second longer, in case their clocks are behind.
+"""
 _HEARSAY_WAIT = 10.0
-"""How many seconds to backdate a suspicion about a member that we know only through other nodes.
+"""How many seconds a member stays active after we suspect it, if we have no direct contact with it.
+
 Our failure to reach such a member is weak evidence, and its refutation may have to wait for a new
-connection or an anti-entropy round."""
+connection or an anti-entropy round.
+
+We also move the suspicion's timestamp this far into the past. Other nodes then wait too, because
+they keep a member active for as long as the suspicion appears to have been in transit.
+"""
 _MOST_TRUST = 15.0
 """The longest time, in seconds, that a member stays active here after a delayed report against it.
 
@@ -106,8 +117,10 @@ class MemberTable(MemberList):
         self.reserved_ids = ReservedIds(context, self, self.unlisted)
         self.isolation = Isolation(context, self)
         self.touched = self.follow()
-        """The IDs of changed members and unlisted rows, whose timeouts `MemberTimeouts` must
-        reschedule."""
+        """The IDs of the nodes whose entries have changed, including nodes hidden from users.
+
+        `MemberTimeouts` reads this to reschedule their timeouts.
+        """
         self.verdicts = Verdicts(context)
         self.clocks = Clocks(context, self)
 
@@ -152,9 +165,9 @@ class MemberTable(MemberList):
         if not rules.allows(row.key, record.node_key):
             if ends is None or row.key == link.peer:
                 raise EntryFault("not-listed")
-            # The members file excludes this node, but it used to be a member, so verdicts about it
-            # should still replicate. Ignore them only if they could replace the row of another node
-            # with the same ID and a different key.
+            # The members file excludes this node, but it used to be a member, so reports that it
+            # has failed or left should still replicate. Ignore a report if it could overwrite the
+            # row of another node that has the same ID and a different key.
             same = known is not None and known.record.node_key == record.node_key
             if not (same or rules.expels(row.key)):
                 return False
@@ -183,10 +196,10 @@ class MemberTable(MemberList):
         return True
 
     def _trust_if_late(self, member: Member, row: Entry) -> None:
-        """Give an active member time to refute a verdict that arrived late.
+        """Give an active member time to refute a late report that it is suspected or dead.
 
-        The refutation travels the same paths as the verdict, so allow as much time as the verdict
-        took to arrive.
+        The refutation travels the same paths as the report, so allow as much time as the report
+        took to arrive, up to `_MOST_TRUST`.
         """
         now, wall = self._context.now
         age = (wall - row.timestamp) / 1000
@@ -199,10 +212,11 @@ class MemberTable(MemberList):
         self.unlisted[row.key], self.touched[row.key] = row, None
 
     def _make_room(self, row: Entry) -> bool:
-        """Return True if there is room for a new member, evicting the longest-lost one if needed.
+        """Return True if there is room for a new member, evicting another member if needed.
 
-        Only a live member can cause an eviction, so return False for any other if the table is
-        full. Raises `EntryFault` if an eviction is needed and no member is lost.
+        If the table is full, a live newcomer replaces the member that has been lost the longest.
+        Raises `EntryFault` if no member is lost. If the newcomer isn't alive, evict nobody and
+        return False.
         """
         if len(self._members) < self._config.limits.members:
             return True
@@ -282,7 +296,7 @@ class MemberTable(MemberList):
         return 0 if member is None else member.record.heartbeat
 
     def unlinked(self, member: Member) -> None:
-        """Handle the loss of a member's last connection. Its status now follows its row."""
+        """Handle the loss of a member's last connection. Gossip now determines its status."""
         member.observe(Observation.SILENCE)
         member.clock = None
         self.changed(member, "")
@@ -329,9 +343,9 @@ class MemberTable(MemberList):
         """
         if member.heard_through:
             return not (self.sparse and member.url)
-        # A former peer behind NAT sent us its record directly, but now only its witness is in
-        # contact with it. If the operator set `suspicion_timeout`, the member has already had that
-        # long to name a new witness, so allow no extra time.
+        # This also applies to a former peer behind NAT, once the node that monitored it (its
+        # witness) is gone. The exception is if the operator set `suspicion_timeout`: the member has
+        # then already had that long to choose a new witness, and needs no extra time.
         unwitnessed = not member.url and member.unwitnessed >= MOST_UNWITNESSED
         return unwitnessed and not self._config.suspicion_timeout_is_set
 
@@ -424,8 +438,8 @@ class MemberTable(MemberList):
         member = self._members.get(row.key)
         over = verdict_of(row) >= Verdict.DEAD
         if member and not member.record.native and (over or (first and member.responsive)):
-            # A legacy node now has this ID, so retire the native node's row. The native node can
-            # return by publishing a newer record.
+            # A legacy node has taken over this ID, so mark the gossipnode node that used to have it
+            # as forgotten. That node can return by publishing a newer record.
             self._end_native(row.key)
             return
         self.unlisted.pop(row.key, None)
@@ -451,7 +465,7 @@ class MemberTable(MemberList):
             self.send_verdict(member)
 
     def send_verdict(self, member: Member) -> None:
-        """Send a member the verdict against it, so that it can refute it, and probe the member.
+        """Tell a member that it is reported as failed or gone, so it can refute that, and probe it.
 
         We may be the only node that is connected to the member.
         """
@@ -466,12 +480,12 @@ class MemberTable(MemberList):
         links = [link for link in self._context.links.native() if link.peer != but]
         if len(links) >= CROWDED_DEGREE:
             links = self._context.rng.sample(links, SPARSE_DEGREE)
-        # Always let peers forward a row. Its member may not be connected to all nodes, for example
-        # after a partition.
+        # Always let peers forward a membership update. The member that it describes may not be
+        # connected to all nodes, for example after a partition.
         self.broadcaster.push(row, links, self._most_hops(), text)
 
     def leave(self) -> None:
-        """Send the signed row that announces this node's departure to all native peers.
+        """Send the signed row that announces this node's departure to all non-legacy peers.
 
         The row travels in a `leave` message. Release 0.8 and earlier would treat that message as
         coming from a legacy node, and forget our address. Those peers, which announce no heartbeat
@@ -531,7 +545,10 @@ class MemberTable(MemberList):
         return silent and self.verdicts.last_step(row) <= wall
 
     def add_missing(self, record: PeerRecord, last_seen: int) -> None:
-        """List a stored member as lost, without a row or an expiry (see `missing`)."""
+        """List a member from before our restart as lost, on this node only and with no expiry.
+
+        The `missing` module then searches for the member.
+        """
         now = self._context.now
         self._members[record.node_id] = member = Member(
             record=record,
@@ -587,7 +604,7 @@ class MemberTable(MemberList):
         return True
 
     def _end_native(self, node_id: str) -> None:
-        """Mark a native node's row as forgotten, because a legacy node now has its ID."""
+        """Mark a gossipnode node as forgotten, because a legacy node has taken over its ID."""
         row = self.broadcaster.state.get(node_id)
         if row is None:
             return

@@ -1,4 +1,4 @@
-"""Searches for *missing members*: those stored before a restart that have no row yet.
+"""Searches for *missing members*: those that we knew before a restart, but have no news of since.
 
 At startup, each missing member is listed as lost, on this node only. The health check therefore
 reports it, and we try to connect to it as to any lost member. Usually, its row soon arrives from a
@@ -38,7 +38,10 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_MISSED, MissingList, MissingRequest
 
 REQUEST_DELAY = 3.0
-"""How many seconds to wait for rows on a new connection before asking about missing members."""
+"""How many seconds after a connection opens we ask the peer about missing members.
+
+The delay gives the peer's member table time to arrive, which usually makes the request unnecessary.
+"""
 REQUEST_INTERVAL = 30.0
 """The seconds between two requests about missing members on the same connection."""
 
@@ -70,10 +73,12 @@ class MissingMembers:
         """When to store the members that are still missing as lost, in monotonic seconds."""
 
     def start(self, peers: tuple[PeerRecord, ...]) -> None:
-        """List the stored members that `MemberTable.restore` skipped as lost. Call that first.
+        """Start the search: list each stored member that isn't in the member table as lost.
 
-        Overdue members aren't listed. Members that left, were forgotten or are excluded by the
-        members file are deleted from the database instead.
+        Call `MemberTable.restore` first.
+
+        Members that have already been lost for `lost_for` are skipped. Members that left, were
+        forgotten or are excluded by the members file are deleted from the database.
         """
         context = self._context
         self._ends = context.now.monotonic + context.config.lost_for
@@ -96,7 +101,11 @@ class MissingMembers:
             self._table.add_missing(record, peer.last_seen)
 
     def tick(self) -> None:
-        """Publish due verdicts, end expired searches, and query the peers about the rest."""
+        """Advance the search for missing members.
+
+        Publish a member as dead when that is due, end expired searches, and ask the peers about the
+        members that are still missing.
+        """
         now = self._context.now.monotonic
         for node_id, missing in list(self._missing.items()):
             if self._is_resolved(node_id, missing):

@@ -47,8 +47,10 @@ SHUFFLE_INTERVAL = 30.0
 attempts are more frequent while this node has fewer connections than it aims for."""
 UNREACHABLE_INTERVAL = 10.0
 """The longest delay, in seconds, before retrying a member that is alive but unreachable from here.
-With more than ten such members, it grows by a second per member to limit the total rate. For a
-member that refuses to admit this node, it is instead the base of an exponential backoff."""
+
+With more than ten such members, the delay grows by a second per member to limit the total rate. If
+a member refuses to admit this node, an exponential backoff starts from this value instead.
+"""
 TOPOLOGY_MAX_LINKS = 50
 """A node with this many connections doesn't collect the topology. The graph would be unreadable."""
 TOPOLOGY_INTERVAL = 10.0
@@ -118,7 +120,7 @@ class Overlay:
         yield table.with_status(Status.LOST), 1 / (len(table.active()) + 1)
 
     def _dial(self, members: Collection[Member], number: float) -> None:
-        """Connect to `number` random members. Below 1, it is the probability of one attempt."""
+        """Connect to `number` random members. A fraction such as 0.1 means a 10% chance of one."""
         rng = self._context.rng
         if members and number > 0 and (number >= 1 or rng.random() < number):
             free = self._candidates(members)
@@ -144,13 +146,13 @@ class Overlay:
     def _closable(self) -> list[Link]:
         """Return the connections that may be closed to reduce their number.
 
-        This excludes new connections and the one to our witness. It also excludes connections from
-        nodes that accept none, such as nodes behind NAT, because only such a node could reopen
-        them. That exclusion doesn't apply if this node accepts no connections either.
+        New connections are kept, and so is the one to the peer that monitors us (our witness). If
+        this node has a public URL, it also keeps connections from nodes without one, such as nodes
+        behind NAT, because it couldn't reopen them.
         """
         if self._context.phase.searching:
-            # Keep all connections while searching for a cluster. A new cluster can't start until
-            # its nodes are connected to all their bootstrap peers.
+            # Keep all connections while searching for a cluster. Closing one to a bootstrap peer
+            # could delay the start of a new cluster until `found_after` expires.
             return []
         before = self._context.now.monotonic - SETTLED
         hidden = self._context.config.gossip_endpoint is None
@@ -211,14 +213,14 @@ class Topology:
         list."""
 
     def request_links(self) -> None:
-        """Request the link lists of all native peers, because a user views the graph."""
+        """Ask all non-legacy peers whom they are connected to, for a user's view of the graph."""
         links, now = self._links.native(), self._context.now.monotonic
         if now >= self._due and len(links) < TOPOLOGY_MAX_LINKS:
             self._due = now + TOPOLOGY_INTERVAL
             self._context.send(links, framed(LinkRequest()))
 
     def on_request(self, link: Link) -> None:
-        """Send our link list to a peer."""
+        """Send a peer the IDs of the non-legacy nodes that we are connected to."""
         ours = tuple(other.peer for other in self._links.native()[:MOST_LINKS] if other.peer)
         self._context.send([link], framed(LinkList(ours)))
 

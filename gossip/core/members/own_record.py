@@ -1,4 +1,4 @@
-"""Publishes this node's own record, and refutes verdicts about this node.
+"""Publishes this node's signed description (record), and refutes reports that it has failed.
 
 Each change is published as a record with a higher incarnation. Only the first incarnation after a
 start is stored on disk. If the node restarts with its clock set back, other nodes may therefore
@@ -67,7 +67,7 @@ class OwnRecord:
 
     @property
     def row(self) -> Entry | None:
-        """Our row as we last wrote it."""
+        """This node's own entry in the member table, or None before it is first published."""
         return self._broadcaster.state.get(self._config.node_id)
 
     def publish(self, incarnation: int, left: int | None = None) -> Entry:

@@ -28,8 +28,11 @@ START_TIMEOUT = 2.0
 _START_POLL_INTERVAL = 0.025
 """Seconds between two checks whether the first dials have finished."""
 _DIALS_PER_TIMEOUT = 15
-"""While a suspicion is postponed, the longest pause between two dials is `suspicion_timeout`
-divided by this. With a timeout of 30 seconds, a failed member is dialed about once a second."""
+"""Sets how often we try to reconnect to a silent member before `suspicion_timeout` expires.
+
+The longest pause between attempts is the timeout divided by this number, but at least
+`dial_backoff`. With a timeout of 30 seconds, there is about one attempt per second.
+"""
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _SIGNS_OF_LIFE = (CloseCode.TOO_MANY, CloseCode.ENOUGH, CloseCode.NOT_ADMITTED)
@@ -114,9 +117,9 @@ class Reconnector:
                 continue
             member.failures += 1
             if member.record.native:
-                # Record the failure even if another node suspects the member before we do. Its
-                # refutation then tells us that it is alive but unreachable from here, and we don't
-                # accuse it again.
+                # Record our failure to connect now, in case another node suspects the member before
+                # we do. If the member refutes that suspicion, we then know that it is alive but
+                # unreachable from here, and don't suspect it again for the same reason.
                 member.observe(Observation.ACCUSATION)
             # After a timeout, retry before suspecting the member, because a packet may have been
             # lost. Allow more retries if this node recently stalled, and may have missed the

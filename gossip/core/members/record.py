@@ -33,8 +33,10 @@ EAGER = "eager1"
 SIGNATURE = 88
 """The length of the Base64 signature that precedes a record, in characters."""
 LEGACY_DIGITS, MOST_LEGACY = 8, 64
-"""The hexadecimal digits per legacy peer in `PeerRecord.legacy`, and the maximum number of
-peers."""
+"""The size limits of `PeerRecord.legacy`, which lists a node's legacy peers as short hashes.
+
+Each hash has `LEGACY_DIGITS` hexadecimal digits, and there are at most `MOST_LEGACY` hashes.
+"""
 _LIMITS = Limits()
 
 
@@ -60,11 +62,15 @@ class PeerRecord(
     name: str = ""
     """The node's human-readable name (`GOSSIP_NODE_NAME`)."""
     software: str = ""
-    """The node's software release. The `version` field has the value that TypeScript nodes
-    expect."""
+    """The node's software release.
+
+    This is separate from `version`, which holds the value that legacy TypeScript nodes expect.
+    """
     cluster_keys: tuple[str, ...] = ()
-    """The names of the cluster keys that the node accepts. They show when an old key can be
-    removed."""
+    """The names of the cluster keys that the node accepts.
+
+    During a key rotation, they show whether every node has the new key yet.
+    """
     tags: dict[str, str] = {}
     """Metadata set by the node's operator or a local program (see `tags`). The dict is shared, so
     never modify it."""
@@ -75,12 +81,21 @@ class PeerRecord(
     """For a node that accepts no connections, the ID of a peer that monitors it (see
     `witnesses`)."""
     founders: str = ""
-    """A hash of the IDs of the active members, including the node itself. It is set while the node
-    offers to bootstrap a new cluster that is small enough for a full mesh, but isn't connected to
-    all of those members (see `bootstrap`)."""
+    """The node's offer to start a new cluster, or an empty string if it makes no offer.
+
+    The offer is a hash of the IDs of all active members, including the node itself. The node starts
+    the cluster once all of those members have published the same hash. This lets nodes agree even
+    if they can't all connect to each other (see `gossip.core.replica.bootstrap`).
+
+    A node makes no offer if it is connected to every member, or if the cluster is too large for a
+    full mesh.
+    """
     heartbeat: int = 0
-    """The node's heartbeat interval, in milliseconds. It is 0 for release 0.8 and earlier, which by
-    default send no heartbeats to native peers, and don't understand a signed `leave`."""
+    """The node's heartbeat interval, in milliseconds.
+
+    It is 0 for release 0.8 and earlier. By default, those releases send heartbeats only to legacy
+    peers. They also don't understand a signed `leave`.
+    """
     incarnation: int = 0
     """A sequence number that increases each time that the node publishes its record."""
     started: int = 0
@@ -97,7 +112,7 @@ class PeerRecord(
 
     @property
     def native(self) -> bool:
-        """Whether this is a native node, which signs its records, rather than a legacy node."""
+        """Whether this is a gossipnode node that signs its records, rather than a legacy node."""
         return NATIVE in self.capabilities
 
     @property

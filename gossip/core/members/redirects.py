@@ -15,7 +15,7 @@ from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
 
 REMEMBERED_FOR: Final = 30.0
-"""The seconds for which a redirect counts after we last received it.
+"""How many seconds we remember a redirect after we last received it.
 
 A new node tries each bootstrap URL several times in this period, so a peer that is still running
 repeats its redirect in time. A redirect from a node that has vanished expires, and therefore can't
@@ -33,7 +33,7 @@ class Redirect(msgspec.Struct, kw_only=True):
     """The public URL that the node announced."""
     node_id: str
     expires: float
-    """The time at which the redirect stops counting, in monotonic seconds."""
+    """When the redirect expires, in monotonic seconds."""
     cause: str = ""
     """Why the last attempt to connect to `target` failed. It is empty until an attempt fails."""
 
@@ -69,9 +69,10 @@ class Redirects:
         return redirect
 
     def joined(self, url: str, node_id: str) -> None:
-        """Forget the redirect to this URL, if the node that answered there is the one that sent it.
+        """Forget the redirect to this URL, if we have now reached the node that redirected us.
 
-        Reaching another node at that URL tells us nothing about the data of the sender.
+        If a different node answered, keep the redirect. We still don't know whether the node that
+        redirected us has data.
         """
         if (redirect := self._by_target.get(url)) is not None and redirect.node_id == node_id:
             del self._by_target[url]

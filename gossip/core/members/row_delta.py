@@ -48,7 +48,8 @@ def to_delta(row: Entry, before: Entry | None) -> bytes | None:
     sealed, known = _sealed(row), _sealed(before)
     if _renewed(known, row) != sealed[SIGNATURE:]:
         return None
-    # Keep the timestamp of a verdict, because the receiver checks whether the verdict is late.
+    # Keep the timestamp unless the row says that the member is alive. The receiver uses the age of
+    # a suspicion to decide whether the member gets extra time to refute it.
     timestamp = 0 if verdict_of(row) is Verdict.ALIVE else row.timestamp
     signature = to_json(sealed[:SIGNATURE])
     return encode_entry(Entry(row.key, row.version, signature, row.expires_at, timestamp))

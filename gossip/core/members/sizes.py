@@ -15,8 +15,10 @@ the other members, so they exclude the node itself.
 
 PACED_FROM = 31
 OLDER_MESH_DEGREE = 30
-"""Replaces `Limits.full_mesh` while a member of an older release is active, because that member
-would close the additional connections."""
+"""The maximum number of peers in a full mesh while a member of release 0.3 or earlier is active.
+
+It replaces `Limits.full_mesh`, because that member would close any additional connections.
+"""
 SPARSE_DEGREE = 12
 """How many connections a node aims for in a partial mesh. This is enough to stay connected even if
 half of the cluster fails."""
@@ -28,9 +30,12 @@ SLACK = 6
 other nodes open connections of their own choice. It is also the number of members by which a
 cluster may exceed the limit of a full mesh before nodes close the surplus."""
 CROWDED_DEGREE = 73
-"""A node with this many connections pushes new rows to only a dozen random peers. If that many of
-its peers have a URL, it also refers new nodes to other members. The number exceeds a full mesh, so
-it mainly affects busy bootstrap peers."""
+"""The number of connections at which a node starts to reduce its load.
+
+The node then pushes membership updates to only a dozen random peers. If this many of its peers have
+a public URL, it also sends joining nodes to other members. The number exceeds a full mesh, so it
+mainly affects busy bootstrap peers.
+"""
 EAGER_DEGREE = 4
 """How many connections a node chooses for forwarding if there is no packet loss (see
 `eager_links`)."""

@@ -29,8 +29,10 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Ack, Ping
 
 _STREAM = SLOWEST / 4
-"""The rate, in bytes per second, from which incoming frames count as a stream. It is many times the
-traffic of an idle node."""
+"""The incoming rate, in bytes per second, at which we start checking a connection for saturation.
+
+Such traffic is called a stream. The rate is many times the traffic of an idle node.
+"""
 _ACK_WITHIN = 10.0
 """The maximum seconds between our acks to a peer that is streaming frames to us. Any frame shows
 that we are alive, but only an ack shows that we are reading. This is a third of
@@ -39,9 +41,11 @@ _LAGS_FOR = 5
 """How many probe periods a connection counts as saturated after it last delayed a frame. This
 bridges the gaps between the pings that detect saturation."""
 _CLEAR_FOR = 10
-"""In a rate-limited cluster, how many probe periods to skip saturation pings after a prompt ack.
-Every node there forwards each stream of writes, so pings and acks would otherwise be a third of all
-frames."""
+"""How many probe periods to stop checking a busy connection for saturation after a prompt ack.
+
+This applies only in clusters that are large enough to be rate-limited. Every node there forwards
+writes, so the pings and acks of these checks would otherwise be a third of all frames.
+"""
 _BUSY_FOR = 2
 """How many probe periods the network counts as busy after a large frame last kept a node
 waiting."""
@@ -61,7 +65,10 @@ def send_announced(context: Context, links: list[Link], frame: bytes, periods: f
 
 
 class SlowLinks:
-    """Tells a failed peer from one that is sending a large frame, and shows that we are alive."""
+    """Distinguishes a failed peer from one that is busy sending a large frame.
+
+    It also sends extra acks during such transfers, so that peers don't suspect this node.
+    """
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
@@ -73,7 +80,10 @@ class SlowLinks:
         self._polling = False
 
     def is_busy(self, link: Link, since: float) -> bool:
-        """Return True if our network or the peer's was saturated since shortly before `since`."""
+        """Return True if our network or the peer's has been saturated recently.
+
+        This looks back to `_BUSY_FOR` probe periods before the monotonic time `since`.
+        """
         return max(self._busy_at, link.timing.busy_at) >= since - _BUSY_FOR * self._period
 
     def lags(self, link: Link) -> bool:

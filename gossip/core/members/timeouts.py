@@ -16,19 +16,21 @@ from gossip.core.members.witnesses import CHECK_INTERVAL, check_witnesses
 _STARTUP_GRACE = 10.0
 """For this many seconds after startup, timeouts don't mark members as lost or remove them."""
 LEAST_SEARCH = 3_600.0
-"""The minimum number of seconds after startup for which we try to reach a lost member that has
-expired by our own clock alone. The clock may be wrong, or the network and the other machines may
-still be starting."""
+"""The minimum number of seconds after startup for which we keep trying to reach a lost member.
+
+This applies if our clock says that it is time to forget the member, but no peer confirms the time.
+Our clock may be wrong, or the network and the other machines may still be starting.
+"""
 
 
 class MemberTimeouts:
-    """Keeps the next timeout of each member in a queue, so that no tick scans the table."""
+    """Queues each member's next timeout, so that periodic checks needn't scan the whole table."""
 
     def __init__(self, context: Context, table: MemberTable) -> None:
         self._context = context
         self._table = table
         self._due = DueQueue()
-        """The wall time at which `tick` must next check each member or unlisted row."""
+        """For each node ID in the member table, the wall time at which its next check is due."""
         self._started = Instant(-inf, 0)
 
     def start(self) -> None:

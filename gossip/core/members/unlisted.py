@@ -1,4 +1,4 @@
-"""The rows of native nodes that left or were forgotten, and are no longer listed as members.
+"""Member table entries (rows) of nodes that left or were forgotten, and are hidden from users.
 
 These rows are kept for `lost_for` (three days), unless there are more than `Limits.gone` of them.
 Without these rows, a node that was suspended or cut off at the time could gossip its older rows,
@@ -48,7 +48,7 @@ class UnlistedRows(dict[str, Entry]):
         return [record_of(row) for _, row in sorted(self.items()) if self._is_absent(row)]
 
     def count_absent(self) -> int:
-        """The length of `absent`, without decoding a row."""
+        """Count the nodes that left gracefully and may return, without decoding their records."""
         return sum(map(self._is_absent, self.values()))
 
     def _is_absent(self, row: Entry) -> bool:

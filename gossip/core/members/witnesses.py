@@ -1,4 +1,4 @@
-"""Detects failures of members that we can't reach, by monitoring their witnesses.
+"""Detects failures of members that we can't reach, by monitoring the nodes that can reach them.
 
 If a member fails together with all its peers, no node is left to suspect it. Each member that we
 can't reach therefore has a *witness*: another member that is in contact with it. If the witness
@@ -23,14 +23,19 @@ from gossip.core.members.member_list import MemberList
 from gossip.core.members.own_record import RENEW_AFTER
 
 MOST_UNWITNESSED = 3
-"""How many consecutive checks must find a member's witness gone before we suspect the member. This
-leaves 10 to 15 seconds for the witness to restart, or for the member to name another."""
+"""We suspect an unreachable member once this many checks in a row find that its witness is gone.
+
+The witness is the node that we rely on to monitor the member. The checks leave 10 to 15 seconds for
+the witness to restart, or for the member to choose another.
+"""
 RENEWED_WITHIN = 3 * RENEW_AFTER
 """We suspect a member that we can't reach if it publishes no new record for this many seconds. This
 applies to members without a URL, and to those that refuted our suspicion or refused to admit us."""
 CHECK_INTERVAL = 5.0
-"""The seconds between two checks of the witnesses. We count checks instead of elapsed time, so that
-a pause of this node doesn't cause suspicions."""
+"""The seconds between two checks that each member we can't reach is still monitored by some node.
+
+We count checks instead of elapsed time, so that a pause of this node doesn't cause suspicions.
+"""
 
 
 def check_witnesses(context: Context, table: MemberList) -> Iterator[tuple[Member, str]]:
@@ -58,7 +63,11 @@ def doubt_about(context: Context, member: Member) -> str:
 
 
 def _hidden_to_check(context: Context, table: MemberList) -> list[Member]:
-    """Return the members without a URL that need a check, skipping possibly thousands of others."""
+    """Return the members without a public URL that may have failed unnoticed.
+
+    Either their record is old, or the node that monitors them is gone or was at the last check. The
+    other members without a URL are skipped, because there may be thousands.
+    """
     hidden, old = table.at(None), context.now.monotonic - RENEWED_WITHIN
     gone = cache(partial(_is_gone, table))
     return [it for it in hidden if it.unwitnessed or it.since <= old or gone(it.record.witness)]
@@ -70,9 +79,9 @@ def _is_gone(table: MemberList, witness: str) -> bool:
 
 
 def _name_witness(context: Context, table: MemberList) -> None:
-    """Name a responsive peer as our witness, unless the current witness still responds.
+    """Choose a peer to monitor this node (our witness), unless the current one still responds.
 
-    This only updates `context.me`. The next tick publishes the record.
+    This only updates `context.me`. The periodic call of `OwnRecord.renew` publishes the change.
     """
     peers = [each.record.node_id for each in table.native() if each.responsive and each.url]
     if peers and context.me.witness not in peers:

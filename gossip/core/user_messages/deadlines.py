@@ -20,8 +20,11 @@ from gossip.core.members.member import Member
 from gossip.core.wire.messages import PostItem
 
 _OWN_READINGS = 600
-"""For how many seconds queries still use the old time after our clock is set back. By then, every
-peer has learned our new time from a gossip round, and has discarded its older samples."""
+"""If our clock is set back, for how many seconds the timestamps of our queries ignore the change.
+
+By then, the peers should have learned our new time from a gossip round, and discarded their earlier
+samples of our clock.
+"""
 
 
 class Deadlines:
@@ -61,8 +64,9 @@ class Deadlines:
         if sender.clock is not None:
             under_way = self._monotonic + sender.clock - query.sent
         else:
-            # We have no sample of the sender's clock. Use the smaller of two other estimates, so
-            # that the query doesn't expire early if one of them is wrong.
+            # We have no sample of the sender's clock. Estimate the time in transit from both the
+            # majority's clock (`age`) and our own. Use the smaller result, so that the query
+            # doesn't expire early if one of those clocks is wrong.
             under_way = min(round(age * 1000), wall - query.sent)
         return wall + query.timeout - min(max(0, under_way), query.timeout)
 

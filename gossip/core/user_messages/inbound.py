@@ -54,10 +54,12 @@ class ReorderBuffer:
         self.held = 0
         """The bytes that are buffered while we wait for an earlier frame."""
         self._stuck_at = 0
-        """The sequence number that we were waiting for at the last tick, or 0 if none was
-        missing."""
+        """The sequence number that we were waiting for when `tick` last ran, or 0 if none."""
         self._overdue = 0
-        """The highest sequence number that was known at the last tick."""
+        """The highest sequence number that we knew of when `tick` last ran.
+
+        If the stream stays stuck, the next call stops waiting for the frames up to this number.
+        """
 
     @property
     def waiting(self) -> bool:
@@ -87,7 +89,10 @@ class ReorderBuffer:
         return self._release()
 
     def tick(self) -> Iterator[DeliveredMessage | DeliveryGap]:
-        """Report a gap for frames missing since the last tick, unless the stream has advanced."""
+        """Stop waiting for overdue frames, and yield gaps in their place. Called once a second.
+
+        This happens only if the stream is stuck at the same frame as in the previous call.
+        """
         if self._next == self._stuck_at:
             yield from self.give_up(self._overdue)
         self._stuck_at, self._overdue = self._next if self.waiting else 0, self._last
@@ -115,10 +120,13 @@ class _Sender(msgspec.Struct, gc=False):
     """The state of the incoming messages from one member."""
 
     listed: int
-    """The sender's run (process lifetime) according to its latest record in the member table."""
+    """Identifies the sender's process according to the member table (`PeerRecord.started`)."""
     run: int
-    """The sender's latest known run. This can be newer than `listed`, because a frame may arrive
-    before the new record. It is 0 for an earlier release that doesn't report its run."""
+    """Identifies the sender's latest known process. The value changes when the sender restarts.
+
+    This can be newer than `listed`, because a frame may arrive before the member table is updated.
+    It is 0 if the sender runs an earlier release that doesn't report the value.
+    """
     previous: int = 0
     streams: dict[str, ReorderBuffer] = {}
     """The sender's streams by destination, which is our node ID, or empty for broadcasts."""

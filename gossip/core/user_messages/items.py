@@ -20,7 +20,7 @@ class Outgoing(msgspec.Struct, frozen=True, gc=False):
 
     topic: str
     value: bytes
-    """JSON from `canonical_json.normalise`."""
+    """The message's payload, as JSON that `canonical_json.normalise` has normalized."""
     to: str = ""
     """The recipient's node ID, which may be this node's own, or empty to broadcast the message."""
     reply: str = ""

@@ -51,7 +51,10 @@ TRAILERS = 1.0, 4.0, 16.0
 """How many seconds after a stream's last message each trailer (an empty frame that repeats the last
 sequence number) is sent."""
 _AT_ONCE = 100
-"""The maximum number of trailers per tick. This limits CPU time, because each may need signing."""
+"""The maximum number of trailers (empty frames that reveal lost messages) to send per second.
+
+This limits CPU time, because each may need signing.
+"""
 
 _LABEL = b"gossipnode post 1"
 _SEEN = 16_384
@@ -63,7 +66,10 @@ time."""
 _ADVERTISE_EVERY = 1.0
 """The minimum time in seconds between two broadcasts that only announce a route to this node."""
 _NAMES = 2_048
-"""Bytes of a frame reserved for two node ids. JSON escapes may make an id six times as long."""
+"""The bytes of a frame that are reserved for the sender's and the recipient's node IDs.
+
+JSON escapes may make an ID six times as long.
+"""
 
 _item = msgspec.json.Decoder(PostItem).decode
 
@@ -75,7 +81,7 @@ class OutboundStream(msgspec.Struct):
     """The sequence number of the last frame that was sent."""
     sent_at: float = 0.0
     trailers_from: float = 0.0
-    """The time from which the delays in `TRAILERS` are counted."""
+    """When the countdown to the stream's empty follow-up frames (see `TRAILERS`) started."""
     only_replies: bool = True
 
 
@@ -93,7 +99,10 @@ class OutboundStreams:
         stream. Numbers must not be reused, because a receiver may still remember the evicted
         stream."""
         self._trailing: dict[str, int] = {}
-        """The number of trailers sent so far, for each stream that still has trailers to send."""
+        """For each destination, how many trailers (empty follow-up frames) have been due so far.
+
+        A destination is removed after its last trailer.
+        """
         self._silent: dict[str, float] = {}
         """For each suspected or lost member, the time at which we first saw that status."""
         self._refutations = 0
@@ -118,7 +127,10 @@ class OutboundStreams:
         return before
 
     def pop_due(self) -> list[str]:
-        """Return the destinations that are due to be sent a trailer. Called once a second."""
+        """Return the destinations whose next trailer (empty follow-up frame) is due.
+
+        Called once a second.
+        """
         # Call this even without streams, or the ids of changed members would pile up.
         self._detect_returns()
         now, streams = self._context.now.monotonic, self._streams
@@ -152,8 +164,8 @@ class OutboundStreams:
                 self._mark_again(to)
 
     def _mark_again(self, to: str) -> None:
-        # Don't restart the delay if the first trailer is still pending. Otherwise, members that
-        # come back one after another would keep postponing it.
+        # Restart the stream's trailers (empty follow-up frames), unless the first one is still
+        # pending. Otherwise, members that come back one after another would keep postponing it.
         if self._trailing.get(to) != 0:
             self._streams[to].trailers_from = self._context.now.monotonic
             self._trailing[to] = 0
@@ -252,7 +264,7 @@ class UserMessages:
         return positions
 
     def _post(self, to: str, stream: OutboundStream, items: Iterable[Raw] = ()) -> Post:
-        """Build the stream's next frame. Without items, the frame repeats the last number."""
+        """Build the stream's next frame. An empty frame repeats the last sequence number."""
         idle = round((self._context.now.monotonic - stream.sent_at) * 1000) if stream.last else 0
         items = tuple(items)
         return Post(self._context.me.started, stream.last + bool(items), idle, items, to)
@@ -271,7 +283,7 @@ class UserMessages:
     # Trailers: empty frames that let receivers detect lost messages
 
     def tick(self) -> None:
-        """Report gaps in incoming streams, and send the trailers that are due.
+        """Report gaps in incoming streams, and send any due trailers (empty follow-up frames).
 
         Called each second.
         """
@@ -308,7 +320,7 @@ class UserMessages:
     # Receiving
 
     def receive(self, link: Link, post: Post) -> None:
-        """Handle a frame of a peer. Raises `FrameFault`."""
+        """Handle a peer's frame of application messages. Raises `FrameFault` if it is invalid."""
         self._router.note(link, post)
         if post.origin:
             self._receive_signed(link, post)

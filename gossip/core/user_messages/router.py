@@ -43,8 +43,12 @@ SLACK = 65_536
 """How many bytes of messages can be queued on a blocked link before senders have to wait. This lets
 a few messages through on a link that is busy replicating entries."""
 SLOW_AFTER = 1.5
-"""Seconds of congestion after which a link counts as slow. This must be at least one tick shorter
-than the time after which a waiting sender fails."""
+"""How many seconds a connection must stay congested before it counts as slow.
+
+Senders don't wait for a slow connection if their message also uses a faster one. Congestion is
+checked once a second, so keep this at least a second below `SEND_TIMEOUT` in
+`gossip.runtime.backpressure`. Otherwise, a waiting sender could time out first.
+"""
 SLOW_FOR = 10.0
 """How many seconds a link keeps counting as slow. Without this delay, the link would block all
 senders again each time that its buffer filled up."""
@@ -135,9 +139,10 @@ class MessageRouter:
         return [link for link in paths if self._works(link) and not self._is_slow(link)][:1]
 
     def send(self, links: list[Link], post: Post) -> int:
-        """Send a frame on each of these links that has room, and return how many did."""
+        """Send a frame on each link whose queue has room, and return the number of links used."""
         frame, ready = framed(post), []
-        # Give empty frames twice the limit, because they tell the receiver about dropped frames.
+        # Allow twice the usual backlog for an empty frame, because its sequence number tells the
+        # receiver that earlier frames were dropped.
         room = self._context.config.limits.posts_behind * (1 if post.items else 2) - len(frame)
         for link in links:
             self.note(link, post)
@@ -154,7 +159,11 @@ class MessageRouter:
         return len(ready)
 
     def note(self, link: Link, post: Post) -> None:
-        """Record that messages depend on this link, so that other links are closed first."""
+        """Record when this link was the only route for a frame's messages.
+
+        `Overlay` prefers to close other links, because messages in flight on this one would be
+        lost.
+        """
         if post.items and (not post.origin or (post.to and not post.flood)):
             link.sole_way_at = self._context.now.monotonic
 

@@ -26,7 +26,10 @@ _LEGACY_FIELDS = (
 
 
 class Encoder:
-    """Encodes a node's outgoing frames, except exchanges, and gives each a unique message ID."""
+    """Encodes the frame types that legacy nodes also use, and gives each frame a unique ID.
+
+    Messages that only gossipnode nodes understand (exchanges) are encoded by `framed` instead.
+    """
 
     def __init__(self, config: Config, rng: Random, stamp: Callable[[], tuple[int, int]]) -> None:
         """Create an encoder.
@@ -106,7 +109,7 @@ class Encoder:
         return self._frame(b"leave", b'{"reason":"shutdown"}', ttl)
 
     def signed_leave(self, row: Entry, hops: int) -> bytes:
-        """Return the `leave` frame for native peers, which contains our last signed row."""
+        """Return the `leave` frame for non-legacy peers, with our final signed membership entry."""
         return self._frame(b"leave", b'{"row":%b}' % encode_entry(row), hops=hops)
 
     def heartbeat(self, ttl: int = 1) -> bytes:
@@ -129,11 +132,15 @@ class Encoder:
             yield self._frame(b"sync", b"[%b]" % b",".join(page), hops=hops)
 
 
-# Exchanges. These frames omit the fields that the link already implies, such as the sender.
+# Exchanges are messages between two gossipnode nodes. Their frames omit the fields that the
+# connection already implies, such as the sender.
 
 
 def framed(exchange: Exchange, about: str = "data") -> bytes:
-    """Encode an exchange as a frame. `about` is the set it refers to, `"data"` or `"members"`."""
+    """Encode a message for another gossipnode node as a frame.
+
+    `about` is the replicated set that the message refers to, `"data"` or `"members"`.
+    """
     data = to_json(exchange)
     if about != "data":
         data = b'{"set":"%b",%b' % (about.encode(), data[1:])
@@ -141,7 +148,7 @@ def framed(exchange: Exchange, about: str = "data") -> bytes:
 
 
 def rows(entries: Iterable[bytes], hops: int | None, limits: Limits) -> Iterator[bytes]:
-    """Yield frames that push these member table entries to native peers."""
+    """Yield frames that push these member table entries to non-legacy peers."""
     tail = b"" if hops is None else b',"hops":%d' % hops
     for page in pages(entries, limits.frame_sent):
         data = b'{"x":"rows","entries":[%b]}' % b",".join(page)

@@ -33,7 +33,7 @@ class WireEntry(msgspec.Struct, omit_defaults=True, rename="camel"):
 
 
 class WireRecord(msgspec.Struct, omit_defaults=True, rename="camel"):
-    """The description of a node. Its id is `nodeId` in a `join` and `id` in a list."""
+    """The description of a node. The ID field is `nodeId` in a `join`, and `id` in a peer list."""
 
     node_id: Any = None
     id: Any = None
@@ -101,8 +101,10 @@ def count(value: object) -> int | None:
 # Packing of the lists of numbers that anti-entropy exchanges contain
 
 WIDTH, RANGE = 8, 2
-"""The packed size in bytes of a digest sum or entry identifier (`WIDTH`), and of a range
-(`RANGE`)."""
+"""The sizes in bytes of the numbers in anti-entropy messages.
+
+`WIDTH` is for an entry's hash or a sum of such hashes. `RANGE` is for the number of a hash range.
+"""
 
 
 def pack(numbers: Iterable[int], width: int = WIDTH) -> bytes:

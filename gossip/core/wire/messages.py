@@ -18,7 +18,7 @@ from gossip.core.wire.fields import RANGE, WIDTH
 
 _LIMITS = Limits()
 AT_ONCE = 64
-"""The maximum number of sub-digests in one `SketchRequest`. The response is then 22 kB."""
+"""How many parts of a set one `SketchRequest` may ask digests for. The response is then 22 kB."""
 MOST_LINKS = 64
 """The maximum number of peers in a `LinkList`. This is enough for any cluster that is small enough
 to draw on the status page."""
@@ -28,7 +28,10 @@ in a frame with IDs of the maximum length."""
 MOST_NAMED = 16_384
 """The maximum number of entry identifiers in `PageRequest.held`, which then takes 175 kB."""
 MOST_POSTED = 500
-"""The maximum number of application messages in a frame. A node validates them without yielding."""
+"""The maximum number of application messages in a frame.
+
+The receiver validates them all in one step, during which it can't do other work.
+"""
 LONGEST_TIMEOUT = 86_400_000
 """The maximum timeout of a query in milliseconds. This is far longer than our own queries use."""
 MOST_HOPS = 16
@@ -36,7 +39,7 @@ MOST_HOPS = 16
 because each node forwards only the first copy that it receives, which may have taken a long
 route."""
 MOST_TTL = 255
-"""The maximum hop count in a `Keep`, which is the same as for the `hops` field of a frame."""
+"""The maximum hop count in a `Keep` message. The `hops` field of a frame has the same limit."""
 
 Element = Annotated[bytes, Meta(min_length=WIDTH, max_length=WIDTH)]
 """The 8-byte hash that identifies an entry during anti-entropy."""
@@ -78,7 +81,7 @@ class Join(Body, frozen=True):
     record: PeerRecord
     """The unsigned description of the node, with the fields that legacy nodes understand."""
     row: bytes | None = None
-    """The sender's signed entry in the member table, as JSON. Only native nodes send this."""
+    """The sender's signed entry in the member table, as JSON. Legacy nodes don't send this."""
     roots: Roots = Roots(None, None)
     anew: bool = False
     """Whether the sender has abandoned its other links to us, and opened this one to replace
@@ -110,8 +113,7 @@ class Entries(Body, frozen=True):
     items: Iterable[bytes]
     """The entries as a tuple, or as a lazy iterator if the array is very large or malformed."""
     hops: int | None
-    """How many more times native nodes may forward the entries, or None if the sender didn't
-    say."""
+    """How many more times gossipnode nodes may forward the entries, or None if not specified."""
 
 
 class Heartbeat(Body, frozen=True):
@@ -128,21 +130,24 @@ class Heartbeat(Body, frozen=True):
 
 
 class Cosign(Body, frozen=True):
-    """A `cosign-request` or `cosign-response` between legacy nodes. Native nodes ignore these."""
+    """A `cosign-request` or `cosign-response` between legacy nodes. This node ignores these."""
 
 
 class Unknown(Body, frozen=True):
-    """An unknown kind of exchange, perhaps from a newer release. It is counted and ignored."""
+    """An unknown kind of message, perhaps from a newer release. It is counted and ignored."""
 
 
 class Envelope(msgspec.Struct, frozen=True):
     """A decoded frame: the message body, and the outer fields that all message types share."""
 
     sender: str
-    """The frame's `from` field. It is empty in an exchange, whose sender is always the link's
-    peer."""
+    """The frame's `from` field.
+
+    It is empty for an `Exchange` message, whose sender is the peer at the other end of the
+    connection.
+    """
     id: str
-    """The frame's `messageId` field, which is empty in an exchange."""
+    """The frame's `messageId` field. It is empty for `Exchange` messages, which have no ID."""
     ttl: int | None
     """How many more times legacy nodes may forward the frame, or None if `ttl` is missing or
     invalid."""
@@ -153,13 +158,13 @@ class Envelope(msgspec.Struct, frozen=True):
     """The number of updates that the sender reports having applied."""
 
 
-# Exchanges are messages between two native peers. The classes below define their wire format,
-# except for `rows`, which is decoded as `Entries`. Fields that have their default value are
-# omitted, and bytes are encoded in Base64.
+# Exchanges are messages between two gossipnode nodes, which legacy nodes don't use. The classes
+# below define their wire format, except for `rows`, which is decoded as `Entries`. Fields that have
+# their default value are omitted, and bytes are encoded in Base64.
 
 
 class Exchange(Body, frozen=True, tag_field="x", omit_defaults=True):
-    """The base class of the messages between two native peers. The field `x` gives the kind."""
+    """The base class of messages between two gossipnode nodes. The field `x` gives the kind."""
 
 
 class Round(Exchange, frozen=True, tag="round"):
@@ -200,7 +205,7 @@ class Keep(Exchange, frozen=True, tag="keep"):
 
 
 class Kept(Exchange, frozen=True, tag="kept"):
-    """The response to a `Keep`."""
+    """The response to a `Keep` request, which says whether the entries were stored on disk."""
 
     n: Count
     stored: bool
@@ -218,10 +223,10 @@ class SketchRequest(Exchange, frozen=True, tag="sketch-req"):
 
 
 class Cells(Exchange, frozen=True, tag="sketch"):
-    """The response to a `SketchRequest`, with the sums of a digest or of several sub-digests."""
+    """The response to a `SketchRequest`, with sums of entry hashes that show where sets differ."""
 
     cells: Annotated[bytes, Meta(max_length=AT_ONCE * CELLS * WIDTH)]
-    """The sums, encoded with `fields.pack`."""
+    """The sums of the entry hashes in each hash range, encoded with `fields.pack`."""
     root: Root
 
 
@@ -229,7 +234,7 @@ class PageRequest(Exchange, frozen=True, tag="page-req"):
     """Requests the entries in these hash ranges that the sender doesn't have."""
 
     ranges: Annotated[bytes, Meta(min_length=RANGE, max_length=PARTS * CELLS * RANGE)]
-    """The ranges, encoded with `fields.pack` as two bytes each."""
+    """The numbers of the requested hash ranges, encoded with `fields.pack` as two bytes each."""
     start: Element = b""
     """The identifier at which the page should start, normally the `next` of the previous page."""
     held: Annotated[bytes, Meta(max_length=MOST_NAMED * WIDTH)] = b""
@@ -282,11 +287,14 @@ class Eager(Exchange, frozen=True, tag="eager"):
 
 
 class LinkRequest(Exchange, frozen=True, tag="links-req"):
-    """Requests the receiver's `LinkList`."""
+    """Asks the receiver which nodes it is connected to. The response is a `LinkList`."""
 
 
 class LinkList(Exchange, frozen=True, tag="links"):
-    """Ids of the native members that the sender is linked to."""
+    """Lists the IDs of the nodes that the sender is connected to, for drawing the cluster graph.
+
+    This is the response to a `LinkRequest`. Legacy TypeScript nodes are left out.
+    """
 
     links: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_LINKS)]
 
@@ -330,8 +338,10 @@ class Post(Exchange, frozen=True, tag="post"):
     run: Count
     """Identifies the sender's current process. This is the `started` value from its record."""
     n: Count
-    """The sequence number, counted separately for each destination. A trailer repeats the last
-    one."""
+    """The frame's sequence number, counted separately for each destination.
+
+    A frame without messages repeats the previous number.
+    """
     idle: Count = 0
     """Milliseconds since the previous frame that carried messages to this destination."""
     items: Annotated[tuple[Raw, ...], Meta(max_length=MOST_POSTED)] = ()
@@ -361,7 +371,7 @@ class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
     urls: Annotated[tuple[str, ...], Meta(max_length=8)] = ()
     """URLs at which the sender can be dialed."""
     keys: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
-    """Names of the cluster keys that it accepts."""
+    """The names of the cluster keys that the sender accepts."""
     share: Share = b""
     """The sender's ephemeral public key, which offers to encrypt the link. Only the first challenge
     on a link includes it."""

@@ -39,13 +39,16 @@ TAKEOVER_TIMEOUT: Final = 1.0
 This is long enough for processes on the same machine to elect a new worker.
 """
 RECONNECT_INTERVAL: Final = 0.1
-"""Seconds between two attempts to find the node, while none is found."""
+"""Seconds between attempts to find the worker while this process isn't connected to one."""
 CHECK_INTERVAL: Final = 1.0
 """Seconds between two health checks of a connected node."""
 RESPONSE_TIMEOUT: Final = 2.5
 """Seconds without a response after which the worker counts as lost, for example if it is paused."""
 CONNECT_WITHIN: Final = RESPONSE_TIMEOUT
-"""The connection timeout. A busy worker is as slow to complete a handshake as to answer a call."""
+"""The timeout in seconds for connecting to the worker.
+
+It equals `RESPONSE_TIMEOUT`, because a busy worker delays handshakes as much as calls.
+"""
 RESTART_WITHIN: Final = 10.0
 """Seconds to allow for a new worker to start after a graceful stop, before logging an outage."""
 CACHED_METHODS: Final = {RemotePort.vitals: 0.0, RemotePort.overview: 0.0, RemotePort.members: 10.0}
@@ -89,7 +92,10 @@ class RpcClient:
         """Set while the node responds."""
         self._last_response_at = monotonic()
         self._listed_after: Overview | None = None
-        """The last overview received before the cached member list was fetched."""
+        """The node's overview from just before the cached member list was fetched.
+
+        It is compared with the current overview to decide whether that list is outdated.
+        """
         self._cached: dict[Callable[..., object], tuple[float, msgspec.Raw]] = {}
         self._open: WeakSet[ClientConnection] = WeakSet()
         self._tasks = Tasks()
@@ -100,7 +106,7 @@ class RpcClient:
         self.stale: str | None = None
         """Why the latest response may be stale, or None. See `NodePort.stale`."""
         self.partial = False
-        """Whether the latest listing omitted damaged keys. See `NodePort.partial`."""
+        """Whether the latest `entries` listing skipped keys whose stored data is corrupt."""
         self.skew = 0
         """A lower bound on how many milliseconds the worker's clock is ahead of ours."""
 
@@ -116,7 +122,10 @@ class RpcClient:
 
     @property
     def lost_socket(self) -> bool:
-        """Whether the node's socket file was deleted, so that only open connections reach it."""
+        """Whether the worker's Unix socket file was deleted.
+
+        Existing connections to the worker still work, but new ones can't be opened.
+        """
         return bool(
             self._address and self._address.path and not os.access(self._address.path, os.F_OK)
         )
@@ -199,7 +208,7 @@ class RpcClient:
         return connection
 
     def last(self, method: Method[[], T]) -> T:
-        """Return the last known result of one of `CACHED_METHODS`. Raises `Unavailable`."""
+        """Return a method's cached result, or raise `Unavailable` if there is none."""
         if method not in self._cached:
             raise Unavailable(self.last_error)
         result: T = protocol.result_of(method, self._cached[method][1])
@@ -247,17 +256,21 @@ class RpcClient:
             await self._check(self._session)
 
     def _forget_worker(self) -> None:
-        """Close all connections, and discard the cached results, which may be another node's."""
+        """Close all connections, and discard the cached results.
+
+        This is called after `WrongWorker`, so those results may describe a different node.
+        """
         self._address = self._session = self._listed_after = None
         self._responsive.clear()
         self._cached.clear()
         self._abort_all()
 
     async def _connect_to_latest(self) -> None:
-        """Connect to the worker, unless already connected to one with the same or a later epoch.
+        """Look up the worker's address, and connect to it if necessary.
 
-        An open connection isn't enough, because it may lead to a paused worker that has been
-        replaced. An earlier epoch is ignored, because after a Redis failover, Redis may return the
+        Each takeover increases the worker's epoch number. If the address has a greater epoch than
+        our current connection, reconnect: that connection may lead to a paused worker that has been
+        replaced. Otherwise, keep the connection, because after a failover, Redis may return the
         address of a previous worker.
         """
         if (address := await self._find()) is None:
@@ -300,7 +313,10 @@ class RpcClient:
                 self._outage.end()
 
     def _is_deferred(self, method: Callable[..., object]) -> bool:
-        """Return True if the cached member list is current, or if refreshing it would block."""
+        """Return True if the refresh of this method's cached result should be skipped for now.
+
+        Only the member list is skipped: while it is up to date, and while the node is starting.
+        """
         if method is not RemotePort.members:
             return False
         then, now = self._listed_after, self.last(RemotePort.overview)
@@ -372,7 +388,10 @@ class _Session:
         await asyncio.wait((self._reader,), timeout=within)
 
     async def settle(self) -> None:
-        """Wait for pending calls to finish, for as long as a stopping node waits for its writes."""
+        """Wait up to `SETTLE_WITHIN` seconds for pending calls to finish.
+
+        A stopping node gives its pending writes the same amount of time.
+        """
         if self._pending:
             futures = [future for _, future in self._pending.values()]
             await asyncio.wait(futures, timeout=SETTLE_WITHIN)

@@ -39,9 +39,12 @@ KEYS: Final = 32
 _STOPPING: Final = "this process is stopping"
 
 _submitting: Final = threading.RLock()
-"""Held while submitting a read, and during a fork so that no read opens a connection then."""
+"""A lock that keeps new reads from opening a database connection during a fork.
+
+It is held both while a read is submitted and while the process forks.
+"""
 _disconnecting: Final["WeakKeyDictionary[StoredEntries, Future[None]]"] = WeakKeyDictionary()
-"""Maps each reader to the last job in its thread, which is the one that closes its connection."""
+"""Maps each reader to the job that closes its database connection. A fork waits for these jobs."""
 
 
 class StoredEntries:
@@ -58,9 +61,9 @@ class StoredEntries:
         self._alias = alias or ""
         self._thread = ThreadPoolExecutor(1, "reads")
         self._more_work = threading.Event()
-        """Set to interrupt the thread while it keeps the connection open after the latest read."""
+        """Wakes the reader's thread, which idles for `KEEP_OPEN` seconds before it disconnects."""
         self._file: object = None
-        """The `_file_identity` at the last read."""
+        """Identifies the SQLite file as of the last read. If it changes, the file is reopened."""
         self._closed = False
 
     def close(self) -> None:
@@ -71,15 +74,15 @@ class StoredEntries:
         self._thread.shutdown(wait=False)
 
     def disconnect(self) -> None:
-        """Make the thread close its connection right after the latest read."""
+        """Close the database connection once the queued reads finish, without the idle delay."""
         self._more_work.set()
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
-        """See `NodePort.get_many`."""
+        """Read the first `KEYS` keys from the database. Each unknown key gives None."""
         return await self._run(lambda: [_get(self._alias, key) for key in keys[:KEYS]])
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:
-        """See `NodePort.get_now`."""
+        """Read all these keys from the database, blocking the caller. Unknown keys give None."""
         return self.read_now(lambda: [_get(self._alias, key) for key in keys])
 
     def read_now(self, read: Callable[[], T]) -> T:
@@ -92,7 +95,7 @@ class StoredEntries:
             raise Unavailable(f"the database of the node does not answer: {error}") from error
 
     async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
-        """See `NodePort.entries`."""
+        """Yield chunks of the stored entries whose keys have `prefix` and sort after `after`."""
         while step := await self._run(partial(_step, self._alias, prefix, after)):
             yield step
             after = step[-1].key
@@ -230,8 +233,8 @@ def _get(alias: str, key: str) -> Entry | None:
 
 
 def _step(alias: str, prefix: str, after: str) -> list[Entry]:
-    # Check for missing entries both before and after the read, because in the meantime the worker
-    # may complete its sync or quarantine a row.
+    # Check that the database is complete both before and after the read. During the read, the
+    # worker may finish downloading missing entries, or set a corrupt row aside.
     _refuse_gap(alias, prefix, after)
     step = next(load_entries(STEP, size=STEP_BYTES, prefix=prefix, after=after, alias=alias), ())
     _refuse_gap(alias, prefix, after)

@@ -68,10 +68,14 @@ class ForwardedLink:
         self._waiting: list[str | bytes] = []
         self._connection: ClientConnection | None = None
         self._tried = asyncio.Event()
-        """Set once we are connected to the node, or have given up."""
+        """Set once the attempt to connect to the worker has succeeded or failed."""
 
     def received(self, data: str | bytes) -> bool:
-        """Queue a peer's frame. Returns False, so that the caller awaits `room` to send it."""
+        """Queue a frame from the peer.
+
+        This always returns False ("the queue is full"). The caller then awaits `room`, which sends
+        the frame to the worker.
+        """
         self._waiting.append(data)
         return False
 
@@ -84,7 +88,8 @@ class ForwardedLink:
                 try:
                     await self._connection.send(frame)
                 except ConnectionClosed:
-                    # `forward` notices that too, and closes the peer's socket.
+                    # The connection to the worker has closed. `forward` gets the same error, and
+                    # closes the peer's socket.
                     return
 
     def closed(self, code: int | None) -> None:

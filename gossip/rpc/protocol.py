@@ -55,7 +55,10 @@ BY_TLS: Final = "/tls"
 WORKER: Final = Mark.WORKER
 """The value of `NodePort.stale` for a result that was produced while the worker was unavailable."""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
-"""The methods that raise `WriteUnanswered` if their response is lost, as they may have run."""
+"""The RPC methods that raise `WriteUnanswered` if their response is lost.
+
+The caller then can't tell whether the worker has made the change.
+"""
 
 GROUP: Final = 64
 """The maximum number of requests or responses to send in one WebSocket message."""
@@ -72,7 +75,7 @@ class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
     """Changes for a watcher. The first batch is empty, and confirms that the watch has started."""
 
     start: str
-    """The value of `Watch.start` in the worker. Likewise, `resumed` is `Watch.resumed`."""
+    """The ID of the position in the worker's change feed at which this watch started."""
     resumed: bool
     changes: list[Change]
 
@@ -123,9 +126,9 @@ class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
     result: msgspec.Raw
     fault: RpcFault | None = None
     stale: str | None = None
-    """`NodePort.stale` at the time of this response, which saves the caller another call."""
+    """Why the result may be stale, or None. Sending it here saves the client a separate call."""
     partial: bool = False
-    """In the responses to a listing, whether damaged keys were omitted. See `NodePort.partial`."""
+    """Whether an `entries` listing skipped keys whose stored data is corrupt."""
 
 
 _ERRORS: Final[dict[str, type[GossipError]]] = {
@@ -138,14 +141,17 @@ _ERRORS: Final[dict[str, type[GossipError]]] = {
 
 
 def _decode_counter(kind: type, value: Any) -> Any:
-    """Decode a type that MessagePack does not know."""
+    """Convert a decoded dictionary to a `Counter`, a type that MessagePack doesn't support."""
     if kind is Counter or get_origin(kind) is Counter:
         return Counter(value)
     raise NotImplementedError(kind)
 
 
 def _encode_text(value: object) -> str:
-    """Encode a subclass of `str`, such as a key that is a literal in a template."""
+    """Convert an instance of a `str` subclass to a plain string, so that it can be encoded.
+
+    For example, a key that is written as a literal in a Django template is a `SafeString`.
+    """
     if isinstance(value, str):
         return str.__str__(value)
     raise TypeError(f"cannot encode {type(value).__name__}")
@@ -160,7 +166,10 @@ decode_responses: Final = msgspec.msgpack.Decoder(list[RpcResponse]).decode
 
 @cache
 def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpack.Decoder[Any]]:
-    """Return the decoders for the arguments and for the result, or an item of the stream."""
+    """Return two decoders for an RPC method: one for its arguments, and one for its result.
+
+    For a streaming method, the second decoder reads one item of the stream.
+    """
     kinds = get_type_hints(getattr(RemotePort, method))
     result = kinds.pop("return")
     if get_origin(result) is AsyncIterator:
@@ -244,7 +253,7 @@ class SendBuffer:
 
 
 def abort(connection: Connection) -> None:
-    """Drop a connection without a close frame, unless it is closed."""
+    """Drop a connection without sending a close frame. Do nothing if it is already closed."""
     # asyncio's `abort` raises an error if the transport was already closed while it had unsent
     # data, such as a large batch.
     if connection.state is not State.CLOSED:

@@ -26,7 +26,11 @@ class ReadCache:
         self._size = 0
 
     def keep(self, key: str, count: int, requested_at: int, entry: Entry | None) -> None:
-        """Cache an entry. Read the change counter `count` and `requested_at` before fetching it."""
+        """Cache an entry that was fetched from the worker.
+
+        `count` is the key's change counter, and `requested_at` is the Unix time in milliseconds.
+        Read both before the fetch, so that a change during the fetch invalidates the entry.
+        """
         if (former := self._entries.get(key)) is not None:
             self._size -= _size(key, former[2])
         if self._size + _size(key, entry) > MAX_BYTES:
@@ -35,7 +39,7 @@ class ReadCache:
         self._entries[key] = count, entry is not None and entry.lasts(requested_at), entry
 
     def peek(self, keys: Iterable[str]) -> dict[str, Entry] | None:
-        """See `NodePort.peek_many`."""
+        """Return the cached entries that have a value, or None if any key is a cache miss."""
         found: dict[str, Entry] = {}
         # Look up all keys before checking any counter. Otherwise, another thread could cache newer
         # entries in between, and the result could show only part of a batch write.
@@ -47,9 +51,9 @@ class ReadCache:
                 return None
             if entry is None:
                 continue
-            # If the clock has crossed the expiry time in either direction since the entry was
-            # cached, report a miss and let the worker decide. A node that hasn't caught up with its
-            # cluster can't be sure that an expired key is absent.
+            # Report a cache miss if the entry has expired since it was cached, or is live again
+            # because the clock was set back. The worker must decide, because a node that is still
+            # syncing can't be sure that an expired key is absent from the cluster.
             if entry.expires_at is not None and entry.lasts(time_ns() // 10**6) != was_live:
                 return None
             if was_live:

@@ -37,7 +37,10 @@ from gossip.runtime.watchers import WatchCounts
 BLOCK_WITHIN = 1.0
 """Seconds that a synchronous read may block the event loop while it waits for the worker."""
 KEPT_STREAMS = 16
-"""The maximum number of listings that keep a stream open. Each uses about 1 MB at both ends."""
+"""The most `entries` iterators that may each keep a stream to the worker open.
+
+Each stream uses about 1 MB of memory in this process, and as much in the worker.
+"""
 
 
 class RemoteNode:
@@ -66,19 +69,26 @@ class RemoteNode:
         self._watches = RemoteWatches(self.client)
         self._listeners = RemoteListeners(self.client)
         self._cache: tuple[object, ReadCache | None] = None, None
-        """The RPC session and its read cache, which is None if the worker can't share counters."""
+        """The RPC session and its read cache.
+
+        The cache is None if this process can't read the worker's change counters, which it needs to
+        detect outdated entries.
+        """
         self.in_other_thread: Callable[[], RemoteNode] | None = None
         """Returns another proxy for this node that runs in a different thread, for `get_now`."""
         self._asking: Future[list[Entry | None]] | None = None
-        """The latest request by `get_now`. While it is pending, `get_now` reads the database."""
+        """The latest read that `get_now` sent to the worker.
+
+        Until the worker answers it, further `get_now` calls read the database instead.
+        """
         self._snapshot: ClusterSnapshot | None = None
         self._snapshot_at = -inf
         """When the worker took `_snapshot`, by the monotonic clock of this process."""
         self.refusal = ""
-        """Why this process must not use the worker that Redis names, or an empty string.
+        """An error message if the worker was rejected for using another database, or else "".
 
-        While it is set, neither the worker's snapshot nor this process's database serves reads,
-        because there is no way to tell which of them has the node's data.
+        While it is set, reads don't fall back to this process's database or to the worker's
+        snapshot. There is no way to tell which of the two has the node's data.
         """
 
     def keep_snapshot(self, snapshot: ClusterSnapshot) -> None:
@@ -92,8 +102,8 @@ class RemoteNode:
 
     async def close(self) -> None:
         """Close all connections."""
-        # Close the hub first, because that can take a second, and requests should keep working
-        # meanwhile.
+        # Close the forwarded peer connections first. That can take a second, and requests should
+        # keep working meanwhile.
         await self._hub.close()
         if self._asking is not None:
             self._asking.cancel()
@@ -182,7 +192,10 @@ class RemoteNode:
         return self._fallback().get_now(keys)
 
     def _fallback(self) -> StoredEntries:
-        """Return the reader of the database. Raises `Unavailable` if it isn't the worker's."""
+        """Return the database reader, which serves reads when the worker can't.
+
+        Raises `Unavailable` if this process has rejected the worker for using another database.
+        """
         if self.refusal:
             raise Unavailable(self.refusal)
         return self.stored
@@ -233,8 +246,9 @@ class RemoteNode:
         self._require_connection()
         if (session := self.client.session) is not self._cache[0]:
             self._cache, requested_at = (session, None), monotonic_ns()
-            # A worker of an earlier release refuses this call. If our caller is cancelled, reset
-            # the cache, so that the next read asks again.
+            # Ask where the worker's change counters are. An older worker rejects this call, which
+            # leaves the session without a cache. If the call is cancelled, reset `_cache` so that
+            # the next read asks again.
             with suppress(Unavailable):
                 try:
                     location = await self.client.call(RemotePort.counters)
@@ -247,7 +261,7 @@ class RemoteNode:
         return self._cache[1]
 
     async def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
-        """See `NodePort.entries`. If the worker is lost midway, continue from the database."""
+        """Yield chunks of entries from the worker, or from the database once the worker is lost."""
         try:
             self._require_connection()
             within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + CATCH_UP_WITHIN
@@ -362,7 +376,10 @@ class RemoteNode:
         return cached
 
     def _mark_stale(self) -> None:
-        """Mark a result as not coming from the worker, even if the worker is back by now."""
+        """Mark the current result as stale, because it comes from a cache or the database.
+
+        This applies even if the worker has started to respond again in the meantime.
+        """
         self.client.stale = WORKER
 
     def _snapshot_is_newer(self, method: Method[[], T]) -> bool:
@@ -375,7 +392,10 @@ class RemoteNode:
         return await self.client.call(method, *arguments, **_)
 
     def _require_connection(self) -> None:
-        """Raise `Unavailable` instead of waiting for a takeover: the caller has a fallback."""
+        """Raise `Unavailable` immediately if the worker isn't connected.
+
+        Callers can then use cached or stored data instead of waiting for a new worker.
+        """
         if not self.client.connected:
             raise Unavailable(NO_WORKER)
 

@@ -42,7 +42,8 @@ SOCKET: Final = "node.sock"
 """The name of the Unix socket in the data directory. Only its owner may connect."""
 
 _log = get_logger()
-# At `INFO`, websockets would log each connection to a host site's log.
+# Log only warnings from `websockets`. At the `INFO` level, it would add a line to the Django
+# project's log for every RPC connection.
 _library_log = logging.getLogger("gossip.rpc.websockets")
 _library_log.setLevel(logging.WARNING)
 
@@ -78,7 +79,7 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
     """The address of an `RpcServer`."""
 
     epoch: int = 0
-    """The worker's epoch. Clients switch to a worker with a greater epoch."""
+    """A number that increases with each takeover. Clients switch to a worker with a greater one."""
     host: str = ""
     port: int = 0
     secret: str = ""
@@ -99,7 +100,10 @@ class Shared(Protocol):
 
 
 async def _no_check() -> None:
-    """The default `check`. Without Redis, the lock on the data directory prevents a takeover."""
+    """Do nothing. This is the default check that this process is still the worker.
+
+    Without Redis, no check is needed, because the lock on the data directory prevents a takeover.
+    """
 
 
 class RpcServer:
@@ -156,7 +160,7 @@ class RpcServer:
 
     @property
     def processes(self) -> int:
-        """The number of connected processes, without standbys."""
+        """The number of other processes that are connected to the worker, excluding standbys."""
         return max(0, self._connected - self._standbys)
 
     async def open(self, host: str, port: int = 0) -> int:
@@ -178,7 +182,8 @@ class RpcServer:
         """Listen on a Unix socket. The caller is responsible for removing its file."""
         options = {"process_request": self._admit, **_OPTIONS}
         if sys.version_info >= (3, 13):
-            # asyncio would try to remove the file by its short path, which is no longer valid then.
+            # Stop asyncio from deleting the socket file when the server closes. It would use the
+            # temporary path from `short_path`, which is no longer valid by then.
             options["cleanup_socket"] = False
         with short_path(Path(path)) as short:
             self._server = await unix_serve(self._serve, short, **options)

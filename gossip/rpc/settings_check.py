@@ -45,7 +45,8 @@ async def follow(upstream: Upstream, settings: NodeSettings) -> None:
     while True:
         await upstream.wait_connected(None)
         session = upstream.session
-        # A worker of an earlier release refuses the connection.
+        # Ignore connection errors. For example, a worker that runs an older release rejects this
+        # connection.
         with suppress(Unavailable, ConnectionClosed, msgspec.DecodeError):
             connection = await upstream.connect(protocol.SETTINGS)
             try:
@@ -88,7 +89,10 @@ async def _send(connection: Connection, settings: NodeSettings) -> Digests:
 
 
 def _compare(ours: Digests, message: bytes, known: Iterable[str]) -> list[str]:
-    """Return the names of the settings that differ, and log them unless all are in `known`."""
+    """Return the names of the settings that differ between this process and the other one.
+
+    Log the names if at least one is new. `known` has the names from the previous comparison.
+    """
     theirs = msgspec.msgpack.decode(message, type=_Profile)
     names = differing(ours, theirs.digests)
     if set(names).difference(known):

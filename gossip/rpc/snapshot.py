@@ -26,10 +26,11 @@ MAX_TIME: Final = 2**47
 """The limit for timestamps, in milliseconds. It is in the year 6429; Python's dates end at 9999."""
 
 KEPT_PER_MEMBER: Final = 0.1
-"""Seconds per member for which a member list is reused, if no status or tag has changed.
+"""How long a cached member list is reused, in seconds per member: 10 seconds for 100 members.
 
-Only the counters and connection details in the list become outdated. Because the interval grows
-with the cluster, the cost per second of refreshing the list is the same for any cluster size.
+A change to a member's status or tags ends the reuse early, so only the counters and connection
+details become outdated. Because the interval grows with the cluster, the cost per second of
+refreshing the list is the same for any cluster size.
 """
 
 _LIMITS: Final = Limits()

@@ -44,7 +44,7 @@ class _Subscriptions(Generic[T]):
         self._relays: dict[Subscription[T], asyncio.Task[None]] = {}
         self._beginning = 0
         self._waiting: WeakValueDictionary[Hashable, T] = WeakValueDictionary()
-        """Maps identities to the items that a subscriber still references."""
+        """The items that subscribers still reference, so that a duplicate can reuse the object."""
 
     @property
     def counts(self) -> WatchCounts:
@@ -57,9 +57,9 @@ class _Subscriptions(Generic[T]):
             self._leave(watch)
 
     def end_silent(self) -> None:
-        """End the subscriptions of clients when the worker stops responding, so they can fail over.
+        """End the application's subscriptions, because the worker has stopped responding.
 
-        Internal subscriptions keep waiting for the worker.
+        Their readers can then fail over. gossipnode's internal subscriptions keep waiting.
         """
         for watch in self._watchers:
             if not watch.interest.internal:
@@ -113,7 +113,10 @@ class _Subscriptions(Generic[T]):
             self._leave(watch)
 
     def _deduplicate(self, item: T) -> T:
-        """Return a shared copy of the item, since each subscriber's connection delivers its own."""
+        """Return the copy of this item that is already in memory, or else the item itself.
+
+        Each subscriber's connection delivers a separate copy, so sharing one saves memory.
+        """
         identity = self._identity(item)
         shared = self._waiting.get(identity)
         if shared is None:
@@ -136,7 +139,10 @@ class RemoteWatches(_Subscriptions[Change]):
     async def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
-        """See `NodePort.watch`. The node keeps the latest changes, so any process can resume."""
+        """Start watching the changes that match `interest`, after the change ID `after` if given.
+
+        The worker buffers recent changes, so a watch can be resumed from a different process.
+        """
         batches = self._client.stream(None, RemotePort.changes, interest, after)
         first = await self._begin(interest, batches)
         missed: list[Change] | None = [] if first.resumed else None
@@ -157,7 +163,7 @@ class RemoteListeners(_Subscriptions[Message | Gap]):
         self._client = client
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
-        """See `NodePort.listen`."""
+        """Subscribe to the messages that match `topics`, to be read in the event loop `reader`."""
         batches = self._client.stream(None, RemotePort.messages, topics)
         await self._begin(topics, batches)
         listener = listeners.MessageSubscription(

@@ -35,7 +35,10 @@ STALL: Final = 4.0
 """A follower discards its tag table if its event loop stalls for more than this many seconds."""
 _TICK: Final = 1.0
 _RETRY: Final = 0.25
-"""Seconds between connection attempts, as when the worker is stopping or is an older release."""
+"""Seconds to wait before trying to connect to the worker again.
+
+An attempt can fail because the worker is stopping, or because it runs an older release.
+"""
 
 _log = get_logger()
 
@@ -45,7 +48,7 @@ class FollowerHello(msgspec.Struct, frozen=True, array_like=True):
 
     table: TagTable
     standby: bool
-    """Whether its process is connected only to follow the tags, and serves no clients."""
+    """Whether the sender is a standby process, which copies the tags but serves no clients."""
 
 
 class Upstream(Protocol):
@@ -72,12 +75,15 @@ class TagFollower:
 
     @property
     def table(self) -> TagTable:
-        """The latest table of the engine; an empty one if this process may have missed a change."""
+        """This process's copy of the worker's tags, emptied if a change may have been missed."""
         self._check_stall()
         return self._table
 
     def release(self) -> bool:
-        """Stop following and return True, unless this may be the last copy of the tags."""
+        """Return whether this process can exit without losing tags, and if so, disconnect.
+
+        The result is False while this process may hold the only remaining copy of the tags.
+        """
         relied_on = self._connection is None or self._table.orphaned
         if not (relied_on and self._table.lasting().tags):
             self._released = True
@@ -86,7 +92,7 @@ class TagFollower:
 
     @asynccontextmanager
     async def following(self, upstream: Upstream) -> AsyncIterator[None]:
-        """Follow the table of whichever process runs the engine, during this block."""
+        """Keep this process's copy of the worker's tags up to date during the block."""
         tasks = (
             asyncio.create_task(self._follow(upstream)),
             asyncio.create_task(self._tick(upstream)),

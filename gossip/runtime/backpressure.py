@@ -44,7 +44,7 @@ Small batches skip the lock that serializes large ones. A batch of several keys 
 if its total size exceeds the limit for a single value.
 """
 LARGE_WAITING: Final = 100
-"""Limits the pending large batches to the size of this many maximum-size batches.
+"""The limit on the total size of pending large batches, as a multiple of the maximum batch size.
 
 Further large batches are rejected as `overloaded`.
 """
@@ -135,13 +135,16 @@ class Writers:
         self._replies: dict[RequestId, _PendingReply] = {}
         self._sizes: dict[RequestId, int] = {}
         self._submitted = 0
-        """The sum of `_sizes`. A write counts until the node replies, even if it was cancelled."""
+        """The total size in bytes of the writes that the node hasn't replied to yet.
+
+        This includes writes whose callers were cancelled.
+        """
         self._request_ids = count(1)
         self._large_lock = asyncio.Lock()
         self._lock_holder: tuple[RequestId, asyncio.Future[None]] | None = None
-        """The request that holds `_large_lock`, and a future that completes at its commit."""
+        """The ID of the large batch that holds `_large_lock`, and a future to await its commit."""
         self._large_bytes = 0
-        """The total `_weight` of all pending large batches."""
+        """The total size in bytes of all pending large batches, as estimated by `_weight`."""
         self._open = True
         self.committing: set[RequestId] = set()
         """The requests that were passed to the journal, and so may already be on disk."""
@@ -272,8 +275,8 @@ class Writers:
 def _weight(writes: Sequence[KeyWrite | Entry]) -> int:
     """Return the size of a batch for flow control, in bytes.
 
-    The result is at least a fixed amount times the number of keys, so a batch with many small keys
-    weighs more than its actual size.
+    This is the greater of its actual size and a fixed cost per key. For example, a batch with the
+    maximum number of keys counts as a maximum-size batch, however small its values are.
     """
     return max(batch_size(writes), len(writes) * _LIMITS.batch_bytes // _LIMITS.batch_keys)
 

@@ -44,9 +44,10 @@ No other engine can take over the node before that time, unless this engine ends
 """
 _BYTES: Final = 8 * (SLOTS + 2)
 _MAX_LEASE: Final = 3_600.0
-"""The longest lease that is written to shared memory, in seconds.
+"""The longest time, in seconds, for which readers may trust the counters without a renewal.
 
-This applies even if the real lease never expires. Each remote call from a reader renews it.
+The limit applies even if the engine's own lease never expires. Each RPC call from a reader renews
+the expiry time in shared memory.
 """
 _MFD_CLOEXEC: Final = 1
 _WRITE_LOCK: Final = struct.pack("h", fcntl.F_WRLCK)
@@ -93,7 +94,7 @@ class ChangeCounters:
 
     def __init__(self) -> None:
         self.shared = False
-        """Whether the counters are shared. If they aren't, callers can skip `touch`."""
+        """Whether the counters are in shared memory. If not, there are no caches to invalidate."""
         self._name = f"gossip-{secrets.token_hex(16)}"
         self._descriptor = -1
         self._numbers = memoryview(b"")
@@ -123,7 +124,10 @@ class ChangeCounters:
             self._numbers[_ALL if key is None else _slot(key)] += 1
 
     def extend(self, seconds_left: Callable[[], float]) -> None:
-        """Publish the lease expiry time, before which no other engine can replace a live one."""
+        """Write the expiry time of the engine's lease to shared memory.
+
+        Readers stop using their caches at that time, because another engine could then take over.
+        """
         if self.shared:
             # Read the clock before calling `seconds_left`. If the process freezes between the two
             # calls, the expiry time is then too early rather than too late.

@@ -189,7 +189,7 @@ class LinkConnection:
         return False
 
     async def room(self) -> None:
-        """If the receive queue is full, wait until it is half empty or the connection closes."""
+        """If the receive queue is full, wait until it is half empty or `close` is called."""
         if self._room is not None:
             await self._room.wait()
 

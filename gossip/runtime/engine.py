@@ -41,7 +41,7 @@ LEAVE_WITHIN = 1.0
 
 
 class Loaded(NamedTuple):
-    """The last item of `EngineComponents.load`: all stored data except entries and hashes."""
+    """The last item that `EngineComponents.load` yields: the start event and the saved history."""
 
     started: Started
     """The event that starts the node, with its new incarnation and the stored members."""
@@ -129,7 +129,11 @@ class Engine:
 
     @property
     def ready(self) -> bool:
-        """Whether the node runs, has caught up and is not stopping, and its store works."""
+        """Whether the node can serve requests.
+
+        It must be running and have caught up with the cluster, and its database must be working.
+        This becomes False when shutdown begins.
+        """
         return (
             self._driver_task is not None
             and self._shutdown_task is None
@@ -140,7 +144,7 @@ class Engine:
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """Human-readable health problems outside the core."""
+        """Descriptions of the health problems that the engine knows of, such as database errors."""
         reasons = [*self._added_reasons, *self._extra_reasons(), *process_problems()]
         if unready := self._components.node.unready:
             # Report the problem without progress details. This property may be read from another
@@ -234,7 +238,7 @@ class Engine:
         self._background.start(self._prepared.recorder.run(self.port))
 
     async def close_accepted_links(self) -> None:
-        """See `Driver.close_accepted_links`."""
+        """Close all connections that peers opened to this node."""
         await self._prepared.close_accepted_links()
 
     async def finish(self, *, leave: bool = True) -> None:

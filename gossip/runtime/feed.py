@@ -48,7 +48,7 @@ class Feed:
 
     def __init__(self, *, ring: int = RING, linger: float = LINGER, held: int = HELD) -> None:
         self.watched = False
-        """Whether changes are recorded. If not, `entry` and `member` need not be called."""
+        """Whether changes are being recorded. If False, the driver can skip reporting them."""
         self._ring_limit = ring
         self._linger = linger
         self._watchers: Watchers[Change] = Watchers(self._leave, held)

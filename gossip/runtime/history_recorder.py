@@ -51,7 +51,7 @@ _LOG_ONLY: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL, NoticeKind.
 
 
 class _Baseline(NamedTuple):
-    """The counters at the beginning of a sample."""
+    """The node's counters at the start of a sampling period, used to compute their increase."""
 
     at: float
     writes: int
@@ -107,7 +107,10 @@ class Recorder:
             self.history.add(now.wall, kind.value, notice.subject, notice.name, notice.detail)
 
     def refused(self, reason: str) -> None:
-        """Count a rejected local write. Failed conditions are normal, so they aren't counted."""
+        """Count a rejected local write.
+
+        A conditional write whose condition wasn't met is a normal event, so it isn't counted.
+        """
         if reason != "condition":
             self._refused[reason] += 1
 
@@ -121,7 +124,11 @@ class Recorder:
                 self.sample(now, overview, await port.vitals())
 
     def poll(self, now: Instant, reasons: tuple[str, ...]) -> None:
-        """Record pauses, initial joins and changes in health since the previous poll."""
+        """Add history records for what has happened since the previous poll.
+
+        They cover a pause of this process, the number of members that joined just after startup,
+        and health problems that have appeared or disappeared.
+        """
         up = uptime()
         if self._polled_at is not None and up - self._polled_at - POLL_INTERVAL > PAUSED:
             away = f"{up - self._polled_at - POLL_INTERVAL:.0f}"
@@ -165,7 +172,10 @@ class Recorder:
 
 
 def uptime() -> float:
-    """Return the seconds since boot, with time in suspend on Linux. It ignores clock changes."""
+    """Return the seconds since boot, unaffected by changes to the system clock.
+
+    On Linux, this includes the time during which the machine was suspended.
+    """
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
@@ -177,9 +187,9 @@ def _read_counters(now: Instant, overview: Overview, vitals: Vitals) -> _Baselin
 
 
 def _p99(before: Distribution, after: Distribution) -> float | None:
-    """Return the 99th percentile of the durations between two histogram readings, if there are any.
+    """Return the 99th percentile of the durations recorded between two snapshots of a histogram.
 
-    The result is the upper bound of a bucket, in milliseconds.
+    The result is the upper bound of a bucket in milliseconds, or None if nothing was recorded.
     """
     counts = [new - old for old, new in zip(before.counts, after.counts, strict=True)]
     if not counts[-1]:

@@ -49,11 +49,11 @@ class PortOwner(Protocol):
 
     @property
     def ready(self) -> bool:
-        """See `NodePort.ready`."""
+        """Whether the node can serve requests."""
 
     @property
     def reasons(self) -> Iterable[str]:
-        """Human-readable health problems outside the core."""
+        """Descriptions of the health problems that the engine knows of, such as database errors."""
 
 
 class InProcessPort:
@@ -76,7 +76,7 @@ class InProcessPort:
         self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
         self._cpu_seconds_at_start = process_time()
         self.extend_vitals: Callable[[Vitals], Vitals] = lambda vitals: vitals
-        """Adds the metrics of the processes that share the node."""
+        """A hook that adds information about the node's other processes to its metrics."""
 
     @property
     def loop(self) -> asyncio.AbstractEventLoop:
@@ -142,7 +142,8 @@ class InProcessPort:
             # The result is uncertain while a commit is being applied. A reader that has seen one
             # key of a batch must be able to see all the others too.
             return not self._driver.merging, entry
-        # Before its first event, the node does not know that it is behind or has damaged keys.
+        # Don't trust a missing key until the node has handled its start event. Before that, the
+        # node doesn't know whether its data is incomplete or corrupt.
         sure = sequence > 0 and self._is_sure(key)
         # Trust a missing key only if the node handled no event during the read. During an event, an
         # entry may be briefly missing while it moves from one internal map to another.
@@ -174,9 +175,10 @@ class InProcessPort:
             raise Unsure(reason, unsure_text(reason, None))
 
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
-        """See `NodePort.entries`.
+        """Yield chunks of the entries whose keys have `prefix` and sort after `after`.
 
-        Unless the node is catching up, the first chunk has the keys that exist when this is called.
+        The first chunk normally has the keys that exist at the time of this call. If the node is
+        still catching up with the cluster, the iterator first waits briefly for that to finish.
         """
         if self._node.catching_up:
             return self._entries_later(prefix, after)
@@ -214,7 +216,8 @@ class InProcessPort:
 
     async def overview(self) -> Overview:
         overview = self._node.overview(instant())
-        # If both report a reason, the core's text has more detail.
+        # If the core and the engine report the same health problem, keep the core's message, which
+        # has more detail.
         others = (reason for reason in self._owner.reasons if reason not in overview.problems)
         reasons = dict.fromkeys((*overview.reasons, *others))
         return msgspec.structs.replace(overview, reasons=tuple(reasons))

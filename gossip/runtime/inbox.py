@@ -52,7 +52,10 @@ class Inbox:
     def __init__(self) -> None:
         self._urgent: deque[Event] = deque()
         self._timers: deque[tuple[int, TimerFired]] = deque()
-        """The fired timers, each with the value that `_taken` must reach before it is handled."""
+        """The fired timers, as `(count, event)` pairs.
+
+        Each timer waits until a total of `count` events have been taken from connections.
+        """
         self._taken = 0
         """The total number of events that have been taken from connections."""
         self._writes: deque[WriteRequested] = deque()
@@ -104,7 +107,8 @@ class Inbox:
         self._served = None
         if source.enlisted:
             self._ready.remove(source)
-        # `enlisted` stays set, so that the held source cannot enlist itself again.
+        # Keep `enlisted` set, so that a new frame doesn't put the suspended connection back into
+        # the round-robin.
         source.enlisted = True
         self._held.append(source)
 

@@ -92,7 +92,7 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     worker: str = ""
     """The host name and ID of the process that runs the node. It is empty without Redis."""
     standby_since: int | None = None
-    """When the standby was found, as Unix time in milliseconds.
+    """When the worker detected a standby process, as Unix time in milliseconds.
 
     It is None if there is no standby, or if the node doesn't use Redis.
     """

@@ -168,7 +168,7 @@ class Topics(msgspec.Struct, frozen=True):
 
     prefix: str = ""
     internal: bool = False
-    """See `ChangeFilter.internal`."""
+    """Whether the listener belongs to gossipnode itself rather than to the application."""
     key: str | None = None
     """The reply topic, if the listener awaits replies to a query.
 
@@ -208,7 +208,7 @@ class Listeners:
     def deliver(
         self, items: Iterable[user_messages.DeliveredMessage | user_messages.DeliveryGap]
     ) -> None:
-        """Pass what the core delivers to the listeners whose topics match."""
+        """Pass messages and gap notices from the core to the listeners whose filters match."""
         if self._listeners:
             for item in items:
                 self._listeners.send(to_listener_item(item))

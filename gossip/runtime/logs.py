@@ -43,7 +43,7 @@ _LIBRARY_LEVELS: Final = {
     "websockets": logging.CRITICAL,
     # At DEBUG it logs every SQL statement, twice in the same line.
     "django.db.backends": logging.INFO,
-    # At DEBUG it logs lines of the event loop, which do not help to debug the node.
+    # At DEBUG, asyncio logs event loop internals, which don't help to debug the node.
     "asyncio": logging.WARNING,
 }
 
@@ -83,7 +83,8 @@ def configure(level: str, *, embedded: bool = False) -> None:
     else:
         # This does nothing if the root logger has a handler.
         logging.basicConfig(level=ours, handlers=[_handler()])
-        # uvicorn sets the level of its logger itself.
+        # Find the loggers whose level the operator has set. Exclude `uvicorn.access`, because
+        # uvicorn sets that level itself.
         theirs = {name for name in levels if logging.getLogger(name).level} - {"uvicorn.access"}
     for name, threshold in levels.items():
         if not any(f"{name}.".startswith(f"{parent}.") for parent in theirs):

@@ -172,7 +172,7 @@ Failed = Callable[[tuple[RequestId, ...], str], None]
 NO_LOOP: Final = object()
 """The value of `NodePort.loop` for read-only implementations that run in the caller's thread.
 
-In such an implementation, the result of `peek` is always certain, and `entries` never suspends.
+They need no event loop: `peek` always gives a definite answer, and `entries` never suspends.
 """
 
 
@@ -233,11 +233,13 @@ class NodePort(Protocol):
 
     @property
     def stale_for(self) -> float:
-        """Seconds since the node last responded to this process, if it has stopped responding.
+        """Seconds since the worker last responded to this process, or 0 while it is responding.
 
-        This is 0 while the node responds, or if it runs in this process. Otherwise, reads still
-        work, but may miss changes from peers and expirations during that time. If the worker's
-        snapshot is newer than its last response, this is the age of the snapshot.
+        This is also 0 if the node runs in this process. If the worker saved a status snapshot after
+        its last response, the time is counted from that snapshot.
+
+        Reads still work while the worker is unresponsive, but they may miss expirations and changes
+        from peers.
         """
 
     @property
@@ -250,7 +252,10 @@ class NodePort(Protocol):
 
     @property
     def partial(self) -> bool:
-        """Whether the latest listing omitted damaged keys. Read it right after the listing."""
+        """Whether the latest `entries` listing skipped keys whose stored data is corrupt.
+
+        Read this property immediately after the listing.
+        """
 
     async def get(self, key: str) -> Entry | None:
         """Return the entry of this key, even a tombstone, or None if the node has no entry."""
@@ -332,15 +337,22 @@ class NodePort(Protocol):
     ) -> Written[list[Entry]]:
         """Write several distinct keys atomically, in one commit. The batch must be within `Limits`.
 
-        Returns the new entries in order. There is no entry for a delete with `skip_absent` whose
-        key had no value, even if the delete wrote a tombstone. Raises the same errors as `write`.
+        Returns the new entries in order. If a delete has `skip_absent` set and its key had no
+        value, the result omits that key, even if a tombstone was written. Raises the same errors as
+        `write`.
         """
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
-        """Store entries in one commit, keeping their versions, and return how many were newer."""
+        """Store entries in one commit, keeping their versions.
+
+        Returns the number of entries that were newer than the node's own data for their keys.
+        """
 
     async def ask_for_links(self) -> None:
-        """Ask the members to report their connections, which `members` includes shortly after."""
+        """Ask the other members to report their connections.
+
+        The reports appear in the result of `members` shortly afterwards.
+        """
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
         """Set a tag of this node for `lifetime` milliseconds, or remove it if `value` is None.
@@ -367,10 +379,10 @@ class NodePort(Protocol):
         """How many watchers there are, and how many were refused or dropped."""
 
     async def send(self, messages: list[Outgoing]) -> None:
-        """Send messages within `Limits`, in order: all of them or none.
+        """Send all these messages in order, or none of them. They must be within `Limits`.
 
         Returns once the node has accepted them, and waits while it is congested. Raises
-        `SendRefused`, or `WriteUnanswered` if the response of another process is lost.
+        `SendRefused`, or `WriteUnanswered` if the worker process's response is lost.
         """
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
@@ -396,10 +408,16 @@ class OpenLink(Protocol):
         """
 
     async def room(self) -> None:
-        """Return once there is room for more messages, or once they would be dropped anyway."""
+        """Wait until the receive queue has room for more messages.
+
+        This also returns if the node closes the connection, since further messages are discarded.
+        """
 
     def closed(self, code: int | None) -> None:
-        """Report that the socket has closed. This must be the last call on this object.
+        """Report that the socket has closed.
+
+        This may be called more than once, for example by the transport and then by `DialRunner`.
+        The node is notified only once.
 
         `code` is the WebSocket close code, or None if there was no close frame.
         """
@@ -416,7 +434,10 @@ class Hub(Protocol):
         remote_is_loopback: bool = False,
         tls: bool = False,
     ) -> OpenLink:
-        """Register an open connection; the arguments are those of `LinkOpened`."""
+        """Register an open connection, and return the object that receives its messages.
+
+        `dialed` is the URL that this node connected to, or None for an incoming connection.
+        """
 
 
 class DialRefused(GossipError):

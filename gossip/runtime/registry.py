@@ -72,16 +72,17 @@ _runs_itself = False
 
 
 def running() -> NodeHandle | None:
-    """Return the registered node, or else the fallback's node, or None if neither is running.
+    """Return the running node, or None if there isn't one.
 
-    After `claim`, the fallback isn't asked.
+    If no node is registered in this process, ask the `Fallback` to find one. Skip that step if this
+    process has called `claim` to announce that it will register a node itself.
     """
     _lookup.used = True
     return _lookup.registered or (None if _runs_itself else _lookup.fallback.running())
 
 
 def was_used() -> bool:
-    """Whether this process has asked for the node, or its parent had before the fork."""
+    """Whether `running` has been called in this process, or in its parent before a fork."""
     return _lookup.used
 
 
@@ -96,7 +97,10 @@ def fallback() -> Fallback:
 
 
 def has_own_node() -> bool:
-    """Whether this process has called `claim`. Its node may be starting, stopping or failing."""
+    """Whether this process has announced, by calling `claim`, that it will register a node.
+
+    The node isn't necessarily running: it may be starting or stopping, or may have failed.
+    """
     return _runs_itself
 
 
@@ -127,7 +131,10 @@ def register(node: NodeHandle) -> None:
 
 
 def register_development(node: NodeHandle) -> None:
-    """Make `development` return this node. `running` finds it only through the fallback."""
+    """Register the development node that a write started in this process.
+
+    It is stored separately from a normal node, so `running` relies on the `Fallback` to find it.
+    """
     _lookup.development = node
 
 
@@ -145,7 +152,10 @@ def unregister(node: NodeHandle) -> None:
 
 
 def _reset_after_fork() -> None:
-    """Clear the registry in a forked child, which must reach its parent's node by the fallback."""
+    """Clear the registry in a forked child process.
+
+    The child can't use the node object that it inherited, so it must ask the `Fallback` instead.
+    """
     global _draining, _runs_itself
     _lookup.registered, _lookup.development, _lookup.given_up = None, None, ""
     _draining, _runs_itself = False, False

@@ -1,4 +1,4 @@
-"""Deprecated: see `gossip.deprecated`."""
+"""Deprecated. `STALLED` has moved to `gossip.host.servers.uvicorn_server`."""
 
 from gossip.deprecated import moved
 

@@ -1,4 +1,4 @@
-"""Deprecated: see `gossip.deprecated`."""
+"""Deprecated. `READ_SIZE` has moved to `gossip.host.servers.daphne_server`."""
 
 from gossip.deprecated import moved
 

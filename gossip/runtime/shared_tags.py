@@ -36,10 +36,10 @@ REPLACED_WITHIN: Final = 15.0
 This must stay below 30, after which gunicorn kills a process that hasn't stopped.
 """
 _MAX_CHANGED: Final = 1_000
-"""The number of changed tag names that an engine remembers.
+"""The most tag names that an engine remembers as changed by its clients.
 
-Once that many different tags have changed, the next change makes the engine reject all offers,
-because it can no longer safely merge an older table.
+The engine skips these tags when it merges a table from before a takeover, so that old values don't
+overwrite new ones. Once this limit is reached, the next change stops all further merging.
 """
 
 
@@ -47,7 +47,10 @@ class TagTable(msgspec.Struct, frozen=True, array_like=True):
     """All tags that were set at run time."""
 
     revision: tuple[int, int] = (0, 0)
-    """The epoch of the engine, and the number of its changes."""
+    """The table's version, as `(epoch, count)`.
+
+    The epoch increases with each takeover, and the count with each update of the table.
+    """
     tags: dict[str, tuple[str, float | None]] = {}
     """Maps each tag name to its value and its expiry time in monotonic seconds, or None."""
     orphaned: bool = False
@@ -96,7 +99,10 @@ class SharedTags:
         self._replicas: set[TagReplica] = set()
         self._progress = asyncio.Event()
         self._other_left = -inf
-        """When a follower last disconnected or an offer was last adopted, in monotonic seconds."""
+        """The monotonic time at which a follower last disconnected, or an offered table was merged.
+
+        Either shows that the node had another process, so `release` waits for a replacement.
+        """
         self._on_tags: Callable[[], None] = lambda: None
 
     def begin(
@@ -111,7 +117,11 @@ class SharedTags:
         self.offer(replicated)
 
     def offer(self, offered: TagTable) -> None:
-        """Adopt the tags of an earlier engine, if this table is the newest one offered so far."""
+        """Merge a tag table that a process has kept from before this engine took over.
+
+        The table is ignored if an equal or later revision was already merged, or if the period for
+        offers has ended. Tags that clients have changed since the takeover are left alone.
+        """
         earlier = offered.revision[0] < self.table.revision[0]
         if not earlier or offered.revision <= self._inherited or monotonic() > self._offers_end:
             return

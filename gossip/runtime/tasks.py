@@ -9,10 +9,10 @@ from typing import Any, TypeVar
 from gossip.utils.log import get_logger
 
 END_WITHIN = 0.3
-"""Seconds to wait for cancelled tasks to end, out of the five allowed for the whole shutdown."""
+"""Seconds to wait for cancelled tasks to end. This is part of the five-second shutdown budget."""
 
 CANCEL_EVERY = 0.05
-"""Seconds until a task that still runs is cancelled again."""
+"""Seconds to wait before cancelling a task again, if it is still running."""
 
 T = TypeVar("T")
 

@@ -26,7 +26,7 @@ largest batches. `gossip.runtime.watchers` limits the total for all watchers.
 BATCH: Final = 65_536
 """The approximate size limit in bytes for one `batch` result, so that it is quick to process."""
 FEW: Final = 8
-"""If more than this many items are queued, a reader calls `wait_for_turn` before it takes them."""
+"""The most queued items that a reader can take without being throttled by `wait_for_turn`."""
 RECORD: Final = 350
 """The memory overhead of a change and its entry in bytes, excluding the key and the value."""
 TAG: Final = 120
@@ -225,10 +225,10 @@ class Subscription(Generic[T]):
         return self._bytes_put - self._bytes_taken
 
     def sweep(self, *, strict: bool) -> bool:
-        """Check whether the reader has stalled. Return False if this ends the subscription.
+        """End the subscription and return False if its reader has stalled. Otherwise, return True.
 
-        The subscription ends only if `strict` is set, and the reader still hasn't taken an item
-        that was in the queue at the previous call.
+        A reader has stalled if an item that was queued at the previous call is still unread. If
+        `strict` is False, skip the check, and only record the queue's position for the next call.
         """
         if strict and self._bytes_taken < self._put_at_sweep:
             return self._drop_as_slow()
@@ -241,7 +241,10 @@ class Subscription(Generic[T]):
         return False
 
     def end(self, ended: WatchEnded) -> None:
-        """End the subscription, keeping any earlier reason. Queued items are still delivered."""
+        """End the subscription. Queued items are still delivered.
+
+        If the subscription has already ended, it keeps its original reason for ending.
+        """
         self._ended = self._ended or ended
         self._wake()
 
@@ -299,7 +302,8 @@ class Subscription(Generic[T]):
         if asyncio.get_running_loop() is self._node_loop:
             self._leave(self)
             return
-        # If the node's event loop has closed, the feed is gone too, and there is nothing to leave.
+        # Ignore the error if the node's event loop has closed. There is then no need to
+        # unsubscribe.
         with suppress(RuntimeError):
             self._node_loop.call_soon_threadsafe(self._leave, self)
 

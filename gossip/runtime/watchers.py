@@ -27,10 +27,10 @@ INTERNAL: Final = 64
 A process uses one to publish changes on the channel layer (see `gossip.layer.publisher`).
 """
 DESCRIPTORS: Final = 4
-"""One watcher is allowed for every this many file descriptors in the process's limit.
+"""The process's file descriptor limit is divided by this number to limit the number of watchers.
 
-A watcher in a web process uses two descriptors. This leaves the other half for peers, clients and
-files.
+A watcher in a web process uses two descriptors, so watchers can use half of all descriptors. The
+rest remain for peers, clients and files.
 """
 HELD: Final = 64 * 1_048_576
 """The limit in bytes for the unread changes of all watchers together."""
@@ -47,15 +47,19 @@ class WatchCounts(msgspec.Struct, frozen=True):
     """
 
     watching: int
-    """The number that are open now."""
+    """The number of watches or listeners that are open now."""
     refused: int
-    """The number that were rejected since the node started, because too many were open."""
+    """The number of subscriptions rejected since the node started, because too many were open."""
     dropped: int
-    """The number that were ended since the node started, because their reader was too slow."""
+    """The number of subscriptions dropped for being read too slowly, since the node started."""
 
 
 class ReaderKind(NamedTuple):
-    """Describes watchers or listeners: their name in messages, and file descriptors for each."""
+    """A type of subscriber: watcher or listener.
+
+    `name` appears in error messages. The process's file descriptor limit is divided by
+    `descriptors` to limit the number of such subscribers.
+    """
 
     name: str
     descriptors: int
@@ -96,7 +100,7 @@ class Watchers(Generic[T]):
 
     @property
     def counts(self) -> WatchCounts:
-        """The present counts. Any thread may read them."""
+        """The numbers of open, rejected and dropped subscriptions. Any thread may read them."""
         return WatchCounts(len(self._all) - self._internal, self._refused, self._dropped)
 
     def admit(self, interest: Filter, beginning: int = 0) -> None:
@@ -160,7 +164,10 @@ class Watchers(Generic[T]):
         self.count_change(change)
 
     def count_change(self, change: T) -> None:
-        """Count a change's size once, however many watchers share it, and sweep if one is due."""
+        """Add a change's size to a running total, and check for stalled readers at intervals.
+
+        Call this once per change, because all watchers share the same object in memory.
+        """
         self._bytes_since_sweep += change.size
         if self._bytes_since_sweep >= self._between_sweeps:
             self._bytes_since_sweep = 0
@@ -170,7 +177,7 @@ class Watchers(Generic[T]):
                     self.drop(watch)
 
     def drop(self, watch: Subscription[T]) -> None:
-        """Count and remove a watch that has ended as too slow."""
+        """Remove a subscription whose reader was too slow, and update the statistics."""
         if not watch.interest.internal:
             self._dropped += 1
             _log.info(f"{self._kind.name}_dropped", reason="slow")

@@ -42,7 +42,7 @@ PING_TIMEOUT: Final = 20.0
 On an outgoing connection to a peer, any received data counts as a pong.
 """
 BUDGET: Final = 16_384
-"""The bytes that all flooding connections together may read per event loop iteration.
+"""The bytes per event loop iteration that are shared among connections with a backlog to read.
 
 That is about 100 short frames.
 """
@@ -94,7 +94,7 @@ class UnprovenInput:
         self._proven |= self._frames_sent > self._frames_for_strangers
 
     def waive(self) -> None:
-        """Remove the limit, because this WebSocket isn't a connection to a peer."""
+        """Remove the limit on unauthenticated input, because this client isn't a peer."""
         self._proven = True
 
     def admit(self, nbytes: int) -> bool:

@@ -33,11 +33,11 @@ OPEN_TIMEOUT: Final = 5.0
 The value is a guess. It allows for TCP resending a lost first packet after one and three seconds.
 """
 CLOSE_TIMEOUT: Final = 1.5
-"""Seconds to wait for the peer's close frame, out of the two that `Wire.close` may take."""
+"""Seconds to wait for the peer's close frame. `Wire.close` must finish within two seconds."""
 
 
 class WebsocketDialer:
-    """Opens WebSocket connections to the addresses that the resolver admits."""
+    """Opens WebSocket connections to peers, using only addresses that pass the address filter."""
 
     def __init__(
         self,
@@ -103,10 +103,10 @@ class SocketWire:
 
 
 class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
-    """A connection that times out only if no data at all arrives, not even a pong.
+    """A connection that treats any received data as a sign that the peer is alive.
 
-    This replaces the ping timeout of `websockets`, which waits for the pong itself. On a slow
-    network, the pong can be stuck behind other frames although the peer is alive.
+    This replaces the ping timeout of `websockets`, which accepts only a pong. On a slow network,
+    the pong can be stuck behind other frames although the peer is alive.
     """
 
     unproven: UnprovenInput | None = None

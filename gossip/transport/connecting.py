@@ -27,7 +27,8 @@ class ConnectFailed(GossipError):
     """
 
     def __init__(self, causes: Iterable[str], *, refused: bool = False) -> None:
-        # Sorted, so that the order of the addresses does not change the text.
+        # Sort the causes, so that the error message is the same in whichever order the addresses
+        # were tried.
         different = sorted(set(causes))
         more = (
             [f"and {len(different) - _MAX_CAUSES} more causes"]

@@ -24,9 +24,10 @@ from gossip.transport.tls import PeerTls
 TIMEOUT: Final = 10.0
 """The timeout in seconds for connecting, the request and the response. DNS has its own timeout."""
 SLOWEST: Final = 262_144
-"""The timeout grows by one second for every this many bytes received.
+"""The slowest download rate, in bytes per second, that can continue without timing out.
 
-This lets a large download finish on a slow network.
+Each time this many bytes arrive, the timeout is extended by one second. This lets a large download
+finish on a slow network.
 """
 LARGE: Final = 1_048_576
 """A response counts as large above this many bytes. `LARGE_AT_ONCE` limits such responses."""
@@ -40,7 +41,7 @@ It is small because a response that consists of one-byte chunks is slow to parse
 
 
 class HttpFetcher:
-    """Fetches JSON over HTTP from the addresses that the resolver admits."""
+    """Fetches JSON over HTTP, using only addresses that pass the address filter."""
 
     def __init__(
         self, resolver: Resolver, tls: PeerTls | None = None, *, timeout: float = TIMEOUT
@@ -87,7 +88,7 @@ class HttpFetcher:
     async def _read(
         self, chunks: AsyncIterator[bytes], deadline: asyncio.Timeout, slot: AsyncExitStack
     ) -> bytes:
-        """Read the whole body. Time spent waiting for other large downloads isn't timed."""
+        """Read the whole body. The timeout is paused while waiting for other large downloads."""
         body = bytearray()
         async for data in chunks:
             if len(body) <= LARGE < len(body) + len(data):

@@ -112,7 +112,7 @@ class Candidates(NamedTuple):
 
     admitted: list[Address]
     refusals: list[str]
-    """Why each of the other addresses is refused, or why the name has none."""
+    """The reasons why addresses were filtered out, or why the name couldn't be resolved."""
 
 
 class Resolver:

@@ -31,7 +31,7 @@ Renewal tools typically act when a third of the lifetime is left. A fixed warnin
 false alarms for short-lived certificates.
 """
 WARN_BEFORE: Final = timedelta(days=30)
-"""The health check never warns earlier than this before a certificate expires."""
+"""The longest time before a certificate's expiry at which the health check starts to warn."""
 
 _KEY_FAULTS: Final = {
     "KEY_VALUES_MISMATCH": "the key does not belong to the certificate",
@@ -210,7 +210,8 @@ def _load_for_peers(authorities: Path | None, certificate: Path | None) -> _Load
     if authorities:
         context = _read_certificates(authorities, named_file("GOSSIP_CA_FILE", authorities))
         authority = _longest_validity(context)
-        # A context that is created with a file does not load the system's authorities.
+        # Trust the system's certificate authorities too. Python doesn't load them by default when a
+        # context is created with a CA file.
         context.load_default_certs()
     else:
         context, authority = ssl.create_default_context(), None
@@ -227,7 +228,8 @@ def _chain(file: Path) -> "list[x509.Certificate]":
     try:
         with suppress(ValueError, x509.InvalidVersion):
             return x509.load_pem_x509_certificates(file.read_bytes())
-        # The unreadable certificate may be an issuer's, so try to parse just the first one.
+        # One certificate in the file couldn't be parsed. It may be an issuer's, so try to parse
+        # just the first certificate, which is the node's own.
         return [x509.load_pem_x509_certificate(file.read_bytes())]
     except (OSError, ValueError, x509.InvalidVersion):
         # OpenSSL accepts more formats than `cryptography` does. Use the certificate anyway, but
@@ -284,7 +286,7 @@ def _read_certificates(file: Path, name: str) -> ssl.SSLContext:
 def _load_client_certificate(certificate: Path, context: ssl.SSLContext) -> None:
     name = named_file("GOSSIP_CLIENT_CERT_FILE", certificate)
     try:
-        # If no password is given, OpenSSL asks for one at the terminal.
+        # Pass an empty password. Otherwise, OpenSSL would prompt for one if the key is encrypted.
         context.load_cert_chain(certificate, password="")
     except ssl.SSLError:
         _refuse_wrong_order(certificate, name)

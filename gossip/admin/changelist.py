@@ -56,7 +56,7 @@ _SPANS: Final = {
 }
 
 Options = Mapping[str, tuple[str, Q]]
-"""Maps each value of a filter's query parameter to its label and its condition on the rows."""
+"""The choices of a list filter. Maps each query parameter value to a label and a `Q` object."""
 
 
 class TooManyCaseVariants(Exception):
@@ -64,7 +64,10 @@ class TooManyCaseVariants(Exception):
 
 
 def case_variants(prefix: str) -> list[str]:
-    """Return the spellings of `prefix`, ignoring case, that stored keys start with, in order."""
+    """Return the upper and lower case variants of `prefix` that occur in stored keys, sorted.
+
+    For example, with the keys `App/a` and `app/b`, the prefix `app` gives `["App", "app"]`.
+    """
     if not prefix:
         return [""]
     folded, keys = prefix.casefold(), EntryRow.objects.order_by("key").values_list("key", flat=True)
@@ -100,7 +103,11 @@ def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
 
 
 def _letters(folded: str) -> set[str]:
-    """Return the characters that can start a string that matches `folded`, ignoring case."""
+    """Return the characters that a key can start with if it matches the search prefix `folded`.
+
+    `folded` is case-folded. For example, `app` gives `a`, `A` and any other character whose
+    case-folded form matches.
+    """
     others = _by_first_letter().get(folded[0], ())
     # One character can fold to several. For example, `ß` folds to `ss`, so it can start a match for
     # `sst`, and it also matches the shorter prefix `s`.
@@ -146,7 +153,8 @@ def first_keys(
 
 
 def _within(rows: QuerySet[EntryRow], column: str, prefix: str, after: str) -> QuerySet[EntryRow]:
-    # Pass only one lower bound. Given two, SQLite may start its scan at the smaller one.
+    # Both `after` and `prefix` are lower bounds, but filter only by the greater one. Given both,
+    # SQLite may start its scan at the smaller one.
     bounds = {"gt": after} if after >= prefix else {"gte": prefix}
     if (end := prefix_end(prefix)) is not None:
         bounds["lt"] = end
@@ -197,7 +205,10 @@ class StateFilter(_ChoiceFilter):
     title = parameter_name = "state"
 
     def options(self) -> Options:
-        """Return the three states. "Has a value" includes entries that will expire later."""
+        """Return the choices for entries that have a value, will expire, or are deleted or expired.
+
+        An entry that will expire later matches both of the first two choices.
+        """
         has_value, later = Q(value__isnull=False), Q(expires_at__gt=now())
         return {
             "live": ("Has a value", has_value & (Q(expires_at__isnull=True) | later)),
@@ -226,7 +237,10 @@ class WriterFilter(_ChoiceFilter):
     title = parameter_name = "writer"
 
     def options(self) -> Options:
-        """Offer only this node and all others, because listing each writer needs a table scan."""
+        """Return two choices: written by this node, and written by any other node.
+
+        A separate choice for each writer would need a table scan.
+        """
         here = Q(origin__in=NodeRow.objects.values("node_id"))
         return {"here": ("This node", here), "others": ("Other nodes", ~here)}
 

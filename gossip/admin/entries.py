@@ -88,7 +88,8 @@ class EntryAdmin(GossipAdmin):
 
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
         """Return the list, or an explanation if the node's tables can't be read."""
-        # In development, this starts the node, which creates the tables.
+        # Call the node before reading its tables. In development, the first call starts the node,
+        # which creates the tables.
         with suppress(*NO_NODE):
             dispatch.serving_port()
         dispatch.check_store()
@@ -225,7 +226,10 @@ class EntryAdmin(GossipAdmin):
         return "key", *value, "version", "written", "writer", "expires"
 
     def get_form(self, request: HttpRequest, *arguments: Any, **options: Any) -> Any:
-        """Tell the form class, which Django creates for each request, what the user may do."""
+        """Return the form class, with `may_change` set from the user's change permission.
+
+        Setting a class attribute is safe, because Django creates a new class for each request.
+        """
         form: Any = super().get_form(request, *arguments, **options)
         form.may_change = self.has_change_permission(request)
         return form
@@ -243,8 +247,9 @@ class EntryAdmin(GossipAdmin):
         lock to store the entry, so the write would never finish.
         """
         view: Any = self._changeform_view  # type: ignore[attr-defined]  # left out of the stubs
-        # The link in Django's success message is percent-encoded twice. Decoding again is safe,
-        # because a percent sign in the key itself is written as `_25`.
+        # Decode the ID a second time, because the link in Django's success message is
+        # percent-encoded twice. This can't alter a key that contains `%`, because the admin escapes
+        # that character as `_25`.
         object_id = object_id and unquote(object_id)
         try:
             response = view(request, object_id, form_url, extra_context)
@@ -260,7 +265,11 @@ class EntryAdmin(GossipAdmin):
         return response
 
     def delete_view(self, request: HttpRequest, object_id: str, extra_context: Any = None) -> Any:
-        """Delete an entry without Django's transaction. See `changeform_view()` for the reason."""
+        """Delete an entry without Django's transaction.
+
+        On SQLite, the transaction would hold the write lock that the node needs to store the
+        deletion.
+        """
         view: Any = self._delete_view  # type: ignore[attr-defined]  # left out of the stubs
         try:
             return view(request, object_id, extra_context)
@@ -307,7 +316,7 @@ class EntryAdmin(GossipAdmin):
         messages.warning(request, text)
 
     def _report_unchanged(self, request: HttpRequest, key: str) -> HttpResponse:
-        """Confirm the value, and go to the page that the pressed button normally leads to."""
+        """Tell the user that the entry already has this value, and redirect as after a save."""
         messages.info(request, f"The entry “{key}” is already saved with this value.")
         if "_addanother" in request.POST:
             url = self.url("entryrow_add")
@@ -319,14 +328,18 @@ class EntryAdmin(GossipAdmin):
         return HttpResponseRedirect(f"{url}?{request.GET.urlencode()}".removesuffix("?"))
 
     def _report_error(self, request: HttpRequest, error: GossipError) -> HttpResponse:
-        # After these two errors the write may be stored, and their own messages explain that.
+        # Don't say "Nothing was changed" after an unanswered or unconfirmed write, because the
+        # write may have been stored. The error's own message explains that.
         maybe_stored = isinstance(error, WriteUnanswered | services.WriteUnconfirmed)
         prefix = "" if maybe_stored else "Nothing was changed: "
         messages.error(request, in_line(f"{prefix}{error}"))
         return self._redirect_to_list(request)
 
     def _redirect_to_list(self, request: HttpRequest) -> HttpResponse:
-        """Return to the list with its search and filters, or to the index if that's forbidden."""
+        """Redirect to the list of entries, keeping its search and filters.
+
+        A user who may not view the list is redirected to the admin's index page instead.
+        """
         return self.response_post_save_change(request, None)
 
 

@@ -28,8 +28,10 @@ from gossip.utils.escaping import in_line, literal
 MAX_QUOTED_LENGTH: Final = 1_000
 """The number of characters of the current value that a conflict message includes."""
 REPEAT_SECONDS: Final = 60
-"""How long an add-only user's repeated submission of the same value is treated as a double click,
-in seconds after the write. Later, it is reported as a conflict.
+"""The number of seconds after a write in which adding the same entry counts as a double click.
+
+This limit applies to users without the change permission. After this time, they get a "key exists"
+error instead.
 """
 
 
@@ -77,7 +79,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     """
 
     seen_key = forms.CharField(required=False, strip=False, widget=forms.HiddenInput)
-    """The key to which `seen` refers after a conflict on the add page."""
+    """The key that the add page last reported as already existing. `seen` is that key's version."""
 
     may_change = True
     """Whether the user has the change permission. Without it, no value is ever overwritten."""
@@ -96,15 +98,19 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         super().__init__(*args, **kwargs)
         row = self.instance
         self._has_value = has_value(row)
-        # The version of a deleted or expired entry isn't a reliable condition, because the node
-        # removes old tombstones and replaces expired entries with tombstones.
+        # For a deleted or expired entry, use 0, which means "write only if the key has no value".
+        # The version of such an entry is unreliable, because the node removes old tombstones and
+        # replaces expired entries with tombstones.
         self.initial["seen"] = row.version if self._has_value else 0
         if row.value is not None:
             self.initial["value"], self.initial["as_text"] = for_editing(row.value)
 
     @property
     def changed_data(self) -> list[str]:
-        """The fields that the history lists as changed. The others only control the write."""
+        """The fields that the admin's history lists as changed: `value`, or none.
+
+        Fields such as `seen` and `as_text` are left out, because they only control the write.
+        """
         return [] if self.unchanged else ["value"]
 
     def clean_key(self) -> str:
@@ -133,10 +139,11 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         cleaned: dict[str, Any] = super().clean() or {}
         if self.errors:
             return cleaned
-        # The key of an existing row is an alias. See `gossip.admin.changelist.alias()`.
+        # An existing row's key was escaped for use in URLs, so unescape it with `literal()`.
         key = cleaned.get("key") or literal(self.instance.key)
-        # After a conflict on the add page, the user may have chosen another key. The user hasn't
-        # seen that key's value, even if it happens to have the same version.
+        # After a conflict on the add page, the user may have entered a different key. In that case,
+        # ignore the version in `seen`, which belongs to the previous key. If the versions happened
+        # to match, we would overwrite a value that the user has never seen.
         is_other_key = cleaned["seen_key"] not in {"", key}
         seen = cleaned["seen"] if self.may_change and not is_other_key else 0
         try:
@@ -187,7 +194,10 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         return self.may_change or time.time() - current.timestamp / 1000 < REPEAT_SECONDS
 
     def _remaining_ttl(self) -> float | None:
-        """Return the seconds until the entry expires. A write without a TTL makes it permanent."""
+        """Return the seconds until the entry expires, or None if it has no expiry or no value.
+
+        The form passes this TTL with the new value. Otherwise, editing would remove the expiry.
+        """
         expires_at = self.instance.expires_at if self._has_value else None
         return None if expires_at is None else max(1.0, expires_at / 1000 - time.time())
 
@@ -202,7 +212,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
                 "Nothing was saved, because this key already exists and you don't have permission"
                 " to change entries."
             )
-        # `copy()` returns a mutable QueryDict. Unpacking it would turn every value into a list.
+        # Use `copy()` to get a mutable QueryDict. `{**self.data}` would turn every value into a
+        # list.
         data: Any = copy(self.data)
         data[self.add_prefix("seen")] = str(0 if current is None else current.version)
         data[self.add_prefix("seen_key")] = self.cleaned_data.get("key", "")

@@ -53,7 +53,8 @@ class EntryList(ChangeList):
         self.queryset = self.queryset.filter(key__in=keys)
         super().get_results(request)
         if not (self.query or self.get_filters_params()):
-            # Django offers a "Show all" link whenever these two counts differ.
+            # Nothing is filtered, so hide the "Show all" link. Django displays that link whenever
+            # `full_result_count` differs from `result_count`.
             self.full_result_count = self.result_count
 
     def get_ordering_field(self, field_name: Any) -> Any:
@@ -63,9 +64,10 @@ class EntryList(ChangeList):
         return super().get_ordering_field(field_name)
 
     def next_keys_url(self) -> str:
-        """Return the query string of the list that continues after the last key of this one.
+        """Return the query string for a link to the next `MAX_ROWS` keys, or an empty string.
 
-        The result is empty unless this is the last page of a full list in ascending order.
+        The link appears on the last page of a list that has reached `MAX_ROWS` rows. A list in
+        descending order has no such link.
         """
         ascending = set(self.get_ordering_field_columns().values()) <= {"asc"}
         full = self.paginator.count == MAX_ROWS and self.page_num == self.paginator.num_pages
@@ -92,10 +94,12 @@ def delete_selected(
 ) -> HttpResponse | None:
     """Ask for confirmation, and then delete the selected entries through `gossip.services`."""
     if request.POST.get("select_across") == "1":
-        # "Select all" would also include the rows after `MAX_ROWS`, which the list doesn't count.
+        # Refuse "Select all". The list counts at most `MAX_ROWS` rows, so more entries could match
+        # than the user was told.
         messages.error(request, "Nothing was deleted. Select the entries of one page at a time.")
         return None
-    # The checkboxes contain aliases. Django's queryset treats them as keys, so it can't be used.
+    # The checkboxes contain escaped keys, so unescape them and look up the rows here. The queryset
+    # that Django passes in would search for the escaped strings.
     keys = map(literal, request.POST.getlist(ACTION_CHECKBOX_NAME))
     stored = EntryRow.objects.filter(key__in=keys, value__isnull=False).order_by("key")
     selected = [EntryRow(key=alias(key)) for key in stored.values_list("key", flat=True)]

@@ -34,7 +34,7 @@ def client_address(request: HttpRequest) -> str:
 
 
 def cross_origin_refusal(request: HttpRequest) -> HttpResponse | None:
-    """Return a 403 response if a page of another origin made the request, except by a link."""
+    """Return a 403 response for a cross-origin request, unless the user followed a link."""
     if is_loaded_by_other_page(request):
         return failure(403, "Pages of other origins may not use the admin")
     return None
@@ -42,7 +42,8 @@ def cross_origin_refusal(request: HttpRequest) -> HttpResponse | None:
 
 def isolate(response: HttpResponseBase) -> HttpResponseBase:
     """Add the headers that stop browsers from loading the response into another origin's page."""
-    # `XFrameOptionsMiddleware` leaves an existing header alone, so apply its setting here.
+    # Apply the `X_FRAME_OPTIONS` setting here. Django's `XFrameOptionsMiddleware` won't replace the
+    # `X-Frame-Options` header once we have set it.
     for name, value in {**ISOLATION, "X-Frame-Options": settings.X_FRAME_OPTIONS.upper()}.items():
         response.setdefault(name, value)
     return response

@@ -23,9 +23,10 @@ class HistoryAdmin(MemoryListAdmin):
     change_list_template = "gossip/admin/history_list.html"
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
-        """Add a copy of the list for the footer, so that it reads "5 events" and not "5 history".
+        """Return the change list, with a footer that reads "5 events" instead of "5 history".
 
-        The model keeps its names, because the sidebar, breadcrumbs and permissions use them too.
+        The footer gets its own copy of the model's options with a different `verbose_name`.
+        Renaming the model itself would also affect the sidebar, breadcrumbs and permissions.
         """
         page: Any = super().get_changelist_instance(request)
         page.footer = footer = copy(page)

@@ -104,8 +104,8 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
                 response = view(request, *arguments, **options)
             except NO_NODE as error:
                 return self.nothing_to_show(request, error)
-            # The response hasn't been rendered yet, so the message appears on this page. A message
-            # added to a redirect would appear on the next page, in addition to that page's own.
+            # Add the health warning only to a page that is about to be rendered. If we added it to
+            # a redirect, the next page would show the warning twice.
             if isinstance(response, TemplateResponse) and response.status_code == HTTPStatus.OK:
                 self.warn(request)
             return response
@@ -117,11 +117,11 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
         warn_about_health(request)
 
     def has_module_permission(self, request: HttpRequest) -> bool:
-        """Return Django's result, and add the health warning if this is the app's index page.
+        """Check the permission as usual, and add the health warning on the gossip app's index page.
 
-        That page belongs to the admin site, whose class we can't change in a host project. Of a
-        model admin's methods, the page calls only the permission checks. It calls this one several
-        times, so the request records that the health has been checked.
+        The admin site renders that page, and we can't change a host project's site class. The
+        permission checks are the only model admin methods that the page calls. It calls this method
+        several times, so a flag on the request prevents duplicate warnings.
         """
         allowed, match = super().has_module_permission(request), request.resolver_match
         if (

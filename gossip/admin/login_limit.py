@@ -104,7 +104,8 @@ class _AttemptLog:
             self._times.popitem(last=False)
 
     def remove(self, network: str, added: float) -> None:
-        # Newer attempts may have displaced this one while its password was being checked.
+        # The attempt may already be gone. The log has a fixed size, so newer attempts may have
+        # pushed it out while the password was being checked.
         with suppress(KeyError, ValueError):
             self._times[network].remove(added)
 

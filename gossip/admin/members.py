@@ -46,7 +46,7 @@ _options.verbose_name, _options.verbose_name_plural = "member", "members"
 
 
 def member_details(record: PeerRecord) -> dict[str, str]:
-    """Return what a member announces about itself, by label."""
+    """Return a member's name, ID, URLs and other details, as a dict of labels and values."""
     return {
         "Name": visible(record.name),
         "Node ID": visible(record.node_id),
@@ -83,7 +83,10 @@ class MemberAdmin(MemoryListAdmin):
     }
 
     def own_urls(self) -> list[URLPattern]:
-        """Return the Forget page, and a redirect for the list's URL in release 0.8."""
+        """Return the URL patterns of the Forget page and of a redirect from the old list URL.
+
+        Release 0.8 had the member list at `now/members/`.
+        """
         forget = self.admin_site.admin_view(self.forget_view)
         return [
             path("now/members/forget/", forget, name="gossip_forget"),
@@ -187,7 +190,8 @@ class MemberAdmin(MemoryListAdmin):
         try:
             others = live.all_members()[1:]
         except live.NO_NODE as error:
-            # `nothing_to_show()` requires the view permission, which this page doesn't.
+            # Don't use `nothing_to_show()` for this error page. It requires the view permission,
+            # which a user doesn't need in order to forget members.
             return self.no_node_page(request, error)
         chosen = [
             (view.node_id, display_name(view.record))

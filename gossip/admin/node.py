@@ -26,7 +26,7 @@ class NodeAdmin(ReadOnlyAdmin):
     """Shows this node's health, addresses, settings and counters."""
 
     def own_urls(self) -> list[URLPattern]:
-        """Return redirects for the pages that release 0.8 had below this model."""
+        """Return redirects from the URLs of pages in release 0.8, such as `now/history/`."""
         return [
             self.redirect_from("refused", "noderow"),
             self.redirect_from("history", "historyrow"),
@@ -103,7 +103,10 @@ def _cluster(now: Overview) -> dict[str, str]:
 
 
 def _gossip_settings(now: Overview) -> list[Fact]:
-    """Return the nine variables of the gossip protocol's specification, with their values."""
+    """Return the protocol's main settings for display, such as the interval and the fanout.
+
+    These are the nine environment variables that the protocol's specification defines.
+    """
     node = settings.GOSSIP
     hops = f"{node.max_ttl} hop{'' if node.max_ttl == 1 else 's'}"
     if not node.max_ttl_given:

@@ -76,7 +76,11 @@ class ReadOnlyAdmin(GossipAdmin):
     def history_view(
         self, request: HttpRequest, object_id: str, extra_context: Any = None
     ) -> HttpResponse:
-        """Check the permission first, because Django's view reveals whether the object exists."""
+        """Show an object's history, after checking the view permission.
+
+        Django's view loads the object before its own check, which would reveal whether the object
+        exists.
+        """
         if not self.has_view_permission(request):
             raise PermissionDenied
         return super().history_view(request, object_id, extra_context)
@@ -99,7 +103,8 @@ class _MemoryChangeList(ChangeList):
         model_admin: Any = self.model_admin
         self.result_list = model_admin.rows(request, self.paginator.get_page(self.page_num))
         if not (request.GET.get("q") or request.GET.get("only")):
-            # Django offers a "Show all" link whenever these two counts differ.
+            # Nothing is filtered, so hide the "Show all" link. Django displays that link whenever
+            # `full_result_count` differs from `result_count`.
             self.full_result_count = self.result_count
 
 
@@ -131,7 +136,7 @@ class MemoryListAdmin(ReadOnlyAdmin):
     filters: ClassVar[Mapping[str, Callable[[Any], bool]]] = {}
     """A predicate for each value of the `only` query parameter."""
     sort_keys: ClassVar[Mapping[str, Callable[[Any], Any]]] = {}
-    """A key function for each name that a column uses as its `ordering`."""
+    """The sort key function of each sortable column, by the column's `ordering` name."""
 
     def items(self) -> list[Any]:
         """Return all items, in their default order."""
@@ -150,7 +155,8 @@ class MemoryListAdmin(ReadOnlyAdmin):
         if not self.has_view_permission(request):
             raise PermissionDenied
         query = request.GET.copy()
-        # Bookmarks from earlier releases use `page` and `only=inactive`, and may have `only=`.
+        # Keep bookmarks from earlier releases working: rename `page` to `p`, change `only=inactive`
+        # to `only=left`, and drop an empty `only`.
         if "page" in query:
             query.setlist("p", query.pop("page"))
         if query.get("only") == "inactive":

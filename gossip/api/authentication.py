@@ -27,7 +27,8 @@ class TokenUser(AnonymousUser):
 class NodeToken(BaseAuthentication):
     """Authenticates a request that has one of the node's tokens, but only for the node's views.
 
-    A scoped token doesn't authenticate a read that needs no token, since its scope doesn't apply.
+    If reads are open to everyone, the node doesn't limit them to a token's scope. This class
+    therefore ignores a scoped token on such a read.
 
     List this class last, because REST framework uses the first authentication class to choose
     between 401 and 403.

@@ -91,8 +91,9 @@ async def stream(
     `EntryFault`, `OutOfScope`, `WatchRefused`, `Unavailable` and `NoEngine` are raised only before
     the first item, when the view can still respond with an error status.
     """
-    # Require a readable prefix only if the stream has no member events. Clients that want only
-    # member events deliberately pass a prefix that matches no key.
+    # If the stream has only data events, reject a prefix that the client may not read. Skip this
+    # check if it has member events, because clients that want only member events deliberately pass
+    # a prefix that matches no key.
     if key is None and kinds <= _DATA_KINDS:
         permissions.require_readable(rights, prefix)
     now = asyncio.get_running_loop().time
@@ -201,7 +202,11 @@ async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list
 
 
 async def _pending_changes(watch: Watch) -> AsyncIterator[list[Change]]:
-    """Yield the changes that are already queued. Including later ones could starve the listing."""
+    """Yield the changes that are already queued, and then stop.
+
+    If this continued with new changes, constant writes could keep the stream from ever finishing
+    its listing of the existing entries.
+    """
     left = watch.unread
     while left >= 0 and (changes := await watch.batch(deadline=0)):
         left -= sum(change.size for change in changes)

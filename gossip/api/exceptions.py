@@ -95,7 +95,8 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
         case ForgetRefused():
             status = 409
         case WriteRefused() if error.reason == "condition":
-            # 412 is for preconditions in headers; a failed `ifVersion` is a conflict.
+            # Respond with 412 if the request has a precondition header such as `If-Match`. A failed
+            # `ifVersion` option alone gives 409 Conflict.
             status = 412 if _has_precondition(context["request"]) else 409
         case WriteRefused() | SendRefused() if error.reason in _BY_REASON:
             status = _BY_REASON[error.reason]

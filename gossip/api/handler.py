@@ -40,8 +40,8 @@ MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 BODIES: Final = 32 * 1_048_576
 """The limit on the total size of all request bodies in progress, in bytes.
 
-The first `uploads.SMALL` bytes of each body don't count. The limit is more than
-`gossip.api.throttling` can admit before its timeout.
+The first `uploads.SMALL` bytes of each body don't count. A higher limit wouldn't help large
+batches, because the extra ones would time out while waiting in `gossip.api.throttling`.
 """
 ROUTE_CACHE_SIZE: Final = 64
 """The number of recent paths whose resolved routes are cached."""
@@ -99,8 +99,9 @@ class ApiHandler(ASGIHandler):
         request = parse_request(ApiRequest, scope, upload.body)
         if not isinstance(request, ApiRequest):
             return add_cors_headers(bare_request(scope), request)
-        # Each request runs in its own task, which starts with the default script prefix and
-        # URLconf. So set them only if they differ, and don't reset them afterwards.
+        # Set the script prefix and the URLconf only if they differ from Django's defaults. They
+        # needn't be reset afterwards, because each request runs in a new task that starts with the
+        # defaults.
         if prefix := request.META["SCRIPT_NAME"]:
             set_script_prefix(prefix)
         if self._urlconf:
@@ -112,7 +113,10 @@ class ApiHandler(ASGIHandler):
         return response
 
     async def _call_view(self, request: HttpRequest) -> HttpResponseBase:
-        """Call the view. A body is stored only after the route's guard has accepted the headers."""
+        """Receive the request body and call the view.
+
+        The body is stored only if the request's headers pass the route's access check.
+        """
         upload: Upload = request.META[_UPLOAD]
         if (refused := upload.too_large()) is not None:
             return refused
@@ -138,8 +142,8 @@ class ApiHandler(ASGIHandler):
         """Return True if the path resolves to one of the node's views that no decorator wraps."""
         if (match := self.find(path)) is None:
             return False
-        # Having a guard isn't enough, because a decorator copies the attributes of the view that it
-        # wraps. Also check that this is the very function that the guard was made for.
+        # A decorator copies the `guard` attribute from the view that it wraps. To detect a
+        # decorator, check that the route's function is the one that the guard was created for.
         return (guard := guard_of(match.func)) is not None and guard.view is match.func
 
     def find(self, path: str) -> ResolverMatch | None:
@@ -159,7 +163,11 @@ class ApiHandler(ASGIHandler):
 
     @cached_property
     def _key_route(self) -> ResolverMatch | None:
-        """The route of all `/gossip/data/<key>` paths, or None if another pattern precedes it."""
+        """The cached route that all `/gossip/data/<key>` paths share.
+
+        This is None unless the route comes first in the URLconf, because an earlier pattern might
+        match some keys.
+        """
         with suppress(Resolver404):
             match = resolve(f"{_KEYS}key", self._urlconf or settings.ROOT_URLCONF)
             if len(match.tried or ()) == 1 and guard_of(match.func):
@@ -188,13 +196,20 @@ def _without_thread(name: str, respond: Any) -> GetResponse:
 
 
 def stopping(scope: Scope) -> HttpResponseBase:
-    """Tell the client to retry a request that shutdown cancelled. The server would send a 500."""
+    """Return a "retry later" response for a request that was cancelled by shutdown.
+
+    Without a response from us, the ASGI server would send a 500.
+    """
     doubt = "" if scope["method"] in {"GET", "HEAD"} else ": the write may still happen"
     return unavailable(scope, f"The node is stopping{doubt}")
 
 
 def unavailable(scope: Scope, message: str) -> HttpResponseBase:
-    """Return a response that tells the client to retry: a 503, except for an `EventSource`."""
+    """Return a 503 response that tells the client to retry.
+
+    A browser's `EventSource` doesn't reconnect after a 503, so it gets an event stream that tells
+    it to retry.
+    """
     request = bare_request(scope)
     response = retry_response(request, message) or failure(503, message, headers=RETRY_AFTER)
     return add_cors_headers(request, response)

@@ -42,7 +42,10 @@ async def exposition() -> bytes:
 
 
 class _Snapshot(NamedTuple):
-    """The data for the metrics that must be awaited. The collector reads the rest directly."""
+    """The metrics data that comes from async calls, fetched before the collector runs.
+
+    The collector is synchronous, and reads all other values itself.
+    """
 
     overview: Overview
     silent: list[MemberView]

@@ -31,7 +31,7 @@ PROBES = frozenset({"/health", "/healthz", "/readyz", "/ws"})
 Peers and orchestrators connect from other machines, using host names that the node can't know.
 """
 HEALTH = "/gossip/health"
-"""This path also accepts any `Host` header, but only for GET and HEAD requests."""
+"""The path of the health report. GET and HEAD requests for it may have any `Host` header."""
 NOT_LOCAL = "Only processes of this machine may ask, and not by a proxy: see GOSSIP_HTTP_ACCESS"
 
 CORS_HEADERS = {

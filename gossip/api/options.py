@@ -29,12 +29,14 @@ _LISTS: Final = ("tag",)
 
 
 def check(request: HttpRequest, known: Collection[str], *, checks_data_options: bool) -> None:
-    """Raise `ParseError` if a parameter is a misspelling of a `known` one.
+    """Raise `ParseError` if a query parameter is misspelt, repeated or meant for another request.
 
-    Also raise it if a known parameter has two different values, unless it is in `_LISTS`.
+    `known` lists the parameters that this request accepts. Only those in `_LISTS` may be repeated
+    with different values.
 
-    Writes also reject the options in `ACCEPTED_BY` that belong to other requests. Reads do so only
-    if `checks_data_options` is True.
+    `ACCEPTED_BY` lists the options that a client might send with the wrong request, such as `limit`
+    with a `PUT`. Writes are always checked for these. Reads are checked if `checks_data_options` is
+    True.
     """
     # Writes are checked more strictly. In a read, `?version=3` is probably a cache buster, but in a
     # write it was probably meant as a condition.

@@ -102,7 +102,7 @@ def key_in_path(request: HttpRequest, decoded: str) -> str:
 
 
 def _end_of(count: int, raw: bytes) -> int:
-    """Return the offset in a percent-encoded path at which the first `count` decoded bytes end."""
+    """Convert the offset `count` in a decoded path to an offset in the percent-encoded `raw`."""
     if b"%" not in raw[:count]:
         return count
     position = 0
@@ -272,7 +272,8 @@ def form_write(request: HttpRequest) -> WriteBody:
     if body.lstrip().startswith(b"{"):
         # This looks like JSON. curl labels every body as a form unless `Content-Type` is given.
         raise UnsupportedMediaType(FORM_MEDIA_TYPE, NOT_JSON)
-    # A form needs a bearer token. If the node has tokens, `RouteGuard` has already checked for one.
+    # To prevent CSRF, a form needs a bearer token, so reject forms if no tokens are configured. If
+    # tokens are configured, `RouteGuard` has already checked the request's token.
     if not settings.GOSSIP.has_tokens:
         why = f"{NOT_JSON}; a form needs a bearer token of GOSSIP_API_TOKENS"
         raise UnsupportedMediaType(FORM_MEDIA_TYPE, why)

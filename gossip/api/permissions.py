@@ -66,7 +66,10 @@ affects links or CORS requests.
 
 REVOKED: Final = "the token was removed, or its rights have changed"
 AROUND_VIEW: Final = "gossip.around_view"
-"""The ASGI scope key under which a handler can store a function that wraps the call of the view."""
+"""The ASGI scope key of an optional hook that wraps the view.
+
+After the access checks, `guarded` awaits `hook(call_view)` instead of calling the view directly.
+"""
 
 View: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 T = TypeVar("T", bound=Change | Message | Gap)
@@ -79,10 +82,12 @@ class AccessLevel(StrEnum):
     """Open to everyone, even to other machines when `GOSSIP_HTTP_ACCESS=local`."""
     NOTHING = auto()
     READ = auto()
-    """Requires any valid token, if reads need one. The view checks the token's scope for each key.
+    """Read access. If the node requires a token for reads, any valid token is accepted.
+
+    The view then checks each key against the token's scope.
     """
     READ_ALL = auto()
-    """Requires an unscoped token, if reads need a token."""
+    """Read access to everything. If the node requires a token for reads, it must be unscoped."""
     WRITE = auto()
     WRITE_ALL = auto()
     SEND = auto()
@@ -107,17 +112,20 @@ _RIGHTS: Final = "gossip.rights"
 A client can't forge it with a header, because Django prefixes header names with `HTTP_`.
 """
 _ADMITTED: Final = "gossip.admitted"
-"""The `request.META` key of the guard that allowed the request, and of the settings that it used.
+"""The `request.META` key that records a passed access check, so that it needn't be repeated.
+
+The value is a pair: the `RouteGuard` that allowed the request, and the node's settings at the time.
 """
 
 
 class RouteGuard:
-    """Decides from its method and headers whether a request may use one route."""
+    """The access check of one route. It looks at a request's method and headers, not its body."""
 
     def __init__(self, needs: Mapping[str, AccessLevel], headers: Mapping[str, str]) -> None:
-        """Create a guard. `needs` maps HTTP methods to access levels, and `HEAD` follows `GET`.
+        """Create a guard. `needs` maps each HTTP method to the access level that it requires.
 
-        `headers` are added to the guard's own error responses.
+        `HEAD` requires the same level as `GET`. `headers` are added to the guard's own error
+        responses.
         """
         self._needs = {**needs, "HEAD": needs["GET"]} if "GET" in needs else needs
         self._headers = headers
@@ -131,9 +139,9 @@ class RouteGuard:
         For an allowed request, this stores the client's rights for `rights_of`.
         """
         node = settings.GOSSIP
-        # For a POST or PUT, `ApiHandler` calls this before the body arrives, and the view calls it
-        # again. Skip the second check unless the settings have changed or there is a tokens file,
-        # which may have changed.
+        # For a POST or PUT, this method is called twice: by `ApiHandler` before the body arrives,
+        # and then by the view. Reuse the first result if the settings are the same. With a tokens
+        # file, always check again, because the token may have been revoked in between.
         guard, checked_with = request.META.get(_ADMITTED, (None, None))
         if guard is self and checked_with is node and not node.tokens_file:
             return None
@@ -251,10 +259,10 @@ def require_right(request: HttpRequest, right: Right, subject: str) -> None:
 
 
 def require_readable(rights: Rights, prefix: str) -> None:
-    """Raise `OutOfScope` if the client isn't allowed to read any key with this prefix.
+    """Raise `OutOfScope` if all keys with this prefix are outside the client's read scope.
 
-    Otherwise, the client would get an empty listing or a watch without events, and would wrongly
-    conclude that there are no such keys.
+    Without this error, the client would get an empty listing or a watch without events, and would
+    wrongly conclude that there are no such keys.
     """
     if not rights.within("read", prefix):
         below = f" that begins with '{prefix[: LIMITS.key]}'" if prefix else ""
@@ -369,11 +377,11 @@ def _valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | N
 
 
 def may_identify_user(request: HttpRequest) -> bool:
-    """Return True if the project may look up a user in its database for this request.
+    """Return True if authenticating this request might query the project's user database.
 
-    This is the case if the request has a session cookie. Any other cookie or `Authorization` header
-    may also be meant for one of the project's authentication classes, unless the client has
-    identified itself with a bearer token of the node.
+    A session cookie always gives True. Without one, a valid bearer token of the node gives False.
+    In the remaining cases, any cookie or `Authorization` header gives True, because one of the
+    project's authentication classes might use it.
     """
     if settings.SESSION_COOKIE_NAME in request.COOKIES:
         return True
@@ -429,9 +437,12 @@ def _may_use_cors(request: HttpRequest, node: NodeSettings) -> bool:
 
 
 def _is_allowed_origin(origin: str, request: HttpRequest, node: NodeSettings) -> bool:
-    # A foreign `Host` can't authorize a write: the write also needs a bearer token, or else
-    # `_check_tokenless_write` validates `Host`. Always accept the `https` origin too, because a
-    # proxy that terminates TLS may not report the original scheme.
+    # Treat the request's `Host` as our own origin. This is safe even if `Host` is an attacker's
+    # domain: a write must also have a bearer token, or pass the `Host` check in
+    # `_check_tokenless_write`.
+    #
+    # Always accept the `https` origin too, because a proxy that terminates TLS may not report the
+    # original scheme.
     host = request.headers.get("Host", "")
     own = {node.public_origin, f"{request.scheme}://{host}", f"https://{host}"}
     return origin in node.cors_origins | own

@@ -34,7 +34,10 @@ class Token(NamedTuple):
 
     name: str
     is_enforced: bool
-    """False if the token has a scope that is ignored, because this read needs no token."""
+    """Whether the request is limited to the token's scope. True for an unscoped token.
+
+    This is False when a scoped token is sent with a read that is open to everyone.
+    """
 
 
 def has_policies() -> bool:
@@ -60,8 +63,9 @@ def refusal(
         authentication_classes=api_settings.DEFAULT_AUTHENTICATION_CLASSES,
         permission_classes=api_settings.DEFAULT_PERMISSION_CLASSES,
         throttle_classes=api_settings.DEFAULT_THROTTLE_CLASSES,
-        # The node's views always respond in JSON and have no version. The project's own classes
-        # could refuse a valid request because of its `Accept` header or its URL.
+        # Override the project's renderer, negotiation and versioning classes, which could refuse a
+        # valid request because of its `Accept` header or its URL. The node's API uses JSON and
+        # isn't versioned.
         renderer_classes=(JSONRenderer,),
         content_negotiation_class=FirstRenderer,
         versioning_class=None,
@@ -101,7 +105,8 @@ def _despite_token(
     """
     with suppress(AuthenticationFailed):
         return authenticate(request)
-    # Don't just ignore the failure, because it may have had a cause other than the node's token.
+    # Authentication failed, so retry without the node's token. If the failure had another cause,
+    # the second attempt raises it again.
     bare = copy(original)
     bare.META = {name: it for name, it in bare.META.items() if name != "HTTP_AUTHORIZATION"}
     # Clear the cached `headers` property, so that it is rebuilt from the new `META`.

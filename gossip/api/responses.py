@@ -22,7 +22,7 @@ CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
 """The header that warns that a response may be incomplete. See `gossip.services.cluster.mark`."""
 CHUNK = 65_536
-"""A streamed listing yields to the event loop between chunks, once it has sent this many bytes."""
+"""The number of bytes that a streamed listing sends before it lets other tasks run."""
 PIECE = 16_384
 """The most bytes that a stream passes to the server at once.
 

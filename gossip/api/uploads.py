@@ -15,7 +15,7 @@ from gossip.api.responses import failure
 from gossip.utils.asgi import Message, Receive, Scope, Send
 
 SMALL: Final = 16_384
-"""The first this many bytes of each body don't count towards the upload budget.
+"""The number of bytes of each request body that are exempt from the shared `UploadBudget`.
 
 Stalled large uploads therefore can't block ordinary writes. The connection limit bounds the memory
 that small bodies use.
@@ -27,7 +27,10 @@ Closing a socket with unread data resets the connection, so a client that is sti
 never see the error response.
 """
 LINGER_BYTES: Final = 16 * 1_048_576
-"""The most bytes of a rejected body to discard. This covers a file that is uploaded by mistake."""
+"""The maximum number of bytes that are read and discarded after a request is rejected.
+
+This is enough for a client that uploads a file by mistake to finish and see the error response.
+"""
 
 
 @dataclass
@@ -38,7 +41,10 @@ class UploadBudget:
 
 
 class Upload:
-    """Receives one request's body, and reserves its size in the budget until the `with` exits."""
+    """A context manager that receives one request's body.
+
+    The body's size counts against the shared `UploadBudget` until the block exits.
+    """
 
     def __init__(
         self, scope: Scope, receive: Receive, max_bytes: float, budget: UploadBudget

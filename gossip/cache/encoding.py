@@ -14,11 +14,13 @@ _looks_versioned = re.compile(":[^:]+:").match
 
 
 def state_key(key: object, key_prefix: str, version: object) -> str:
-    """Return the entry's key for a cache key. This is the default `KEY_FUNCTION`.
+    """Convert a cache key to the key that the node stores. This is the default `KEY_FUNCTION`.
 
-    For version 1, the result is `key`, or `prefix/key` if there is a prefix. Other versions are
-    included, as in `prefix/:2:key`. If the key itself starts with something like `:2:`, version 1
-    is included too, so that the key can't collide with another version of a different key.
+    Cache version 1 gives `prefix/key`, and version 2 gives `prefix/:2:key`. Without a key prefix,
+    `prefix/` is left out.
+
+    A key that already looks versioned always gets a version. For example, version 1 of `:2:key`
+    gives `prefix/:1::2:key`, so that it can't collide with version 2 of `key`.
     """
     name = str(key)
     if str(version) != "1" or _looks_versioned(name):
@@ -27,12 +29,12 @@ def state_key(key: object, key_prefix: str, version: object) -> str:
 
 
 def namespace(key_prefix: str, made_key: str) -> str | None:
-    """Return `key_prefix` plus its separator, or None if `made_key` doesn't start with both.
+    """Return the prefix of the keys that `clear()` deletes: `key_prefix` plus a separator.
 
-    The result is also None if `key_prefix` is empty.
+    Without the separator, clearing `shop` would also delete the keys of `shopping`.
 
-    `clear()` deletes all keys that start with the result. Without the separator, clearing the
-    prefix `shop` would also delete the keys of the prefix `shopping`.
+    `made_key` is a sample result of the cache's key function, and shows which separator is used.
+    Return None if `key_prefix` is empty, or if `made_key` has no such prefix.
     """
     if not key_prefix:
         return None

@@ -73,9 +73,9 @@ async def batch(writes: list[KeyWrite], copies: Copies | None) -> None:
 async def add(key: str, text: bytes, millis: int | None, copies: Copies | None) -> bool:
     """Set a key unless it already has a value. Return True if it had no value."""
 
-    # If the conditional write is rejected, retry until a read returns the other value. The
-    # competing write may not be committed yet, so if we returned False immediately, the `get()`
-    # that follows in `get_or_set()` would miss it.
+    # If another writer adds the key first, retry until we can read that writer's value, and only
+    # then return False. The value may not be committed yet, and `get_or_set()` expects to find it
+    # with `get()` right after `add()`.
     async def attempt(entry: Entry | None) -> bool:
         if entry is None and millis != EXPIRED:
             await aset_checked(key, text, Absent(), millis, copies)

@@ -120,7 +120,10 @@ class QueryView(ConsulView):
         return blocking.any_change
 
     def version(self) -> int:
-        """Return the key's version in the last body, or 0 for a 404. Requires `is_one_key`."""
+        """Return the version of the key that `body()` last read, or 0 if the key had no value.
+
+        This is called only if `is_one_key` is true.
+        """
         raise NotImplementedError
 
     async def get(self, request: Request, **_path: str) -> HttpResponseBase:
@@ -185,8 +188,8 @@ def _response(result: blocking.Result) -> HttpResponseBase:
         return json_text(b"".join(result.parts))
 
     async def steps() -> AsyncIterator[list[bytes]]:
-        # This closure keeps `result` alive, so that it counts towards `blocking.HELD` until the
-        # client has read the response.
+        # This closure keeps `result` alive while the response is being sent, so that its size still
+        # counts towards the memory limit for responses (`blocking.HELD`).
         for part in result.parts:
             yield [part]
 

@@ -57,15 +57,18 @@ This covers the request and the state of the key listing. It is added to the siz
 body when checking `HELD`, the limit on the memory that all these responses may use together.
 """
 SMALL: Final = 16_384
-"""Bodies of up to this many bytes may exceed `HELD`, so stalled clients can't block small queries.
+"""The size, in bytes, up to which a response body is allowed even at the memory limit (`HELD`).
+
+Clients that stall while reading large responses therefore can't block small queries.
 """
 HASHES: Final = 2**32
-"""The number of possible hashes in an index.
+"""The number of possible values of the body hash, which forms the low bits of `X-Consul-Index`.
 
-One change in this many leaves the hash the same, and the client sees it only with the next change.
+With a probability of 1 in `HASHES`, a changed body has the same hash as before. A waiting client
+then isn't woken until the next change or its timeout.
 """
 COUNTS: Final = 2**21 - 1
-"""The change count in an index wraps around at this value.
+"""The maximum of the change counter in the high bits of `X-Consul-Index`, after which it wraps.
 
 That keeps indexes below 2^53, the limit of exact integers in JavaScript and Lua.
 """
@@ -82,7 +85,10 @@ def any_change(_change: Change) -> bool:
 
 
 class Result:
-    """A response body and its index. Its size counts towards `HELD` until the object is freed."""
+    """A response body, from which the `X-Consul-Index` header is computed.
+
+    The body counts towards the memory limit for responses (`HELD`) until this object is freed.
+    """
 
     held: ClassVar[int] = 0
 
@@ -99,7 +105,11 @@ class Result:
         Result.held -= OVERHEAD + self.size
 
     def add(self, part: bytes) -> None:
-        """Append to the body. Raises `Unavailable` if a large body would exceed `HELD`."""
+        """Append to the body.
+
+        Raises `Unavailable` if the body is larger than `SMALL` and all responses together exceed
+        their memory limit, `HELD`.
+        """
         self.parts.append(part)
         self._hash.update(part)
         self.size += len(part)
@@ -162,12 +172,17 @@ class BlockingQuery:
         self._version = version
 
     async def read(self, pause: float = 0.0) -> Result:
-        """Return a result that was read after this call. Raises `Unavailable` or `NoEngine`."""
+        """Wait `pause` seconds, and then read the response body.
+
+        If an identical query has started a read since this method was called, reuse its result.
+        Raises `Unavailable` or `NoEngine`.
+        """
         requested, shared = next(_clock), _reads.setdefault(self._identity, _SharedRead())
         await asyncio.sleep(pause)
         async with shared.lock:
             if shared.began < requested:
-                # Drop the previous result first, so that it doesn't count towards `HELD`.
+                # Drop the previous result before reading, so that it doesn't use up the memory
+                # limit for responses (`HELD`).
                 began, shared.began, shared.outcome = next(_clock), 0, ""
                 shared.outcome, shared.began = await self._outcome(), began
             if isinstance(shared.outcome, str):
@@ -177,11 +192,13 @@ class BlockingQuery:
     async def wait(
         self, request: HttpRequest, watch: Watch, index: int, seconds: float
     ) -> tuple[Result, int]:
-        """Wait until the result differs from the client's, or time out. Return it with its index.
+        """Wait up to `seconds` for the response to change from the one that `index` identifies.
 
-        If two nodes write a key with the same version, the winning value has the same index as the
-        losing one. If the winner arrives between two of a client's requests, the index doesn't show
-        the change, so the client may receive that value only when its `wait` ends.
+        Return the current result and its index.
+
+        One kind of change is reported late. If two nodes write a key with the same version, both
+        values have the same index. If one replaces the other between two requests of a client, the
+        client may receive the new value only when its wait times out.
         """
         loop, rights = asyncio.get_running_loop(), rights_of(request)
         deadline = loop.time() + seconds
@@ -198,8 +215,9 @@ class BlockingQuery:
         disconnect.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
         try:
             with permissions.while_valid(rights, watch):
-                # Record the hash before the first pause, during which a different value with the
-                # same version may arrive.
+                # For a single key, record the body's hash now, before the loop sleeps for `PAUSE`.
+                # Otherwise, we would miss a new value with the same version that arrives during the
+                # sleep.
                 if self._version and (result := await self.read()).has_index(index):
                     known = result.hash
                 while is_known(result := await self.read(PAUSE)):

@@ -31,7 +31,8 @@ _SILENT: Final = ("suspected", "lost")
 _SAME_FAILURE_WINDOW: Final = 60_000
 """The time window, in milliseconds, in which members count as cut off by the same partition.
 
-It ends when the most recent member stopped responding. Earlier failures had another cause.
+The window is measured back from the latest member failure. Members that failed before it are
+assumed to have failed for another reason.
 """
 _PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 _TRUE, _FALSE = {"", "1", "t", "true"}, {"0", "f", "false"}
@@ -87,7 +88,8 @@ class Instance(NamedTuple):
 class CatalogView(QueryView):
     """A query about the active and the suspected members, this node included.
 
-    While this node is in the minority, the response may also include the services of lost members.
+    While this node is on the minority side of a partition, the response may also include the
+    services of lost members.
     """
 
     def render(self) -> object:
@@ -146,8 +148,9 @@ class OneServiceView(CatalogView):
         # it doesn't show that the service's tag was removed.
         offering = {member.node_id for member in members if name in member.tags}
         statuses = {each.member.status for each in _instances(members, name) if not each.fault}
-        # If all instances are unresponsive, a status change of any member matters. It may move this
-        # node into or out of the minority, which decides whether the instances count as `passing`.
+        # If all instances are unresponsive, react to a status change of any member. That change may
+        # decide whether this node is on the minority side of a partition, where it reports
+        # unresponsive instances as `passing`.
         all_silent = "active" not in statuses and not statuses.isdisjoint(_SILENT)
 
         def concerns(change: Change) -> bool:
@@ -248,8 +251,9 @@ def _instances(members: list[MemberView], only: str | None) -> Iterator[Instance
                 if (tags := _consul_tags(member.tags.get(f"{name}.tags", ""))) is not None:
                     yield Instance(member, name, *found, tags, status)
                 else:
-                    # Mark the instance as critical. If some of its tags were missing, a proxy might
-                    # serve it without authentication.
+                    # The instance's Consul tags can't be parsed, so report it as critical. Tags may
+                    # configure a proxy's authentication, so without them the proxy might expose the
+                    # service to everyone.
                     fault = f"The tag {name}.tags is not a JSON list of strings"
                     yield Instance(member, name, *found, [], "critical", fault)
 

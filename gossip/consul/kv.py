@@ -97,7 +97,10 @@ class KvView(QueryView):
         return self._version
 
     def concerns(self) -> Concerns:
-        """Return a predicate that ignores writes to names that a `?keys` response already lists."""
+        """Return a predicate that is true for changes that could affect the last response.
+
+        A `?keys` response has no values, so overwriting a key that it lists doesn't affect it.
+        """
         listed, prefix, separator = self._listed, self.key, self.request.GET.get("separator", "")
 
         def concerns(change: Change) -> bool:
@@ -115,9 +118,9 @@ class KvView(QueryView):
                 yield _value(entry) if "raw" in query else msgspec.json.encode([_pair(entry)])
             return
         opening = b"["
-        # A listing may wait a long time for its next chunk. In the meantime it must keep only the
-        # bytes that count towards `HELD`, so don't keep the last chunk's objects or copy their
-        # JSON.
+        # Yield each chunk's JSON without copying it, and don't keep the objects that it was made
+        # from. A listing may wait a long time for its next chunk, and such extra data wouldn't
+        # count towards the memory limit for responses (`HELD`).
         async for items in self._names() if "keys" in query else self._pairs():
             if items:
                 yield opening
@@ -135,7 +138,11 @@ class KvView(QueryView):
             yield _items([_pair(entry) for entry in step])
 
     async def _names(self) -> AsyncIterator[bytes]:
-        """Yield the key names as JSON, without duplicates. Store a short list for `concerns`."""
+        """Yield the key names as JSON, without duplicates.
+
+        If the names fit in `SMALL` bytes, also remember them, so that `concerns()` can ignore
+        writes to keys that are already listed.
+        """
         listed, last = b"\n", None
         async for step in self._steps_of_names():
             names = [name for name in dict.fromkeys(step) if name != last]
@@ -146,7 +153,11 @@ class KvView(QueryView):
         self._listed = listed if len(listed) <= SMALL else b""
 
     async def _steps_of_names(self) -> AsyncIterator[list[str]]:
-        """Yield the keys' names in chunks, skipping the rest of any folder that fills a chunk."""
+        """Yield the names for a `?keys` response, in chunks.
+
+        With `?separator=/`, all keys in the folder `a/` have the name `a/`. So if a whole chunk is
+        inside one folder, skip the rest of that folder.
+        """
         rights, separator = rights_of(self.request), self.request.GET.get("separator", "")
         after: str | None = ""
         while after is not None:
@@ -197,7 +208,8 @@ def _condition(request: Request) -> Condition | None:
     parsers.refuse_conditions(request, "Conditions in headers are not supported here: use `cas`")
     if (version := integer(request, "cas")) is None:
         return None
-    # Also require `Present`, because an expired key keeps its version for a while.
+    # Require the key to have a value as well as the right version, because an expired key keeps its
+    # version for a while. `cas=0` requires the key to have no value.
     return All((Present(), AtVersion(version))) if version else Absent()
 
 

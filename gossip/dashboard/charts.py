@@ -14,7 +14,7 @@ from gossip.dashboard.rows import display_name
 from gossip.services import Record, Sample
 
 MINUTES: Final = 180
-"""The number of minutes that the table of statistics covers. The charts go back further."""
+"""The number of recent minutes in the statistics table. The charts cover a longer period."""
 LABELLED: Final = 16
 """The maximum number of nodes that the diagram labels. With more, names appear only on hover."""
 RADIUS: Final = 100

@@ -54,10 +54,10 @@ class _Scan:
             pass
 
     async def _read_to_a_large_folder(self) -> bool:
-        """Read chunks of entries until the page is complete or a chunk ends inside a listed folder.
+        """Read entries until the page is complete, or until a large folder should be skipped.
 
-        Return True in the second case. The caller then starts a new listing after that folder,
-        which avoids reading the rest of the folder's keys.
+        Return True if a chunk of entries ends inside a folder that is already on the page. The
+        caller then starts a new listing after that folder, instead of reading all of its keys.
         """
         # Accept a partial listing, because the page shows a warning if keys may be missing.
         wanted = Listing(self.prefix, self.after, tombstones=True, partial=True)

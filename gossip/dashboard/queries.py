@@ -16,7 +16,7 @@ ROWS: Final = 25
 TEXT: Final = 512
 """The maximum length of a filter, in characters. No key or node ID is longer than this."""
 PREFIX: Final = 6 * TEXT
-"""The maximum length of the `prefix` parameter, which allows for a key that is entirely escaped."""
+"""The maximum length of the `prefix` parameter. Escaping can make a key six times as long."""
 VIEWS: Final = {
     "overview": "Overview",
     "members": "Members",

@@ -47,7 +47,10 @@ class MemberTableRow(NamedTuple):
     software: str
     tags: list[str]
     data: str
-    """`in sync` or `differs`, ignoring entries in transit, or an empty string if it is unknown."""
+    """Whether the member has the same data as this node: `in sync`, `differs`, or empty if unknown.
+
+    Entries that are still being replicated don't count as a difference.
+    """
     link: str
     """How the connection to the member is encrypted, or an empty string if there is none."""
 

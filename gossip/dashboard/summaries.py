@@ -23,7 +23,7 @@ PRIORITY_REASONS = (
     Problem.BEHIND,
     Problem.DAMAGED,
 )
-"""Problems with this node itself, which take priority over unresponsive members in the headline."""
+"""Problems with this node itself. The headline reports these rather than unresponsive members."""
 MAX_NAMED = 2
 """The maximum number of unresponsive members that the headline names. More are shown as a count."""
 

@@ -148,7 +148,10 @@ class Snapshot(NamedTuple):
     query: PageParams
     health: Health
     members: list[MemberView]
-    """All other members if the view needs them, or else the suspected, lost and connected ones."""
+    """The other members. A view that doesn't need all of them gets a shorter list.
+
+    The shorter list has the members that are suspected, lost or connected to this node.
+    """
     keys: folders.KeysPage
     history: HistoryPage | None
     stale: str | None
@@ -234,8 +237,9 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         "clock": clock(seen.now),
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
-        # The reasons behind the headline are shown as its details, not as separate notices. Lost
-        # members get no details, because the headline already names or counts them.
+        # Health warnings about the same problem as the headline appear as the headline's details,
+        # instead of as separate notices. Leave out warnings about lost members, because the
+        # headline already names or counts those members.
         "details": [reason for reason, word in reasons if word == head.word != texts.LOST],
         "reasons": [(reason, word) for reason, word in reasons if word != head.word],
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),

@@ -37,12 +37,13 @@ from gossip.services import Subscription, WatchEnded
 from gossip.utils.log import Outage, get_logger
 
 PAUSE: Final = 0.025
-"""The minimum pause after a message that isn't full, in seconds. Changes accumulate meanwhile.
+"""The minimum pause between messages, in seconds, during which changes are collected in a batch.
 
-Changes are batched because sending a message costs about as much as a write.
+Changes are batched because sending a message costs about as much as a write. There is no pause
+after a message that has reached `FULL` bytes.
 """
 FULL: Final = 262_144
-"""The size of changes, in bytes, at which a message is full. The next follows immediately."""
+"""The number of bytes of changes that fill one message. No pause follows a full message."""
 SEND_WITHIN: Final = 2.0
 """The number of seconds after which a send to the channel layer is abandoned."""
 HEARTBEAT_SOON: Final = 2.0
@@ -182,8 +183,8 @@ async def _forward(
     paused_until = 0.0
     while True:
         changes = await _batch(watch, min(group.due for group in groups) - monotonic())
-        # Wait out the pause only after the next change has arrived. Sleeping right after each send
-        # would wake the process twice for a single change.
+        # Sleep for whatever remains of the minimum pause between messages. Sleeping right after
+        # each send instead would wake the process twice for a single change.
         await asyncio.sleep(paused_until - monotonic())
         full = await _fill(changes, watch)
         began = monotonic()

@@ -50,8 +50,8 @@ def omit_deprecated(described: dict[str, Any]) -> None:
             schema["required"] = [
                 name for name in schema["required"] if name in schema["properties"]
             ]
-    # Remove only schemas that have just lost their last reference. The event schemas were never
-    # referenced, and must stay.
+    # Remove the schemas that only the deprecated parts referred to. Don't remove every unreferenced
+    # schema, because nothing refers to the schemas of events, and they must stay.
     while orphans := (used - _references(described)) & schemas.keys():
         for name in orphans:
             del schemas[name]

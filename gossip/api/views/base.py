@@ -63,7 +63,10 @@ class NodeView(APIView):
     checks_query = True
     """Whether to reject misspelt query parameters. Health probes accept any query string."""
     checks_data_options = False
-    """Whether `GET` rejects data options that this view doesn't support, such as `limit`."""
+    """Whether `GET` rejects options that belong to other data endpoints, such as `limit`.
+
+    If False, it ignores them.
+    """
     sends_age = True
     """Whether to send `Age` when a web process responds from an old status report of the node."""
     sends_stale = True

@@ -26,14 +26,17 @@ from gossip.core.members.record import NATIVE
 from gossip.core.stats import MemberView
 
 SERIALIZE_STEP: Final = 250
-"""Objects of a list that are serialised before the view yields to the event loop."""
+"""The number of list items that a view serializes before it lets other tasks run."""
 
 # The `Deprecation` header (RFC 9745) of the `/p2p/` endpoints: 2026-11-22 as a Unix time.
 _DEPRECATED = "@1795305600"
 
 _META: Final = "__meta_gossip_"
 _WITH_METRICS: Final = frozenset({NATIVE, "gx1"})
-"""Capabilities of members that serve `/metrics`. `gx1` covers legacy nodes of gossipnode 0.1."""
+"""A member serves `/metrics` if it announces one of these capabilities.
+
+Current gossipnode releases announce `NATIVE`, and early versions of 0.1 announce `gx1`.
+"""
 _PORTS: Final = {"http": 80, "https": 443}
 
 _not_in_label = re.compile("[^A-Za-z0-9_]").sub
@@ -190,8 +193,8 @@ async def _members(status: str, tags: Sequence[str]) -> list[MemberView]:
         return members
     me = await _this_node()
     others = [member for member in members if member.record.node_id != me.record.node_id]
-    # When filtering by tags, `amembers` includes this node if it matches. So list this node unless
-    # there is a tag filter and this node wasn't in the result.
+    # Put this node first, unless it fails the tag filter. With a tag filter, `amembers` includes
+    # this node if it matches, so equal lengths mean that it didn't match.
     return others if tags and len(others) == len(members) else [me, *others]
 
 
@@ -208,8 +211,8 @@ def _deprecated(successor: str) -> dict[str, str]:
 
 def _without_keys(reason: str) -> str:
     kind = kind_of(reason)
-    # These reasons contain key names, so return only their kind. A worker that runs version 0.3 may
-    # still report the `withheld` kind.
+    # The text of a `damaged`, `future` or `withheld` health problem contains key names, so return
+    # only the problem's kind. `withheld` comes from workers that still run version 0.3.
     return kind if kind in {Problem.DAMAGED, Problem.FUTURE, "withheld"} else reason
 
 

@@ -173,8 +173,8 @@ class StateView(NodeView):
         found = await prefetch(
             permissions.slices(rights_of(request), **query, tombstones=True, partial=True)
         )
-        # Read the overview only now. `prefetch` may wait for the node's initial sync, so an earlier
-        # `dataCount` wouldn't match the listing.
+        # Read the key count for `dataCount` after `prefetch`, which may wait for the node's initial
+        # sync. A count from before the sync wouldn't match the listing.
         overview = await services.aoverview()
         head: dict[str, Any] = {
             "nodeId": overview.me.node_id,
@@ -265,8 +265,8 @@ async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
 def _require_all_keys(node: Overview) -> None:
     if node.damaged:
         raise services.Unavailable(f"the export would lack keys that are damaged: {node.damaged}")
-    # Also check the health problems. A node that serves an incomplete backup with `--offline`
-    # reports that only through `Problem.BEHIND`.
+    # `node.complete` isn't enough. When a node serves an incomplete backup with `--offline`, the
+    # health problem `BEHIND` is the only sign that keys are missing.
     if not node.complete or Problem.BEHIND in node.problems:
         raise services.Unavailable("the export would lack keys: this node is behind its cluster")
 

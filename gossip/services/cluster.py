@@ -791,6 +791,7 @@ def _status(peers: PeerCounts, reasons: tuple[str, ...]) -> str:
         return "degraded"
     if peers.active == 0:
         return "isolated"
-    # Ignore differing settings. A rolling restart that changes them waits for `healthy` before it
-    # restarts the next process, so it would never finish.
+    # Stay healthy if the only problem is that the node's processes have different settings. A
+    # rolling restart that changes the settings waits for `healthy` before it restarts the next
+    # process, so it would otherwise never finish.
     return "degraded" if by_kind(reasons).keys() - {Problem.SETTINGS} else "healthy"

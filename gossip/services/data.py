@@ -894,7 +894,10 @@ async def _delete(
 
 
 async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> None:
-    """Write a tombstone for a key that has no value here, in case a write is on its way."""
+    """Write a tombstone for a key that has no value on this node.
+
+    The tombstone removes a value that was just set on another node and hasn't arrived yet.
+    """
     try:
         checked_key(key)
     except EntryFault:
@@ -903,7 +906,8 @@ async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> No
     try:
         await port.batch([KeyWrite.delete(key)], copies)
     except WriteRefused as refusal:
-        # Only its owner can delete an owned key. Other nodes just report that the key is missing.
+        # Ignore the refusal if the key belongs to another node, which alone may delete it. The
+        # caller then just reports that the key is missing.
         if refusal.reason != "owner":
             raise
 

@@ -116,9 +116,9 @@ def check_store() -> None:
 
 
 def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
-    """Wrap a coroutine of the port so that it can be awaited in any event loop.
+    """Wrap a read from the node so that it can be awaited in any event loop.
 
-    From another loop, the result raises `Unavailable` if the node takes longer than `TIMEOUT`.
+    If the node runs in a different loop, the read raises `Unavailable` after `TIMEOUT` seconds.
     """
     if asyncio.get_running_loop() is port.loop or port.loop is NO_LOOP:
         return work
@@ -126,7 +126,10 @@ def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]
 
 
 def write(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
-    """Wrap a write for any event loop. The result raises `WriteUnanswered` after `TIMEOUT`."""
+    """Wrap a write to the node so that it can be awaited in any event loop.
+
+    Awaiting it raises `WriteUnanswered` after `TIMEOUT` seconds.
+    """
     return _with_timeout(port, work, WriteUnanswered)
 
 
@@ -136,11 +139,13 @@ def wait(
     timeout_error: Callable[[str], GossipError] = Unavailable,
     port: NodePort | None = None,
 ) -> T:
-    """Run this coroutine in the node's event loop, and block the thread until it returns.
+    """Run `work()` in the node's event loop, and block the thread until it returns.
 
-    Raises what the coroutine raises, `timeout_error` after `TIMEOUT`, and `NoEngine`. Raises
-    `RuntimeError` in the node's own loop, where blocking would stop the node; `instead` names the
-    coroutine function to await there.
+    Exceptions from `work()` propagate. Raises `timeout_error` after `TIMEOUT` seconds, and
+    `NoEngine` if no node is running.
+
+    A call from the node's own loop would block the node, so it raises `RuntimeError`. `instead` is
+    the name of the async function that the error message recommends.
     """
     port = port or serving_port()
     if port.loop is NO_LOOP:

@@ -487,9 +487,10 @@ def ask(
 
 
 def is_reply(message: Outgoing) -> bool:
-    """Return whether a message is addressed like a reply.
+    """Return whether a message has a single recipient and a topic that is reserved for replies.
 
-    A reply's topic is random, so only a recipient of the query can know it.
+    The API lets a token that permits listening send such a message. That is safe because a reply's
+    topic is random, so the sender must have received the query to know it.
     """
     return message.to is not None and message.topic.startswith(REPLIES)
 
@@ -678,7 +679,7 @@ async def _send_query(query: user_messages.Outgoing) -> Subscription[Message]:
     except BaseException:
         replies.close()
         raise
-    # A subscription to replies gets no `Gap`.
+    # The cast is safe because a subscription to replies doesn't receive `Gap` items.
     return cast("Subscription[Message]", replies)
 
 

@@ -177,7 +177,7 @@ def _json(value: object) -> bytes:
 
 
 def _refuse_non_json(value: object, depth: int) -> None:
-    """Raise `EntryFault` for a value that an encoder would silently change, as NaN into null."""
+    """Raise `EntryFault` for a value that JSON encoding would silently change, such as NaN."""
     match value:
         case None | bool() | int() | str():
             return

@@ -144,7 +144,7 @@ class MemoryEngine:
         self._notify_members(before.members)
 
     async def finish(self) -> None:
-        """Stop like a real node."""
+        """Shut down as a real node does: end watches and listeners, and then leave the cluster."""
         self.ready = False
         self._driver.feed.close()
         self._driver.listeners.close()

@@ -29,14 +29,18 @@ from gossip.utils.circumstances import suspended_test_frame
 
 class _Scopes(NamedTuple):
     running: list[object]
-    """The scopes that are running, outermost first."""
+    """The scopes that are running, outermost first: for example a module, a class and a test."""
     writing: object
-    """The scope whose end undoes a write. It is not always the innermost: a module's fixture is
-    set up within a test, but outlasts it."""
+    """The scope (such as a test or a module) at whose end a write made now is undone. It isn't
+    always the innermost scope: a module's fixture is set up within a test, but outlasts that test.
+    """
 
 
 class ScopedEngine:
-    """An in-memory node that undoes the writes of each scope. Implements `NodeHandle`."""
+    """An in-memory node that undoes the writes of each scope (a test, class or module).
+
+    Implements `NodeHandle`.
+    """
 
     reasons: Final = ()
 
@@ -45,18 +49,24 @@ class ScopedEngine:
         self.engine = background.run(MemoryEngine.having(state))
         self.hub = self.engine.hub
         self._saved: list[tuple[object, SavedState]] = []
-        """The scopes that have used the node, in order, each with the state that preceded it."""
+        """The tests, classes and modules that have used the node, in order. Each is paired with the
+        node's state from just before that use.
+        """
         self._lock = threading.RLock()
 
     @property
     def port(self) -> NodePort:
-        """The interface to the node. Later changes are undone when the running scope ends."""
+        """The interface to the node.
+
+        Accessing it saves the node's state, so that the running test's writes can be undone.
+        """
         self.enter()
         return self.engine.port
 
     def enter(self) -> None:
-        """Undo the writes of the scopes that have ended, and save the state for the running one."""
-        # A call in the node's own thread is part of an outer call, which has handled the scopes.
+        """Undo the writes of finished tests, classes and modules, and save the current state."""
+        # Do nothing between tests, or in the node's own thread. Code in that thread runs on behalf
+        # of a call from another thread, which has already called `enter()`.
         if running_loop() is self.engine.port.loop or (scopes := _scopes()) is None:
             return
         with self._lock:
@@ -67,13 +77,13 @@ class ScopedEngine:
                 self._saved.append((scopes.writing, self._state()))
 
     def state(self) -> SavedState:
-        """Return what the running test sees."""
+        """Return the entries, members and tags that the running test sees."""
         self.enter()
         return self._state()
 
     @contextmanager
     def undone(self) -> Iterator[None]:
-        """Undo the writes of this block at its end, whichever scopes have made them."""
+        """Undo all writes made in the `with` block when it ends, including those of fixtures."""
         state, saved = self.state(), list(self._saved)
         try:
             yield
@@ -138,11 +148,14 @@ class Isolation:
             return self._node
 
     def state(self) -> SavedState:
-        """Return what the running test sees."""
+        """Return the entries, members and tags that the running test sees."""
         return SavedState() if self.reader() is None else self.writer().state()
 
     def after_fork(self) -> None:
-        """Keep the state for a new node, because the old node's thread doesn't survive a fork."""
+        """Keep the parent's node after a fork, so that `writer()` can start a copy of it.
+
+        The child can't use the parent's node directly, because threads don't survive a fork.
+        """
         self._inherited = self._node or self._inherited
         self._node, self._starting = None, threading.Lock()
 
@@ -157,8 +170,9 @@ def _scopes() -> _Scopes | None:
     plugin = sys.modules.get("gossip.testing_plugin")
     if plugin and (nodes := list(getattr(plugin, "RUNNING", ()))):
         return _Scopes(list(map(plugin.scope_of, nodes[0].listchain())), plugin.scope_of(nodes[-1]))
-    # Check the main thread before the current one. The caller may be a live server or an async
-    # test's event loop, whose stack doesn't contain the outer scopes.
+    # Look for the test on the main thread's stack before the current thread's. The current thread
+    # may run a live server or an async test's event loop, and then its stack doesn't show the
+    # enclosing test class or module.
     return (
         _on_stack(suspended_test_frame())
         or _on_stack(_frame_of(threading.main_thread()))
@@ -197,7 +211,8 @@ def _of_unittest(frames: list[FrameType]) -> _Scopes | None:
             running = [frame.f_globals["__name__"]]
         elif code.co_varnames[:1] in {("self",), ("cls",)}:
             owner = frame.f_locals.get(code.co_varnames[0])
-            # Not `isinstance`, which would evaluate a lazy object.
+            # Avoid `isinstance`, which would force a lazy object such as Django's
+            # `SimpleLazyObject` to load.
             if issubclass(type(owner), TestCase):
                 running = [type(owner).__module__, type(owner), owner]
             elif issubclass(type(owner), type) and issubclass(cast("type", owner), TestCase):

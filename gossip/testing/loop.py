@@ -21,7 +21,7 @@ class BackgroundLoop:
     """An event loop that runs in a thread of its own for as long as the context lasts."""
 
     def __init__(self) -> None:
-        # With a factory, the runner does not replace the event loop of the current thread.
+        # Passing `loop_factory` stops the runner from replacing the current thread's event loop.
         self._runner = asyncio.Runner(loop_factory=_RealTimeLoop)
         self._loop = self._runner.get_loop()
         self._thread = threading.Thread(target=self._run_loop, name="gossip-testing", daemon=True)

@@ -101,7 +101,8 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
         if not issubclass(case, TestCase):
             raise TypeError(f"{case.__name__} is no TestCase: decorate its methods")
         inherited = getattr(case, _ENTRIES, None)
-        # The subclass's entries win, even if its `setUpClass` calls the parent's.
+        # Merge the entries with those of a decorated parent class. For a key that both set, the
+        # subclass's value wins, even if its `setUpClass` calls the parent's.
         setattr(case, _ENTRIES, {**(inherited or {}), **self._entries})
         if inherited is None:
             _set_up_with_entries(case)

@@ -1,4 +1,4 @@
-"""The real core, which can be reset to an earlier state."""
+"""Wraps the node's real state machine (the core), so that tests can restore an earlier state."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
@@ -48,15 +48,18 @@ class SavedState(NamedTuple):
 
 
 class ResettableNode:
-    """A `gossip.runtime.driver.Core` that replaces its core to reset it.
+    """Wraps the node's state machine (the core), and resets it by creating a new one.
 
-    Writing the old values back would not be enough: they would get new versions.
+    Writing the old values back would not be enough, because they would get new versions. Implements
+    `gossip.runtime.driver.Core`.
     """
 
     def __init__(self) -> None:
         self._core = _core()
         self.listed: Mapping[str, MemberView] = {}
-        """Replaced but never modified, so that a `SavedState` may keep it."""
+        """The fake members, by node ID. Replace this mapping instead of modifying it, because a
+        `SavedState` may refer to it.
+        """
         self._tags: Mapping[str, tuple[TagRequested, Instant]] = {}
 
     @property

@@ -79,7 +79,8 @@ def members(
             }
             print_line(as_json(payload))
         return
-    # In a pipe, add the tags column only with `--tag`, so that the ID stays last for scripts.
+    # On a terminal, show the tags column if any member has tags. In a pipe, show it only with
+    # `--tag`, because scripts expect the node ID in the last column.
     has_tags = bool(tags) or (sys.stdout.isatty() and any(member.tags for member in found))
     rows = (
         (
@@ -216,7 +217,8 @@ def health(url: Url = None, token: Token = None, json: Json = False) -> None:
     """
     with node(url, token) as client:
         now = client.health()
-        # The health response's total excludes lost members. Add them, or "2 of 2" would hide them.
+        # Count lost members too, which the health response leaves out of its total. Otherwise, two
+        # active members and a lost one would be printed as "2 of 2".
         has_lost = not json and any(reason.startswith("lost:") for reason in now.reasons)
         total = now.total + (len(client.members(StatusChoice.LOST)) if has_lost else 0)
     if json:

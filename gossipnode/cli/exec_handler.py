@@ -42,11 +42,16 @@ class Report(NamedTuple):
     """The text that the command prints if there is no `--exec` program."""
     input: str
     variables: dict[str, str]
-    """The program's environment variables, without the prefix of their names."""
+    """The program's environment variables. A prefix such as `GOSSIP_WATCH_` is added to each name
+    when the program runs.
+    """
 
 
 def follow(items: Iterable[T], handle: Callable[[T], int], *, once: bool) -> None:
-    """Call `handle` for each item. With `once`, exit after the first, with the code it returned."""
+    """Call `handle` for each item.
+
+    With `once`, exit after the first item, using the result of `handle` as the exit code.
+    """
     for item in items:
         status = handle(item)
         if once:

@@ -78,8 +78,8 @@ def _parse_and_run(arguments: Sequence[str]) -> int:
         status: int | None = command.main(arguments, prog_name="gossipnode", standalone_mode=False)
     except typer.TyperException as error:
         line = error.format_message().replace("Value error, ", "")
-        # Recognize this error by its message, because Typer doesn't export its class. Add our hint
-        # only if Typer hasn't suggested a similar option.
+        # Add a hint about `--` to an unknown-option error, unless Typer has suggested a similar
+        # option. Recognize the error by its message, because Typer doesn't export its class.
         if line.startswith("No such option") and "(Possible options" not in line:
             line += f". {_AFTER_DASHES}"
         print_stderr(line)

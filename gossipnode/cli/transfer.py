@@ -139,7 +139,10 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
 
 
 def _check_merge(client: Client, plan: ImportPlan) -> None:
-    """Dry-run a merge: skip entries that aren't newer, and raise if the node would reject one."""
+    """Check a merge without writing, and raise an error if the node would reject an entry.
+
+    The plan is updated to skip the entries that aren't newer than the node's own.
+    """
     if (unsigned := _compare_versions(client, plan)) is None:
         return
     if (checked := _check(client, [])) is None:
@@ -149,7 +152,10 @@ def _check_merge(client: Client, plan: ImportPlan) -> None:
 
 
 def _check_writes(client: Client, plan: ImportPlan) -> None:
-    """Dry-run new writes: skip entries that wouldn't be written, and raise if one is forbidden."""
+    """Check an import of new writes without writing, and raise an error if one is forbidden.
+
+    The plan is updated to skip the entries that a real import would skip.
+    """
     _compare_values(client, plan)
     for keys in in_batches(json_text(entry.key) for entry in plan.spool):
         if (checked := _check(client, keys)) is None:
@@ -163,9 +169,9 @@ def _check(client: Client, keys: list[bytes]) -> Checked | None:
     return client._call(check(keys))  # noqa: SLF001  # only this command needs the request
 
 
-# Nodes before version 0.4 don't support the `check` request. The only way to learn a token's scope
-# or their admission mode is to see whether they reject a write. So the probes below send writes
-# that can never succeed, using a version that no node accepts or stores.
+# Nodes before version 0.4 don't support the `check` request. To learn which keys the token may
+# write, and whether such a node requires signatures, we have to see how it rejects a write. So the
+# functions below send writes that always fail, using a version that no node accepts or stores.
 
 
 def _probe_merge(client: Client, key: str) -> None:
@@ -207,7 +213,11 @@ def _impossible_write(key: str) -> Write:
 
 
 def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
-    """Skip entries that aren't newer. Return a key that needs its owner's signature, if any."""
+    """Update the plan to skip the entries that aren't newer than the node's own.
+
+    Also check the signatures of keys that belong to a specific node. Return one key whose entry
+    isn't validly signed by its owner, or None if there is no such key.
+    """
     forged, wall = None, int(time.time() * 1_000)
     lines = client.export(_common_prefix(*plan.spool.span()), partial=True)
     for line in Progress("compared").through(lines):

@@ -24,11 +24,11 @@ if TYPE_CHECKING:
 LONGEST_QUIET: Final = 3_600.0
 """The maximum `--debounce`, in seconds. A greater number was probably meant as milliseconds."""
 LONGEST_BURST: Final = 10
-"""Changes are reported after at most this many times the `--debounce` interval, even if they never
-pause.
-"""
+"""The longest that continuous changes can delay a report, as a multiple of `--debounce`."""
 MAX_BURST_ITEMS: Final = 100_000
-"""The maximum number of items in a burst. At this limit, the watch pauses, and catches up later."""
+"""The maximum number of changes that `--debounce` groups together. At this limit, the watch pauses,
+and catches up later.
+"""
 FIRST_DELAY: Final = 1.0
 """Seconds before a failed `--exec` program is retried, with `--current` and `--debounce`. The delay
 doubles with each failure.
@@ -195,8 +195,9 @@ def watch(
         # With `--current`, report the current values in one burst (up to `MAX_BURST_ITEMS`),
         # however long they take to load.
         bursts = Debouncer[Report](attrgetter("subject"), debounce, held=current)
-    # With these options, the program is assumed to render the data, for example to a file. So run
-    # it even if there are no keys, and retry it if it fails.
+    # With `--current`, `--exec` and `--debounce` together, assume that the program renders the
+    # data, for example to a file. So run the program even if there are no keys, and retry it if it
+    # fails.
     renders = current and program is not None and bursts is not None
     on_synced = partial(bursts.release, even_empty=renders) if bursts and current else None
     with node(url, token) as client:

@@ -63,7 +63,8 @@ def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
         raise BadRequest("the URL of a node has no login: give the token apart")
     parts: list[str] = []
     for part in filter(str.strip, text.split(",")):
-        # The path of a URL may have a comma too.
+        # A comma can also be part of a URL's path. If this part has no scheme and the previous URL
+        # has a path, join the two again.
         if parts and "://" not in part and re.search(r"://[^/]*/.", parts[-1]):
             parts[-1] += f",{part}"
         else:
@@ -74,7 +75,7 @@ def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
 
 
 def _url(text: str) -> httpx.URL:
-    # The user may have passed a token as the URL by mistake.
+    # Hide secrets in error messages, because the user may have passed a token as the URL.
     shown = without_secrets(text)
     try:
         url = httpx.URL(text)

@@ -86,7 +86,10 @@ def batch(writes: Sequence[Write], copies: Copies | None = None) -> Call[list[Ch
 
 
 def merge(lines: Sequence[bytes], copies: Copies | None = None) -> Call[int]:
-    """Build the request that merges export lines. Its result is the number of newer entries."""
+    """Build the request that merges the lines of an export.
+
+    Its result is the number of entries that were newer than the node's own.
+    """
 
     def read(response: httpx.Response) -> int:
         newer: int = _fields(response)["newer"]
@@ -106,7 +109,7 @@ class Checked(NamedTuple):
     foreign: list[str]
     """The keys that only another node may write."""
     signatures_required: bool
-    """Whether a merge needs the owner's signature on each entry of an owned key."""
+    """Whether a merged entry must be signed by its owner, if its key belongs to a specific node."""
 
 
 def check(keys: Sequence[bytes]) -> Call[Checked | None]:
@@ -177,7 +180,7 @@ class Export:
         self._rest = self._last = b""
 
     def request(self) -> dict[str, Any]:
-        """Return the arguments of `build_request` of an `httpx` client."""
+        """Return the keyword arguments that httpx needs to build this request."""
         self._rest = b""
         return {"method": "GET", "url": "gossip/export", "params": self._query}
 
@@ -253,7 +256,8 @@ def _fields(response: httpx.Response) -> dict[str, Any]:
     try:
         return fields(response)
     except BadRequest as error:
-        # An older node refuses a large body before it looks at the path.
+        # A node that is too old for batches responds to a large one with 413 rather than 404,
+        # because it checks the size before the path. Mention that possible cause in the error.
         if response.status_code == 413 and error.key is None:
             hint = "the node is too old for batches, or a proxy allows less than 1 MiB"
             raise BadRequest(f"{error}: {hint}") from None

@@ -77,8 +77,9 @@ class Connections(_Closable):
         def trace(event: str, info: dict[str, Any]) -> None:
             nonlocal current
             if event.endswith(".start_tls.started") and current is not None:
-                # The handshake takes over the socket's descriptor, so only a duplicate can
-                # interrupt it. If duplicating fails, the handshake runs until its timeout.
+                # Duplicate the socket so that `close()` can interrupt the TLS handshake, which
+                # takes over the original descriptor. If duplicating fails, the handshake runs until
+                # its timeout.
                 with suppress(OSError):
                     current = socket.fromfd(current.fileno(), current.family, current.type)
                     self._track(current)

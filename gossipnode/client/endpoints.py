@@ -51,7 +51,9 @@ class Call(Generic[T]):
     copies: Copies | None = None
     """The requested number of copies, or `None` for the node's default."""
     shows_absence: Callable[[T], bool] = lambda _: False
-    """Whether the caller concludes from this result that keys do not exist."""
+    """A function that returns whether a result implies that some keys don't exist. Such a result
+    can be trusted only if the node has caught up with its cluster.
+    """
 
     @property
     def waits_for_copies(self) -> bool:
@@ -64,7 +66,7 @@ class Call(Generic[T]):
         return self.method == "GET"
 
     def request(self) -> dict[str, Any]:
-        """Return the arguments of `request` of an `httpx` client."""
+        """Return the keyword arguments that httpx needs to build this request."""
         json_body = {} if self.body is None else {"Content-Type": "application/json"}
         return {
             "method": self.method,
@@ -195,9 +197,12 @@ DEFAULT_STATUS: Final = _DefaultStatus("all")
 
 
 def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[list[Member]]:
-    """List the members of this status, or `all`, that have each `NAME` or `NAME=VALUE`."""
+    """List the members that have this status and all of these tags.
+
+    `status` can be `"all"`. Each tag is written as `NAME` or `NAME=VALUE`.
+    """
     if isinstance(tag, Mapping):
-        # Iterating over it would drop the values.
+        # Reject a mapping, because iterating over it would use the tag names and drop the values.
         raise BadRequest('tag is "name=value" or a list of such texts, not a mapping')
     wanted = [tag] if isinstance(tag, str) else list(tag or ())
 
@@ -238,7 +243,7 @@ def tag(name: str, value: str, *, ttl: float | None) -> Call[None]:
 
 
 def untag(name: str) -> Call[None]:
-    """Remove a tag of the first node, if it has it."""
+    """Remove a tag from the node at the first URL. A missing tag isn't an error."""
     return Call(_tagged, "DELETE", _tag_path(name), only=FIRST)
 
 
@@ -341,7 +346,7 @@ def required_version(
         raise BadRequest("only_if excludes if_absent and if_version")
     if isinstance(only_if, Absent):
         return 0
-    # The node would read version 0 as `Absent()`.
+    # Reject `AtVersion(0)`, because to the node, version 0 means that the key must not exist.
     if isinstance(only_if, AtVersion) and type(only_if.version) is int and only_if.version > 0:
         return only_if.version
     raise BadRequest("only_if is Absent() or AtVersion(integer from 1) of gossipnode.client")
@@ -364,7 +369,10 @@ def _path(key: str) -> str:
 
 
 def _segment(name: str) -> str:
-    """Return a name as part of a path. `.` and `..` are escaped, or they would be resolved."""
+    """Escape a name for use as one segment of a URL path.
+
+    The names `.` and `..` are escaped too, so that they aren't treated as relative paths.
+    """
     quoted = quote(checked_key(name), safe="")
     return quoted if name.strip(".") else quoted.replace(".", "%2E")
 

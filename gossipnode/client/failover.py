@@ -35,15 +35,16 @@ that node to a tenth of the caller's time.
 PROBES: Final = 3
 """The maximum number of consecutive probes, so that many unresponsive nodes can't stall a call."""
 HOLD_DOWN: Final = 5.0
-"""How many seconds the first node must be healthy before failback. The time doubles if the node
-stays healthy for that long and then fails again.
+"""How many seconds the first URL's node must be healthy before the client switches back to it. The
+time doubles if the node stays healthy for that long and then fails again.
 """
 LONGEST_HOLD_DOWN: Final = 60.0
-"""The maximum hold-down in seconds. If a node stays healthy for twice this long, its hold-down is
-reset to `HOLD_DOWN`.
+"""The upper limit, in seconds, for the doubling of `HOLD_DOWN`. If a node stays healthy for twice
+this long, the wait before switching back to it is reset to `HOLD_DOWN`.
 """
 REPLICATION: Final = 1.0
-"""How many seconds failback is postponed after a write, so that the write can reach the first node.
+"""How many seconds the client waits after a write before switching back to the first URL. This
+gives the write time to replicate to that URL's node.
 """
 
 T = TypeVar("T")
@@ -60,14 +61,15 @@ class _NodeHealth:
     """What a client knows of one node."""
 
     mark: str = ""
-    """The `Gossip-Stale` header of its last response."""
+    """The `Gossip-Stale` header of the node's last response, or an empty string."""
     seen_at: float = -math.inf
     healthy_since: float = math.inf
     next_probe: float = -math.inf
     hold_down: float = 0.0
 
     def is_stale(self, *, listing: bool = False) -> bool:
-        # `partial` describes a single listing, and never appears on probes or heartbeats.
+        # Count `Gossip-Stale: partial` as stale only for a listing. That value describes a single
+        # listing, and doesn't appear on health checks or heartbeats.
         return bool(self.mark) and (listing or self.mark != "partial")
 
     def mark_unhealthy(self, now: float) -> None:
@@ -150,7 +152,10 @@ class NodeSelector:
         return bool(self._health[node].mark)
 
     def probes(self, node: int, *, listing: bool = False) -> Iterator["Probe"]:
-        """Yield the probes that `better` needs. Send each one before requesting the next."""
+        """Yield health checks for the nodes that the client could switch to from `node`.
+
+        Send each one before requesting the next. `better()` uses the results.
+        """
         for _ in range(PROBES):
             now = self.clock()
             others = self._alternatives(node, listing=listing)
@@ -185,10 +190,10 @@ class NodeSelector:
         return node
 
     def reconsider(self, *, is_read: bool) -> None:
-        """Prefer a better node, if there is one."""
+        """Change the preferred node, to leave a stale node or to return to the first URL."""
         current, now = self._health[self._preferred], self.clock()
-        # A client that writes continuously would postpone failback forever. After the longest
-        # hold-down, let it fail back on a write.
+        # Each write postpones the return to the first URL, so continuous writes would prevent it
+        # forever. Once that node has been healthy for `LONGEST_HOLD_DOWN`, switch on a write.
         is_overdue = not is_read and now - self._health[FIRST].healthy_since > LONGEST_HOLD_DOWN
         if current.is_stale() or is_overdue or now - self._written_at >= REPLICATION:
             self._preferred = self.better(self._preferred)
@@ -211,7 +216,7 @@ class Probe:
     node: int
 
     def request(self) -> dict[str, Any]:
-        """Return the arguments of `request` of an `httpx` client."""
+        """Return the keyword arguments that httpx needs to build this request."""
         # This request is cheap, and every token permits it. `/readyz` wouldn't work, because it has
         # no `Gossip-Stale` header.
         return {"method": "HEAD", "url": "gossip/events", "timeout": PROBE_TIMEOUT}
@@ -239,7 +244,7 @@ class PerProcess(Generic[T]):
         self._made = {os.getpid(): make()}
 
     def get(self) -> T:
-        """Return the object of this process."""
+        """Return the current process's instance, and create it if necessary."""
         pid = os.getpid()
         if pid not in self._made:
             self._made.setdefault(pid, self._make())

@@ -39,8 +39,8 @@ SHORT_IDLE_TIMEOUT: Final = 3.0 * HEARTBEAT
 sooner, but a listener loses messages whenever it switches.
 """
 MAX_RUNS: Final = 20_000
-"""The maximum number of senders whose last position is remembered, which equals a node's member
-limit. Each run of a sender, from start to stop, counts separately.
+"""The maximum number of senders that a listener tracks in order to detect duplicate messages. It
+equals a node's member limit. A sender that restarts counts as a new sender.
 """
 
 T_co = TypeVar("T_co", covariant=True)
@@ -69,7 +69,7 @@ class MessageReader(ABC, Generic[T_co]):
 
     @abstractmethod
     def request(self) -> dict[str, Any]:
-        """Return the arguments of `build_request` of an `httpx` client."""
+        """Return the keyword arguments that httpx needs to build this request."""
 
     @abstractmethod
     def receive(self, received: bytes) -> Iterator[T_co | None]:
@@ -80,7 +80,7 @@ class MessageReader(ABC, Generic[T_co]):
         """Return the seconds to wait before the next connection. Raises `ClientError`."""
 
     def probes(self) -> Iterator[Probe]:
-        """Yield the probes to send after a chunk of the stream."""
+        """Yield the health checks to send after a chunk of the stream."""
         return iter(())
 
     def should_reconnect(self) -> bool:
@@ -89,7 +89,7 @@ class MessageReader(ABC, Generic[T_co]):
 
 
 class Subscriber(MessageReader[Message | Gap]):
-    """Listens at the first URL, or at another while that fails or is stale."""
+    """Listens for messages at the first URL, and fails over if that node is down or stale."""
 
     def __init__(
         self,
@@ -102,8 +102,8 @@ class Subscriber(MessageReader[Message | Gap]):
         clock: Callable[[], float] = time.monotonic,
         wall_clock: Callable[[], float] = time.time,
     ) -> None:
-        # Use a separate `NodeSelector` that starts at the first URL. That node has the client's
-        # tags, so queries for this listener are addressed to it.
+        # Use a separate `NodeSelector`, so that the listener starts at the first URL. The client
+        # sets its tags on that node, so senders that search by tag address their queries there.
         nodes, startup = NodeSelector(len(urls), clock), Startup(startup_timeout, clock)
         super().__init__(
             Attempts(nodes, retries, timeout, is_read=True, startup=startup, max_wait=None)
@@ -120,10 +120,13 @@ class Subscriber(MessageReader[Message | Gap]):
         self._held: list[Message | Gap | None] = []
         """The last items from the old connection, held back until the new one is open."""
         self._offsets: tuple[float, float] | None = None
-        """The offsets of our wall clock and of our monotonic clock to the node's clock, as of the
-        `hello` event."""
+        """How many seconds our wall clock and our monotonic clock were each ahead of the node's
+        clock when the `hello` event arrived.
+        """
         self._last: dict[tuple[str, int], list[int]] = {}
-        """The position of the last message from each run of each sender."""
+        """The position of the last message in each sender's sequence, used to detect duplicates. A
+        sender gets a new entry when it restarts.
+        """
 
     def request(self) -> dict[str, Any]:
         has_others = self.nodes.count > 1
@@ -148,8 +151,10 @@ class Subscriber(MessageReader[Message | Gap]):
             if not isinstance(item, Message) or late <= 0:
                 yield item
             elif late > self._backlog.age:
-                # The backlog is too short to explain the delay, and a node never delivers an
-                # expired query. Its clock must have been set back, so ignore the deadline.
+                # Deliver this query without its deadline, which appears to be wrong. The query is
+                # overdue by more time than it can have waited in our backlog, so it would have
+                # expired before the node sent it. Nodes skip expired queries, so assume instead
+                # that the node's clock was set back after we connected.
                 yield replace(item, deadline=None)
             else:
                 line = "skipping the query %r from %s: its asker gave up %.1f s ago"
@@ -246,7 +251,8 @@ class Subscriber(MessageReader[Message | Gap]):
 class QueryStream(MessageReader[Message]):
     """Sends a query, and yields replies until the node reports that the wait has ended."""
 
-    # The caller must learn that the query was sent and that replies may be missing.
+    # Raise an error if the client is closed during the query, so that the caller knows that the
+    # query was sent and that replies may be missing.
     ends_on_close = False
 
     def __init__(

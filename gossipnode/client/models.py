@@ -37,7 +37,7 @@ class Entry:
 
     @property
     def data(self) -> Any:
-        """The decoded value. It equals `value`, but `data` also works in `gossip.services`."""
+        """An alias of `value`, matching the name of the decoded value in `gossip.services`."""
         return self.value
 
 
@@ -126,7 +126,7 @@ class Change:
 
     @property
     def data(self) -> Any:
-        """The decoded value. It equals `value`, but `data` also works in `gossip.services`."""
+        """An alias of `value`, matching the name of the decoded value in `gossip.services`."""
         return self.value
 
     @property
@@ -186,7 +186,7 @@ class Message:
     Attributes:
         sender: The node ID of the member that sent the message.
         topic: The topic.
-        value: The content, decoded from JSON.
+        value: The content, decoded from JSON. It is also available as `data`.
         to: The node ID of the recipient, or an empty string if the message was sent to all members.
         reply: The topic that replies are sent to, or an empty string if the message isn't a query.
         via: The URL of the node that delivered the message. A reply is sent through the same node.
@@ -205,7 +205,7 @@ class Message:
 
     @property
     def data(self) -> Any:
-        """The decoded value. It equals `value`, but `data` also works in `gossip.services`."""
+        """An alias of `value`, matching the name of the decoded value in `gossip.services`."""
         return self.value
 
 

@@ -20,8 +20,8 @@ _ENTRY: Final = re.compile(
     r"(?:(?P<scheme>[a-z]+)://)?"
     r"(?P<host>(?:\[[^\]]+\]|\d+(?:\.\d+)*)(?:/\d+)?|\*?[\w.-]*)"
     r"(?::(?P<port>\d{1,5})?)?"
-    # A path is ignored, as in httpx. One that starts with a digit must follow a scheme, so that a
-    # mistyped range is reported.
+    # Ignore a trailing path, as httpx does. In an entry without a scheme, the path can't start with
+    # a digit. That way, a mistyped range such as `10.0.0.0/8x` is reported as invalid.
     r"(?:/(?(scheme)|(?!\d)).*)?"
 )
 _DEFAULT_PORTS: Final = {"http": 80, "https": 443}

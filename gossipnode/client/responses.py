@@ -35,7 +35,7 @@ STALE: Final = "Gossip-Stale"
 INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
 """The `Gossip-Stale` values that mean that a listing may be missing most of the data."""
 _CATCHING_UP: Final = frozenset({"provisional", "refused", "catching-up", "behind"})
-"""The reasons of `/readyz` at a node that has not finished catching up."""
+"""The reason codes that `/readyz` reports while a node is still catching up with its cluster."""
 
 _log = logging.getLogger("gossipnode.client")
 
@@ -72,8 +72,9 @@ def require_caught_up(readiness: httpx.Response) -> None:
         raise _throttled(readiness)
     payload = _object(readiness)
     words = {str(reason).partition(":")[0] for reason in payload.get("reasons", ())}
-    # A node that isn't ready has provably caught up only if it reports `starting`. Other reasons,
-    # such as `stopping`, hide the reasons that would show otherwise.
+    # Accept a node that is ready, or that reports `starting` and none of the `_CATCHING_UP`
+    # reasons. In other states, such as `stopping`, `/readyz` omits those reasons, so we can't tell
+    # whether the node has caught up.
     if not (payload.get("ready") or ("starting" in words and not words & _CATCHING_UP)):
         raise not_caught_up("behind")
 
@@ -167,8 +168,11 @@ def _refusal(status: int, message: str) -> ClientError:
 
 
 def _failure(response: httpx.Response, payload: dict[str, Any], message: str) -> ClientError:
-    """Return the error for a 5xx response. A proxy that sent it may have forwarded the write."""
-    # A proxy's 504 has no number of copies.
+    """Return the error for a 5xx response.
+
+    If the response comes from a proxy, a write may still have reached the node.
+    """
+    # The `copies` field distinguishes a node's 504 (too few confirmations) from a proxy's timeout.
     if response.status_code == 504 and type(payload.get("copies")) is int:
         return Unconfirmed(
             message or "the write is made, but lacks copies", copies=payload["copies"]

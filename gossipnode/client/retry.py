@@ -41,7 +41,9 @@ TIMEOUT: Final = 10.0
 such as 3 seconds for its initial sync and 5 seconds for copies.
 """
 COPIES_TIMEOUT: Final = 5.0
-"""Seconds that a node waits for copies of a write. They are added to the read timeout."""
+"""The seconds that a node waits for other nodes to confirm a write. The client adds this time to
+the read timeout of a write that asks for several `copies`.
+"""
 FAILOVER_TIMEOUT: Final = 2.0
 """The timeout in seconds while there are other nodes left to try. It allows for one lost packet
 when connecting.
@@ -61,7 +63,7 @@ LONGEST_DELAY: Final = 5.0
 rate limit's `Retry-After` header can make a delay longer.
 """
 STARTUP_DELAY: Final = 0.5
-"""Seconds between two rounds while a node may be starting."""
+"""The seconds to pause before trying all URLs again, while waiting for a node to start."""
 
 FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
 """The exceptions that a request can raise. The last two mean that the key can't be put in a URL."""
@@ -71,7 +73,7 @@ _log = logging.getLogger("gossipnode.client")
 
 
 class Startup:
-    """The time that a stream gives its nodes to start, beyond the usual retries."""
+    """Lets a stream keep waiting for a node to start after the usual retries are used up."""
 
     def __init__(self, seconds: float, clock: Callable[[], float]) -> None:
         self._seconds = seconds
@@ -80,7 +82,7 @@ class Startup:
         self._has_warned = False
 
     def retry_delay(self, error: ClientError) -> float:
-        """Return the seconds until the next round. Raises the error once the time is over."""
+        """Return the seconds until the next retry, or raise `error` after the startup timeout."""
         if not self._clock() < self._end:
             raise error
         if not self._has_warned:
@@ -90,7 +92,10 @@ class Startup:
 
 
 class Attempts:
-    """The attempts of one call: rounds over the nodes, with a pause between two rounds."""
+    """Tracks the retries and failover of one call.
+
+    The call tries each node in turn, which is one round. It pauses before starting another round.
+    """
 
     def __init__(
         self,
@@ -129,7 +134,7 @@ class Attempts:
 
     @classmethod
     def of(cls, call: Call[Any], nodes: NodeSelector, retries: int, timeout: float) -> Self:
-        """Return the attempts of this call."""
+        """Create an `Attempts` with the retry and failover rules that apply to `call`."""
         waits = call.waits_for_copies
         return cls(
             nodes, retries, timeout, is_read=call.is_read, only=call.only, waits_for_copies=waits
@@ -151,8 +156,10 @@ class Attempts:
 
     @property
     def timeout(self) -> httpx.Timeout:
-        """The timeouts for this attempt. They are short in the first round, except on the last
-        node.
+        """The timeouts for this attempt.
+
+        During the first pass over the nodes, they are short so that the call fails over quickly.
+        The last node of that pass gets the full timeout, and so do all retries.
         """
         if self._rounds > 0 or len(self._errors) == self._count - 1:
             return httpx.Timeout(self._timeout, read=self._read_timeout)
@@ -173,12 +180,14 @@ class Attempts:
         if is_transient(failure) or isinstance(failure, AnswerLost):
             self.nodes.avoid(self._node, retry_after=retry_after(failure))
         elif isinstance(failure, ConditionFailed):
-            # The caller reads the key next, and needs the version that this node has.
+            # Send the next read to this node. The caller is likely to read the key before retrying,
+            # and needs the version that this node has.
             self.nodes.pin(self._node)
         elif isinstance(failure, Unconfirmed):
             self.nodes.note_write(self._node)
         elif isinstance(failure, KeyMissing) and not self._is_read:
-            # The delete wrote a tombstone, and other nodes may still have a value for the key.
+            # Deleting a missing key can still write a tombstone. Prefer this node for the next
+            # read, because other nodes may still have a value for the key.
             self.nodes.note_write(self._node)
         if not is_transient(failure):
             raise failure
@@ -189,7 +198,10 @@ class Attempts:
         return self._skip_throttled(self._next_round())
 
     def _next_round(self) -> float:
-        """Return the usual delay before the next round. Raises `ClientError` if none is left."""
+        """Return the seconds to wait before trying all nodes again, ignoring `Retry-After`.
+
+        Raises `ClientError` if the call can't be retried any more.
+        """
         errors = list(self._errors.values())
         may_repeat = self._is_read or any(
             isinstance(each, Unreachable) or retry_after(each) is not None for each in errors
@@ -202,9 +214,10 @@ class Attempts:
         return backoff(self._rounds)
 
     def _skip_throttled(self, delay: float) -> float:
-        """Extend the delay for `Retry-After`, and exclude the nodes that need still longer.
+        """Return `delay`, extended if necessary to wait for a node's `Retry-After` time.
 
-        Raises `ClientError` if that leaves no node for the next round.
+        Nodes that will still be rate-limited after that wait are left out of the next round of
+        attempts. Raises `ClientError` if that leaves no node.
         """
         errors = self._errors
         waits = {node: self._throttles.remaining(node) for node in errors}
@@ -215,7 +228,8 @@ class Attempts:
                 _log.warning("%s; waiting", errors[node])
                 delay = waits[node]
         else:
-            # A call has few rounds, so don't use them up on other nodes during a short throttle.
+            # Wait for the shortest `Retry-After`, if it is within `max_wait`. Otherwise the call
+            # could use up its few retries on failing nodes before the rate limit ends.
             short = [wait for wait in waits.values() if 0 < wait <= self._max_wait]
             delay = max(delay, min(short, default=0.0))
         self._errors = {node: error for node, error in errors.items() if waits[node] > delay}
@@ -224,12 +238,15 @@ class Attempts:
         return delay
 
     def succeed(self) -> None:
-        """Note that the node has responded."""
+        """Record that the attempt succeeded. After a write, prefer the node that accepted it."""
         if not self._is_read:
             self.nodes.note_write(self._node)
 
     def probes_after_response(self) -> Iterator[Probe]:
-        """Yield the probes to send after a response; then set `must_repeat`."""
+        """After a read from a stale node, yield health checks for the other nodes.
+
+        If one of those nodes is healthy, `must_repeat` becomes true.
+        """
         if self._may_move and self._is_read and self.nodes.has_marked(self._node):
             self._may_move = False
             yield from self.nodes.probes(self._node, listing=True)

@@ -40,7 +40,7 @@ class EventReader:
             raise UnexpectedAnswer("the node sends an event without an end")
         for line in lines:
             if text := line.removesuffix(b"\r"):
-                # A comment has an empty name.
+                # In server-sent events, a comment line starts with a colon, so its `name` is empty.
                 name, _, value = text.partition(b":")
                 self._fields[name] = value.removeprefix(b" ")
             elif event := self._finished():

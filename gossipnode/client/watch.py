@@ -49,23 +49,27 @@ IDLE_TIMEOUT: Final = 40.0
 every 15 seconds.
 """
 HEARTBEAT: Final = 2
-"""Seconds between the heartbeats that a watch of several nodes asks for."""
+"""The heartbeat interval, in seconds, that a stream requests when it needs frequent heartbeats."""
 SHORT_IDLE_TIMEOUT: Final = HEARTBEAT + 1.0
 """The seconds of silence after which a watch with several URLs reconnects."""
 POLL_INTERVAL: Final = 15.0
-"""The seconds between readings while only heartbeats arrive, regardless of their frequency. A
-listing with several pages is repeated only during a dispute, at twice this interval. This is also
-the shortest interval between readings of the witnesses.
+"""The seconds between listings of the watched keys or members while the stream is idle.
+
+This applies to a listing that fits on one page. A longer listing is repeated at twice this
+interval, and only while the node has older data than the watch has reported.
+
+While the node has older data, the watch may also list the keys on the nodes that served the newer
+data (the witnesses). It does so at most once per interval.
 """
 DISPUTED_POLL_INTERVAL: Final = 5.0
-"""The seconds between readings while the node has older data than the watch has reported. This
-applies only if the listing fits on one page.
+"""The seconds between listings of the keys while the node has older data than the watch has
+reported. This applies only if the listing fits on one page.
 """
 DRAINED_AFTER: Final = 0.25
 """After the client has waited this many seconds for data, the stream is assumed to have no backlog.
 """
 DEADLINE_SLACK: Final = 0.5
-"""Seconds by which a wait may exceed its limit, for each node."""
+"""The seconds by which `Client.wait` may overrun its time limit, for each node that it tries."""
 
 T = TypeVar("T")
 
@@ -118,10 +122,10 @@ class Watcher(Generic[T]):
         """Prepare the watch.
 
         `within` is the number of seconds until `WaitTimeout` is raised. `on_synced` is called after
-        the first reading.
+        the first complete listing of the watched keys or members.
         """
         self.node = nodes.choose()
-        """The node of this connection, or of the next."""
+        """The index of the node that the watch is connected to, or will connect to next."""
         self._target = target
         self.nodes = nodes
         self._has_others = nodes.count > 1
@@ -138,13 +142,16 @@ class Watcher(Generic[T]):
         self._errors: deque[ClientError] = deque(maxlen=nodes.count)
         self._has_started = self._has_hello = self._complete = False
         self._wants_heartbeats = self._has_heartbeats = self._has_others
-        """Whether to ask for frequent heartbeats. A watch with a single URL needs them only during
-        a dispute, to trigger its readings on time.
+        """Whether to ask for frequent heartbeats. A watch with a single URL needs them only while
+        its node has older data than the watch has reported. The heartbeats then wake the watch in
+        time to list the keys again.
         """
         self._next_reading = self._next_witnesses = -math.inf
         self._reading_node = self.node
         self._witnesses: list[int] = []
-        """The witnesses that are still to be read."""
+        """The nodes whose keys the watch has yet to list, because they once served a newer version
+        of a key than the current node has.
+        """
         self._last_id: str | None = None
         self._move_to: int | None = None
 
@@ -154,7 +161,7 @@ class Watcher(Generic[T]):
         return self._target.to_read
 
     def request(self) -> dict[str, Any]:
-        """Return the arguments of `build_request` of an `httpx` client for the next connection."""
+        """Return the arguments to pass to httpx's `build_request()` for the next connection."""
         resumes = self._complete and self.to_read is None and self._last_id is not None
         self._events, self._has_hello, self._complete = EventReader(), False, resumes
         self._target.to_read, self._reading_node = None, self.node
@@ -171,10 +178,11 @@ class Watcher(Generic[T]):
         }
 
     def attempts(self, timeout: float) -> Attempts:
-        """Return the attempts for `to_read`. If they fail, the watch fails over."""
+        """Return the retry policy for the `to_read` request, which goes to a single node."""
         retries = 0 if self._has_others else self._retries
         timeout = min(timeout, SHORT_IDLE_TIMEOUT) if self._has_others else timeout
-        # With a time limit, leave the waiting to `retry_delay()`, which respects that limit.
+        # If the watch has a time limit, don't let `Attempts` wait for a `Retry-After` delay. Our
+        # own `retry_delay()` handles that delay, and cuts it short at the time limit.
         max_wait = None if self._end == math.inf else 0.0
         return Attempts(
             self.nodes, retries, timeout, is_read=True, only=self._reading_node, max_wait=max_wait
@@ -192,7 +200,8 @@ class Watcher(Generic[T]):
                     self._target.distrust(self.node)
             elif event.kind == "hello":
                 self._on_hello(event.data)
-                # For an older node, `hello` stands in for the heartbeat.
+                # With several URLs, treat `hello` as a heartbeat. Older releases don't send
+                # frequent heartbeats, so an idle watch keeps reconnecting and sees only `hello`.
                 is_silent = self._has_others
             elif event.kind == "end" and event.data["reason"] == "lost":
                 # The node's event history may be incomplete, so don't resume from it. List the keys
@@ -219,8 +228,9 @@ class Watcher(Generic[T]):
             interval = DISPUTED_POLL_INTERVAL if is_disputed else POLL_INTERVAL
             self._next_reading = self._clock() + (interval if is_small else 2 * POLL_INTERVAL)
             self._wants_heartbeats = self._has_others or is_disputed
-            # Don't contact the witnesses immediately, because the watch may have just failed over
-            # from one that is frozen.
+            # Schedule listings on the nodes that served newer data than this node has (the
+            # witnesses). After a connection's first listing, wait for one interval, because the
+            # watch may have just failed over from a witness that is frozen.
             if not self._complete:
                 self._witnesses, self._next_witnesses = [], self._clock() + POLL_INTERVAL
             elif self._clock() >= self._next_witnesses:
@@ -232,7 +242,7 @@ class Watcher(Generic[T]):
             on_synced()
 
     def probes(self) -> Iterator[Probe]:
-        """Yield the probes to send now; then decide whether to move."""
+        """Yield the health checks that are due, and then decide whether to switch nodes."""
         yield from self.nodes.stream_probes(self.node)
         other = self.nodes.better(self.node)
         if other != self.node and (not self._has_hello or self._backlog.is_empty):
@@ -240,7 +250,11 @@ class Watcher(Generic[T]):
         self._backlog.begin_waiting()
 
     def should_reconnect(self) -> bool:
-        """Whether to reconnect to switch nodes, request heartbeats or meet the time limit."""
+        """Return whether to close this connection and open a new one.
+
+        The watch reconnects to switch nodes, to ask for frequent heartbeats, or to shorten a read
+        timeout that would overrun the watch's time limit.
+        """
         if self._move_to is not None or (self._wants_heartbeats and not self._has_heartbeats):
             return True
         return self._has_hello and self._idle_timeout > self._left() + DEADLINE_SLACK
@@ -273,22 +287,30 @@ class Watcher(Generic[T]):
         return min(delay, max(left, 0.0))
 
     def _skip_throttled(self, delay: float) -> float:
-        """Move on to the node that may be contacted first, and return the delay until then."""
+        """Switch to the node whose `Retry-After` ends first, and return the seconds to wait.
+
+        The result is at least `delay`.
+        """
         in_order = ((self.node + step) % self.nodes.count for step in range(self.nodes.count))
         waits = {node: max(delay, self._throttles.remaining(node)) for node in in_order}
         self.node = min(waits, key=waits.__getitem__)
         if waits[self.node] > delay and not self._keeps_trying:
-            # In the other case, `_fail()` has already logged a warning.
+            # Warn that a rate limit is delaying the start of the watch. If `_keeps_trying` is true,
+            # skip this warning, because `_fail()` has logged one for the first failure.
             _log.warning("%s; waiting", self._errors[-1])
         return waits[self.node]
 
     @property
     def _keeps_trying(self) -> bool:
-        # A time limit also covers waiting for a node to start.
+        # Ignore the limit on retries once the watch has connected. Also ignore it if the watch has
+        # a time limit, so that the watch can spend all of that time waiting for a node to start.
         return self._has_started or self._end < math.inf
 
     def _fail(self, error: ClientError, *, is_over: bool) -> float:
-        """Move to the next node, and return the delay. Raises `ClientError` to give up."""
+        """Record a failure, switch to the next node, and return the seconds to wait.
+
+        Raises `ClientError` if the watch should give up.
+        """
         self._target.distrust(self.node)
         self.nodes.note_failure(self.node, retry_after=retry_after(error))
         self._throttles.note(self.node, error)
@@ -323,7 +345,8 @@ class Watcher(Generic[T]):
 
     def _plan_reading(self, *, is_silent: bool) -> None:
         is_time = self._clock() >= self._next_reading
-        # Without frequent heartbeats, the default ones are far enough apart to poll on every one.
+        # Repeat a one-page listing while the stream is idle. Default heartbeats are 15 seconds
+        # apart, so repeat it on each one. With frequent heartbeats, wait until the listing is due.
         may_poll = is_silent and self._target.is_small and (is_time or not self._has_heartbeats)
         if self._witnesses:
             self._begin_reading(self._witnesses.pop())

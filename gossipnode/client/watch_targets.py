@@ -48,8 +48,8 @@ from gossipnode.client.sse import ServerSentEvent
 MAX_DELETES: Final = 100_000
 """The number of deletes that a watch remembers, which equals a node's limit of old tombstones."""
 SETTLE: Final = 30.0
-"""The seconds after which a node's older state is treated as real rather than as lag. A node that
-isn't stale catches up much sooner.
+"""How many seconds a node must keep returning outdated data before the watch concludes that the
+node has lost changes. A healthy node that is just lagging catches up much sooner.
 """
 
 T = TypeVar("T")
@@ -62,25 +62,26 @@ class _Seen(NamedTuple):
     digest: int | None
     """The digest of the value; None for a delete."""
     witnesses: int
-    """The nodes that have shown this version, as one bit for each URL."""
+    """A bitmask of the nodes that have served this version. Bit 0 stands for the first URL."""
 
 
 class SeenVersions:
-    """The last version of each key, and the nodes that show an older one."""
+    """Tracks the latest version of each watched key, and which nodes return an older version."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._values: dict[str, _Seen] = {}
         self._deletes: OrderedDict[str, _Seen] = OrderedDict()
         self._unreported: dict[str, Hashable] = {}
-        """Keys that were listed but not reported, each with the source that listed it. An event for
-        such a key is reported even if its version is already known.
+        """The keys that already existed when the watch started, and weren't reported to the caller.
+        Each maps to the identity of the node that listed it. An event for such a key is reported
+        even if its version is already known.
         """
         self._node = 0
         """The node that the event stream is connected to."""
         self._source: Hashable = None
         self._disputes: dict[int, dict[str, float]] = {}
-        """When each node started to dispute each key."""
+        """For each node and key, when the node began to return an outdated version of the key."""
         self._unmarked_since: dict[int, float] = {}
         self._reading_node, self._reading_began = 0, 0.0
         self._unseen: set[str] = set()
@@ -88,11 +89,15 @@ class SeenVersions:
 
     @property
     def is_disputed(self) -> bool:
-        """Whether the node of the stream shows an older state than the watch has reported."""
+        """Whether the connected node returns older data than the watch has already reported."""
         return bool(self._disputes.get(self._node))
 
     def witnesses(self) -> list[int]:
-        """Return the witnesses of the disputed versions that the current node never had."""
+        """Return the nodes to cross-check for the keys that are outdated on the connected node.
+
+        These are the nodes that served the latest version of such a key. A key is skipped if the
+        connected node once served that version itself.
+        """
         bits = 0
         for key in self._disputes.get(self._node, ()):
             if (seen := self._seen(key)) and not seen.witnesses >> self._node & 1:
@@ -116,8 +121,8 @@ class SeenVersions:
     def on_event(self, change: Change) -> bool:
         """Remember the change in an event; return whether to report it."""
         was_unreported = change.key in self._unreported
-        # The first reading can be newer than events that the same node has yet to deliver. Those
-        # events must still be reported.
+        # The watch's first listing can overtake events that the same node has yet to deliver.
+        # Report those events even though their versions look outdated.
         is_early = was_unreported and self._unreported[change.key] == self._source
         if self._is_outdated(change) and not is_early:
             if change.key in self._values or not change.deleted:
@@ -134,9 +139,9 @@ class SeenVersions:
             self._unseen.update(self._values)
 
     def read(self, change: Change, *, reports_new: bool) -> bool:
-        """Remember a change that was read; return whether to report it.
+        """Record a key from a listing, and return whether to report it as a change.
 
-        Without `reports_new`, a key that is read for the first time is not reported.
+        If `reports_new` is false, a key that the watch sees for the first time isn't reported.
         """
         key, had_value = change.key, change.key in self._values
         if self._reading_node != self._node:
@@ -191,7 +196,11 @@ class SeenVersions:
         self._disputes.get(node, {}).pop(key, None)
 
     def _settles(self, key: str) -> bool:
-        """Record that this reading disputes a key, and return whether to revert the key now."""
+        """Record that the node being listed is missing the latest version of a key.
+
+        Return whether that version counts as lost. It does if the node once served the version, and
+        has now been healthy but without the version for `SETTLE` seconds.
+        """
         node, seen = self._reading_node, self._seen(key)
         since = max(self._dispute(node, key), self._unmarked_since.get(node, math.inf))
         is_witness = seen is not None and bool(seen.witnesses >> node & 1)
@@ -200,7 +209,8 @@ class SeenVersions:
     def _record(self, change: Change) -> bool:
         """Remember a change; return whether it is new."""
         key, old = change.key, self._seen(change.key)
-        # Two nodes may write different values with the same version.
+        # Also compare a hash of the value, because two nodes may write different values with the
+        # same version.
         state = change.version or 0, None if change.deleted else hash(json.dumps(change.value))
         witnesses, is_new = 1 << self._node, True
         if old is not None and (old.version, old.digest) == state:
@@ -231,7 +241,7 @@ class WatchTarget(ABC, Generic[T]):
         self.to_read: Call[Any] | None = None
         """The request to send before processing more of the stream, if any."""
         self.is_small = True
-        """Whether the last reading took one request."""
+        """Whether the last listing of the watched keys or members fit on one page."""
 
     @property
     def is_disputed(self) -> bool:
@@ -239,7 +249,7 @@ class WatchTarget(ABC, Generic[T]):
         return False
 
     def witnesses(self) -> list[int]:
-        """Return the other nodes whose listings can resolve the current disputes."""
+        """Return the other nodes that have served newer data than the connected node has."""
         return []
 
     def distrust(self, node: int) -> None:
@@ -251,7 +261,7 @@ class WatchTarget(ABC, Generic[T]):
 
     @abstractmethod
     def begin_reading(self, node: int) -> None:
-        """Set `to_read` to the first call of a reading at this node."""
+        """Start listing the keys or members on this node, by setting `to_read` to a request."""
 
     @abstractmethod
     def take(self, read: Any) -> Iterator[T]:
@@ -263,7 +273,7 @@ class WatchTarget(ABC, Generic[T]):
 
 
 class KeysTarget(WatchTarget[Change]):
-    """The keys with a prefix, or with `exact` only the key of that name."""
+    """Watches the keys that start with `prefix`. With `exact`, `prefix` is the only key watched."""
 
     def __init__(
         self,
@@ -275,7 +285,7 @@ class KeysTarget(WatchTarget[Change]):
     ) -> None:
         """With `current`, the existing values are reported first."""
         query = {"types": "data_set,data_deleted", "prefix": prefix}
-        # An older node ignores `key`, and selects by the prefix.
+        # Send `prefix` even for an exact key, because older releases ignore the `key` parameter.
         super().__init__(prefix, query | {"key": checked_key(prefix)} if exact else query)
         self._reports_new = current
         self._exact = exact
@@ -310,7 +320,7 @@ class KeysTarget(WatchTarget[Change]):
             self.is_small = False
         else:
             yield from self._known.finish_reading()
-            # From now on, every difference is a change.
+            # The first listing is complete, so report any new key that a later listing finds.
             self._reports_new = True
 
     def on_event(self, event: ServerSentEvent) -> Change | None:
@@ -354,7 +364,7 @@ class MembersTarget(WatchTarget[Member]):
             ):
                 yield member
         # After a failover, the new node may not know every member yet. Don't report removals until
-        # its second reading.
+        # we list that node's members for the second time.
         if self._source == self._last_source and not read.stale:
             for node_id in sorted(self._known.keys() - {each.node_id for each in read.members}):
                 yield replace(self._known.pop(node_id), status="removed")

@@ -57,16 +57,21 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     max_ttl_is_set: bool = False
     """Whether the operator set `max_ttl`. If so, `hops_left` enforces it as a strict maximum."""
     heartbeat_interval: float = 10.0
-    """`GOSSIP_HEARTBEAT_INTERVAL`: the time between two heartbeats to each peer. It is also the
-    timeout for the `join` of a node that we dialed, but that timeout is at least three seconds."""
+    """`GOSSIP_HEARTBEAT_INTERVAL`: the time between two heartbeats to each peer.
+
+    It also limits how long we wait for a `join` message on a connection that we opened. That wait
+    is at least three seconds.
+    """
     heartbeat_interval_is_set: bool = False
     """This has no effect, because nodes always send heartbeats. It is still accepted so that
     simulator scenarios that were written for release 0.8 keep working."""
     suspicion_timeout: float = 30.0
-    """`GOSSIP_SUSPICION_TIMEOUT`: a link is closed if nothing arrives on it for this long. The
-    effective minimum is two seconds. A native peer is pinged after half of the timeout. The link
-    stays open if a large frame may be in transit, or if the peer is a legacy node that is expected
-    to be silent on this link."""
+    """`GOSSIP_SUSPICION_TIMEOUT`: a link is closed if nothing arrives on it for this long.
+
+    The effective minimum is two seconds. After half of the timeout, we ping the peer, unless it is
+    a legacy node. The link stays open while a large frame may be in transit. It also stays open if
+    the peer is a legacy node that is expected to be silent on this link.
+    """
     suspicion_timeout_is_set: bool = False
     """Whether the operator set `suspicion_timeout`. If so, a member must be silent for at least
     that long before this node suspects it, unless the member's process is known to be gone."""

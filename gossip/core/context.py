@@ -39,10 +39,12 @@ from gossip.core.user_messages import CAPABILITY
 from gossip.core.wire.encoding import Encoder
 
 LOSSY_FOR = 60.0
-"""Seconds after a late response for which we assume that the network loses many packets."""
+"""After a late response, we assume heavy packet loss for this many seconds."""
 LATE_FOR = LOSSY_FOR
-"""Seconds after a late timer during which this node attributes delays to its own overload. This
-equals `LOSSY_FOR`, so that an ack that we were slow to read never counts as packet loss."""
+"""After a timer fires late, this node considers itself overloaded for this many seconds.
+
+This equals `LOSSY_FOR`, so that an ack that we were slow to read doesn't count as packet loss.
+"""
 MOST_PATIENCE = 10
 """The maximum factor by which an overloaded node extends its timeouts. See `Context.waited`."""
 COMPLAINTS, COMPLAINT_LENGTH, COMPLAINT_PERIOD = 5, 300, 60.0

@@ -158,8 +158,11 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
     """If true, deleting a key that has no value adds no entry to the reply. It doesn't write a
     tombstone either, unless `tombstone_absent` is set."""
     tombstone_absent: bool = False
-    """If true, a delete that `skip_absent` omits from the reply still writes a tombstone. Workers
-    up to release 0.8.0 ignore this field, so they send the same reply without writing one."""
+    """If true, deleting a missing key writes a tombstone even if `skip_absent` is set.
+
+    The reply still omits the tombstone. Workers up to release 0.8.0 ignore this field, so they send
+    the same reply but write no tombstone.
+    """
 
     @classmethod
     def delete(cls, key: str, only_if: Condition | None = None) -> "KeyWrite":

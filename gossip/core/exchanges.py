@@ -1,4 +1,4 @@
-"""Dispatches exchanges, the point-to-point messages between native nodes, to their handlers."""
+"""Dispatches exchanges (point-to-point messages, such as pings) to their handlers."""
 
 from collections.abc import Mapping
 
@@ -18,7 +18,7 @@ from gossip.core.wire.messages import Body, Envelope, Round
 
 
 class Exchanges:
-    """Passes each exchange, which is a message between two native peers, to its handler.
+    """Passes each exchange (a point-to-point message, such as a ping) to its handler.
 
     `sets` maps the names `"data"` and `"members"` to the anti-entropy component of that set. `Node`
     dispatches the `rows`, `challenge` and `proof` exchanges itself.
@@ -52,7 +52,7 @@ class Exchanges:
         self._missing = missing
 
     def receive(self, link: Link, message: Envelope, body: Body) -> None:  # noqa: C901  # one short case for each exchange
-        """Handle an exchange. Reject it unless the peer is a native node that has joined."""
+        """Handle a point-to-point message. Reject it if the peer is legacy or hasn't joined."""
         if not link.joined or not link.native:
             self._context.reject(link, "not-joined", "an exchange needs a signed `join` before it")
             return

@@ -64,8 +64,8 @@ class HealthSweep:
     def _run(self) -> None:
         context, now = self._context, self._context.now.monotonic
         if now - self._due > SWEEP_INTERVAL:
-            # The failure detector also records stalls, but after a pause of the process this timer
-            # may fire before the failure detector's timer does.
+            # This timer fired late, so record that the node stalled. The failure detector records
+            # stalls too, but after a pause of the process its timer may fire later than this one.
             context.stalled_at = now
         self._due = next_due(self._due, SWEEP_INTERVAL, now)
         context.set_timer("tick", self._due - now, self._run)

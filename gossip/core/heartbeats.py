@@ -19,15 +19,19 @@ from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Heartbeat, Ping
 
 _MOST_SLOTS = 10
-"""The maximum number of slots in an interval. With the default interval, a slot then lasts exactly
-as long as the pause between two health sweeps, so sending heartbeats never wakes up an idle
-process."""
+"""The maximum number of time slots into which the heartbeat interval is divided.
+
+With the default interval, each slot then starts together with a health sweep, so an idle process
+needs no extra wake-up to send heartbeats.
+"""
 _SHORTEST_SLOT = 0.1
-"""The minimum length of a slot, in seconds. A very short interval has fewer slots."""
+"""The minimum length in seconds of the time slots that divide the heartbeat interval. A very short
+interval therefore has fewer slots.
+"""
 
 
 class Heartbeats:
-    """Sends heartbeats to all peers, and counts the heartbeats of native peers."""
+    """Sends heartbeats to all peers, and counts those received from non-legacy peers."""
 
     def __init__(
         self, context: Context, table: MemberTable, send_to_legacy: Callable[[], None]
@@ -44,14 +48,15 @@ class Heartbeats:
         """The number of intervals in which this node had a peer to send a heartbeat to."""
 
     def start(self, first_sweep: float) -> None:
-        """Schedule the first slot.
+        """Start the timer that sends heartbeats to one group of peers in each time slot.
 
         Args:
             first_sweep: The delay until the first health sweep, in seconds. The slots are aligned
                 with the sweeps.
         """
         context, delay = self._context, first_sweep % self._slot_length
-        # Nodes that start together must not all send their heartbeats at the same moment.
+        # Begin at a random time slot, so that nodes that start together don't all send their
+        # heartbeats at the same moment.
         self._slot = context.rng.randrange(self._slots)
         self._due = context.now.monotonic + delay
         context.set_timer("heartbeat", delay, self._begin_slot)
@@ -71,7 +76,7 @@ class Heartbeats:
             self._send(writable)
 
     def _assign_slots(self, links: list[Link]) -> None:
-        """Assign each new link to the slot that has the fewest links."""
+        """Assign each new link to the heartbeat time slot that has the fewest links."""
         if new := [link for link in links if link.heartbeat_slot is None]:
             used = Counter(link.heartbeat_slot for link in links)
             for link in new:
@@ -92,11 +97,11 @@ class Heartbeats:
                 context.send([link], framed(Ping()))
 
     def on_heartbeat(self, link: Link, heartbeat: Heartbeat) -> None:
-        """Count a heartbeat from a native peer, and record the peer's clock."""
+        """Count a heartbeat from a non-legacy peer, and record the time on the peer's clock."""
         self._table.beat(link, heartbeat.timestamp)
 
     def on_ack(self, link: Link) -> None:
-        """Count an ack as a heartbeat if it responds to the ping that we sent with ours."""
+        """Count an ack as the peer's heartbeat, if we sent a ping along with our own heartbeat."""
         if link.heartbeat_pending:
             link.heartbeat_pending = False
             self._table.beat(link, None)

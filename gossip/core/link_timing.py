@@ -76,18 +76,23 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     fastest: float = 0.0
     """The shortest response time to a probe in seconds, or 0 before the first response."""
     resent_at: float = -inf
-    """When a response was last so much slower than `fastest` that TCP had probably retransmitted a
-    packet."""
+    """When we last saw a sign of a TCP retransmission: a response that took much longer than the
+    fastest one on this link.
+    """
     relayed_at: float = -inf
-    """When we pinged the peer on behalf of another member (an indirect probe). Further pings don't
-    update this until the peer sends a frame or this node stalls."""
+    """When we pinged the peer on behalf of another member (an indirect probe).
+
+    If several such pings go unanswered, this keeps the time of the first. Once the peer sends a
+    frame or this node stalls, the next ping sets the time again.
+    """
     announces: bool = False
     """Whether the peer sends a warning before each large frame. Earlier releases don't."""
     announced: int = 0
     """The size of the peer's next frame in bytes, if the peer has announced it."""
     response_deadline: dict[str, float] = {}
-    """For each replicated set, the time until which a response that we requested may still be in
-    transit."""
+    """Until when a response to our anti-entropy request may still be in transit. The key is the
+    name of the replicated set, `"data"` or `"members"`.
+    """
     waited_at: float = -inf
     """When we last had to wait for a large frame or a backlog of frames from the peer."""
     busy_at: float = -inf
@@ -103,8 +108,9 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     ping_open: bool = False
     """Whether we are still waiting for the ack to the ping that was sent at `pinged_at`."""
     clear_at: float = -inf
-    """When a ping that tests for saturation was last acked promptly, showing spare capacity. This
-    is recorded only in a cluster of 32 nodes or more."""
+    """When the link last showed spare capacity, because the peer promptly acked our test ping. This
+    is recorded only in a cluster of 32 nodes or more.
+    """
     kept_alive_at: float = -inf
     """When we last sent a keep-alive ping because the link was approaching its idle timeout."""
     sent_at: float = -inf

@@ -44,10 +44,15 @@ class SyncState(msgspec.Struct, kw_only=True):
     compared: tuple[str, str] = "", ""
     """The peer's root hash and ours at the last comparison."""
     still_since: float | None = None
-    """When either root hash was last seen to change, or None if the two hashes match."""
+    """Since when both our root hash and the peer's have stayed unchanged, although they differ from
+    each other. None if they match.
+    """
     failing_since: float | None = None
-    """When our pulls from the peer began to fail, or None if they aren't failing. A pull fails if
-    we reject some of its entries, or if it ends early before we have accepted any."""
+    """When our pulls from the peer began to fail, or None if they aren't failing.
+
+    A pull fails if we reject some of its entries. An interrupted pull also fails if it brought us
+    no entries.
+    """
     was_complete: bool = False
     """Whether the peer has ever reported on this link that its data is complete."""
     gained_at: float = -inf
@@ -75,7 +80,7 @@ class Link(msgspec.Struct, kw_only=True):
     peer: str | None = None
     """Node id of the other end, once it is known."""
     native: bool = False
-    """Whether the peer is a native node, as opposed to a legacy node."""
+    """Whether the peer uses gossipnode's own protocol, rather than the legacy TypeScript one."""
     proven: PeerCredentials | None = None
     """The peer's authenticated identity, or None if it hasn't authenticated."""
     send_cipher: Cipher | None = None
@@ -109,7 +114,9 @@ class Link(msgspec.Struct, kw_only=True):
     behind: int = 0
     """The bytes of application messages that were queued since the link became blocked."""
     congested_at: float = inf
-    """The monotonic time at which `behind` last rose above `user_messages.router.SLACK`."""
+    """The monotonic time at which the link last became congested, meaning that its queued
+    application messages exceeded `user_messages.router.SLACK` bytes.
+    """
     slow_until: float = -inf
     """The monotonic time until which the link counts as slow. Application messages that also have
     other recipients don't wait for a slow link."""
@@ -128,7 +135,9 @@ class Link(msgspec.Struct, kw_only=True):
     timing: LinkTiming = msgspec.field(default_factory=LinkTiming)
     faults: int = 0
     duplicate_of: LinkId | None = None
-    """The preferred link to the same peer. This link is closed once a frame arrives on that one."""
+    """If this link is a duplicate, the ID of the preferred link to the same peer. The duplicate is
+    closed once a frame arrives on the preferred link.
+    """
     syncs: dict[str, SyncState] = msgspec.field(default_factory=dict)
 
     def sync(self, name: str) -> SyncState:
@@ -256,11 +265,11 @@ class Links:
         return min(found, key=("none", "tls", "keys").index, default=None)
 
     def native(self) -> list[Link]:
-        """For each native peer that joined, the link to send on."""
+        """Return one link to send on for each joined peer, excluding legacy (TypeScript) peers."""
         return [link for link in self.best() if link.native]
 
     def legacy(self) -> list[Link]:
-        """For each legacy peer that joined, the link to send on."""
+        """Return one link to send on for each legacy (TypeScript) peer that has joined."""
         if self._legacy is None:
             self._legacy = [link for link in self.best() if not link.native]
         return self._legacy

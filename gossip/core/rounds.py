@@ -62,7 +62,7 @@ class Rounds:
         context = self._context
         links = context.links.best()
         if self._table.sparse:
-            # After a network partition, pushed entries may not reach this node. It then depends on
-            # its rounds, and must not waste them on dead connections.
+            # Prefer peers that respond. After a network partition, pushed entries may not reach
+            # this node. It then depends on its rounds, and must not waste them on dead connections.
             links = list(filter(self._table.broadcaster.is_responsive, links)) or links
         return context.rng.sample(links, min(context.config.fanout, len(links)))

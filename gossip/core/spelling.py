@@ -17,8 +17,9 @@ _SYNONYMS: Final = {
     "kind": {"type", "types"},
     "delete": {"deleted"},
 }
-"""For each of our names, the synonyms that other key-value stores or our other endpoints use. The
-synonyms are normalized as by `_folded`."""
+"""Maps each of our option names to its synonyms in other key-value stores or in our other
+endpoints. The synonyms are written in the normalized form that `_folded` returns.
+"""
 _UNITS: Final = {"ttl": ", in seconds from now", "expiresAt": ", in milliseconds since 1970"}
 _SHORT: Final = 3
 """Names of up to this length are matched more strictly, because a single changed letter often gives

@@ -41,8 +41,9 @@ class Stats(msgspec.Struct, kw_only=True):
     pages_served: Annotated[int, Label("Anti-entropy", "Pages of entries sent to peers")] = 0
     tombstones_dropped: Annotated[int, Label("Anti-entropy", "Old tombstones dropped")] = 0
     refutations: Annotated[int, Label("Failure detection", "Suspicions of this node refuted")] = 0
-    """This also counts other incorrect membership entries about this node that it had to
-    replace."""
+    """How often this node corrected its own membership entry, because the entry marked it as
+    suspected or was wrong in another way.
+    """
     probes_failed: Annotated[int, Label("Failure detection", "Failed probes")] = 0
     """A probe fails if neither a direct nor an indirect ping is acknowledged."""
     posts_sent: Annotated[int, Label("User messages", "Messages sent by local clients")] = 0
@@ -120,11 +121,11 @@ class MemberFilter(msgspec.Struct, frozen=True, kw_only=True):
     """The maximum number of results. The members with the smallest IDs are returned."""
 
     def has_tags(self, tags: dict[str, str]) -> bool:
-        """Whether these tags include the wanted ones."""
+        """Return whether a member's `tags` include every tag that this filter requires."""
         return all(name in tags and value in (None, tags[name]) for name, value in self.tags)
 
     def covers(self, record: PeerRecord, status: str, *, linked: bool) -> bool:
-        """Whether all conditions hold for this member."""
+        """Return whether a member meets all the conditions of this filter."""
         return (
             self.node_id in (None, record.node_id)
             and (self.statuses is None or status in self.statuses)
@@ -171,7 +172,9 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     heartbeats_sent: int
     stats: Stats
     self_doubt: int = 0
-    """The local health score, from 0 (best) to 8. Probe timeouts are multiplied by this plus 1."""
+    """How much this node doubts its own health, from 0 (healthy) to 8. Probe timeouts are
+    multiplied by `self_doubt + 1`.
+    """
     answer_timeout: float = 0.0
     """The current probe timeout in seconds, including the extension for `self_doubt`."""
     state_bytes: int = 0

@@ -51,23 +51,32 @@ from gossip.core.wire.messages import (
 )
 
 _LISTED_ELEMENTS = 6_000
-"""A page request stops adding ranges once it lists this many entries that we already have. The
-remaining ranges go into later requests. The limit shrinks with the requested page size.
+"""Limits the size of a request for a page of entries.
+
+A request names hash ranges, and lists the entries that we already have in them. Once it lists this
+many entries, the remaining ranges go into later requests. The limit shrinks with the requested page
+size.
 """
 _LARGE = 100
-"""For a part with more entries than this, request a finer sketch, because the sketch is smaller
-than a list of the part's entry hashes.
+"""A part (one of the set's 256 hash buckets) is large if it has more entries than this.
+
+If a large part differs, we first compare the hashes of its subdivisions. That takes fewer bytes
+than listing the hash of every entry in the part.
 """
 MAX_FORWARDED_PAGE = 50
-"""If a single page covers all the requested ranges and has at most this many entries, they are
-forwarded like new writes. See `_overtakes_pushes` for an exception. The number is a guess.
+"""Pulled entries are forwarded to peers like new writes if there are at most this many.
+
+This applies only if a single page covers all the requested ranges. A larger page is forwarded too
+if it probably contains recent writes (see `_overtakes_pushes`). The number is a guess.
 """
 _BACKOFF = 0.02
 """Each entry that we reject delays the next pull from the same peer by this many seconds."""
 _MAX_BACKOFF = 60.0
 COPIED_FROM = 10_000
-"""The minimum number of entries for copying a set in key order. A smaller set doesn't benefit,
-because its database index has only a few pages.
+"""A peer's set needs at least this many entries before we download it in key order.
+
+Key order makes inserts into the database index faster. A smaller set doesn't benefit, because its
+index has only a few pages.
 """
 _NEARLY_ALL = 8
 """A node copies a peer's set in key order only if that set is at least this many times larger than
@@ -109,7 +118,7 @@ class AntiEntropy:
         self.broadcaster = broadcaster
         self._state = broadcaster.state
         self.on_peer_root: Callable[[Link, Root], None] = lambda *_: None
-        """Called with each root hash of a peer that `_record_root` compares with ours."""
+        """Called with a peer's link and root hash, each time we compare that hash with ours."""
         self._pull: _Pull | None = None
         self._waiting: dict[LinkId, list[PullCallback]] = {}
         """The queue of connections to pull from, each with the callbacks passed to `pull_from`."""
@@ -126,7 +135,10 @@ class AntiEntropy:
         return link.sync(self.broadcaster.name)
 
     def introduced(self, link: Link, theirs: Root) -> None:
-        """Record the root hash in a peer's `join`. If we opened the connection, also act on it."""
+        """Record the root hash from a peer's `join` message.
+
+        If we opened the connection and the hash differs from ours, also arrange a pull.
+        """
         if link.dialed is not None:
             self.on_root(link, theirs)
         else:
@@ -178,9 +190,10 @@ class AntiEntropy:
         self._begin_next()
 
     def pull_once_from_all(self) -> bool:
-        """Queue a pull from each peer whose set differs and that we have never fully pulled from.
+        """Work towards one finished pull from each peer whose set differs from ours.
 
-        Return True if there is no such peer. Nothing is queued while another pull is running.
+        Return True if no such pull remains to be done. Otherwise, queue the remaining pulls, unless
+        a pull is already running.
         """
         links = self._context.links.native()
         left = [link for link in links if not self._sync(link).pulled and self._differs(link)]
@@ -237,8 +250,8 @@ class AntiEntropy:
                 ranges = [number for number in ranges if end_of(number) > int.from_bytes(start)]
                 continue
             if page.next:
-                # The peer's `next` didn't advance. Skip these ranges, because following it would
-                # make the pull run forever.
+                # The peer's pagination cursor (`page.next`) didn't advance. Skip these ranges,
+                # because following the cursor would make the pull run forever.
                 self._context.refuse("pull-endless")
             start, ranges = b"", ranges[len(requested) :]
         return not ranges
@@ -261,7 +274,7 @@ class AntiEntropy:
                 self._copied = None
 
     def _differing(self, parts: bytes, theirs: Cells) -> list[int]:
-        """Return the ranges in which the peer has entries and its hash sum differs from ours."""
+        """Return the hash ranges that differ from the peer's, except where it has no entries."""
         ours = self._state.summary.sketch(parts)
         cells = zip(ranges_of(parts), ours, unpack(theirs.cells), strict=True)
         return [number for number, our_sum, their_sum in cells if their_sum not in {0, our_sum}]
@@ -374,8 +387,9 @@ class AntiEntropy:
         self._begin_next()
 
     def tick(self) -> None:
-        """Abort a pull that has timed out, and announce our root hash if a page wasn't
-        forwarded.
+        """Abort a pull that has timed out, and tell peers about entries that we didn't forward.
+
+        The peers receive our new root hash, so that they can pull those entries.
         """
         pull = self._pull
         if pull is not None and pull.request is not None and self._is_overdue(pull):
@@ -447,7 +461,7 @@ def _call(callbacks: list[PullCallback], *, complete: bool) -> None:
 
 
 def _width(parts: bytes) -> int:
-    """Return the expected size in bytes of the sketch of these parts."""
+    """Return the size in bytes of the digest (sketch) that a peer sends for these hash buckets."""
     return WIDTH * len(ranges_of(parts))
 
 
@@ -467,5 +481,6 @@ def _size_of(exchange: Request | Cells | EntryPage) -> int:
 def _size_of_response(request: Request, link: Link) -> int:
     if isinstance(request, SketchRequest):
         return _width(request.parts) * 4 // 3
-    # Older releases, which don't announce large frames, ignore `room` and send a full page.
+    # Older releases ignore the requested page size (`room`), and send a full page. We recognize
+    # them because they don't announce large frames.
     return request.room if link.timing.announces else PAGE

@@ -53,12 +53,13 @@ from gossip.core.replica.phases import Phase, Trigger
 from gossip.core.wire.fields import to_json
 
 SEARCH = 2.0
-"""A new node becomes provisional after searching for this many seconds. A read of a missing key
-waits slightly longer than this.
+"""How many seconds a new node searches for its cluster before it becomes provisional, which means
+that it serves responses marked as stale. A read of a missing key waits slightly longer than this.
 """
 LONGEST_SEARCH = 10.0
-"""Replaces `SEARCH` while a node that we connected to hasn't identified itself. A TypeScript node
-never identifies itself on a connection that we opened.
+"""The search for a cluster is extended up to this many seconds while we wait for a node that we
+dialed to identify itself. The wait needs a limit, because a TypeScript node never identifies itself
+on a connection that we opened.
 """
 STEP = 0.2
 """The interval in seconds at which `Bootstrap.step` is called."""
@@ -87,7 +88,7 @@ class Bootstrap:
 
     @property
     def _met_cluster(self) -> bool:
-        """Whether this node has been in contact with a cluster's data, so a cluster must exist."""
+        """Whether this node has ever started a cluster, or found a peer with a cluster's data."""
         return self._context.sync_status.contact is not None
 
     def waits_for(self) -> str:
@@ -103,8 +104,8 @@ class Bootstrap:
         roots = [root for link in links.native() if (root := link.sync("data").root) is not None]
         waits = {self.waits_for(), *(root.waits for root in roots)} - {""}
         fetching = any(root.stage is Stage.FETCHING for root in roots)
-        # Make an offer only after `SEARCH` seconds. Most clusters have bootstrapped by then, and
-        # each offer costs a membership update.
+        # Offer to start a new cluster only after `SEARCH` seconds. Most clusters have started by
+        # then, and each offer costs a membership update.
         self.offer(willing=not (waits or fetching) and self._silence >= SEARCH)
         if REFUSED in waits or fetching:
             self._silence = 0.0
@@ -117,8 +118,9 @@ class Bootstrap:
         joining = any(link.dialed is not None and not link.joined for link in links)
         if joining and waited < LONGEST_SEARCH:
             return Trigger.UNDECIDED
-        # A node that has redirected us is not silent. Until the connection to its public URL
-        # succeeds or fails, don't start a cluster or report keys as missing.
+        # A bootstrap peer that redirected us is running, and may have the data. Until the
+        # connection to its public URL succeeds or fails, don't start a cluster or report keys as
+        # missing.
         if self._dials.redirects.unresolved():
             return Trigger.UNDECIDED
         if waited >= self._context.config.found_after:
@@ -126,7 +128,10 @@ class Bootstrap:
         return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH else Trigger.SILENCE
 
     def offer(self, *, willing: bool) -> None:
-        """Publish, update or withdraw the offer to bootstrap (`founders`) in our descriptor."""
+        """Publish, update or withdraw this node's offer to start a new cluster.
+
+        The offer is the `founders` field of our member record: a hash of the active members' IDs.
+        """
         context, founders = self._context, ""
         if willing and not (self._table.sparse or self._table.linked_to_all()):
             ids = [context.me.node_id, *(it.record.node_id for it in self._table.active())]
@@ -136,7 +141,10 @@ class Bootstrap:
             self._table.own.renew()
 
     def _all_are_new(self) -> bool:
-        """Return whether we know that no member has the data. Assumes that no peer has it."""
+        """Return True if we know that all members are new, so none has existing data to download.
+
+        The caller must already have checked the members that we are directly connected to.
+        """
         table, ours = self._table, self._context.me.founders
         if table.sparse:
             return self._reconnector.knows_members()

@@ -39,18 +39,22 @@ _Item = tuple[Entry, int, bytes]
 """A queued entry, its remaining number of hops, and its encoded form."""
 
 _BYTES_PER_COST = 512
-"""For every this many bytes, an entry counts as one more entry towards the limit of a time slice,
-so that fewer large entries are merged without a pause. The number is a guess.
+"""Large entries take longer to merge, so fewer of them are merged before other work may run. An
+entry counts as one extra entry for each block of this many bytes. The number is a guess.
 """
 PAGE = 116_000
-"""The size in bytes at which a page of entries is full. The page still fits into a frame if its
-last entry has the maximum size, and JSON escapes make that entry's key and origin six times longer.
+"""The size in bytes at which a page of entries is full.
+
+The last entry may overshoot this size, so the value leaves room in the frame for the worst case: an
+entry of maximum size, whose key and origin grow sixfold through JSON escapes.
 """
 _SIGNATURE_COST = 10
-"""Signatures are slow to verify, so each counts as this many extra entries in a time slice."""
+"""A signature is slow to verify, so it counts as this many extra entries towards the number that we
+merge before other work may run.
+"""
 _PUSHES_WITHIN = 3.0
-"""Pushes count as an ongoing stream if the last one arrived within this many seconds. This is
-longer than the longest delay in `pacing`.
+"""After a peer pushes entries to us, we expect further pushes for this many seconds. This exceeds
+the longest time for which the sender's rate limit (`pacing`) delays a push.
 """
 
 MergeEntry = Callable[[bytes, Link], tuple[Entry, bool, bytes | None]]
@@ -62,7 +66,7 @@ encoding). It raises `EntryFault` if the entry is invalid.
 
 
 class PushBatch(msgspec.Struct):
-    """Entries with the same `hops`, and the links that have all of them queued."""
+    """Entries to push together, because they have the same recipients and the same hop limit."""
 
     links: tuple[LinkId, ...]
     hops: int
@@ -102,7 +106,10 @@ class BroadcastQueue:
             waiting.bytes += len(item[2])
 
     def discard(self, link: LinkId, entry: Entry) -> None:
-        """Drop the queued entry for this key, unless it is newer than the peer's `entry`."""
+        """Cancel a queued push of this key, because the peer already has `entry`.
+
+        The push stays queued if its entry is newer than `entry`.
+        """
         waiting = self._waiting.get(link)
         if waiting is None or (item := waiting.entries.get(entry.key)) is None:
             return
@@ -191,7 +198,10 @@ class Broadcaster:
         self._context.work(self.take(link, entries))
 
     def expects_relayed_pushes(self) -> bool:
-        """Whether pushes arrived recently, and may come from a writer that isn't our peer."""
+        """Return whether new writes are probably on their way to us through other nodes.
+
+        We assume so if a push arrived recently and some member isn't directly connected to us.
+        """
         lately = self._context.now.monotonic - self._pushed_at < _PUSHES_WITHIN
         return lately and not self._members.linked_to_all()
 
@@ -218,8 +228,9 @@ class Broadcaster:
             if self.name == "data" or fault.reason != "record":
                 self._context.reject(link, fault.reason, str(fault), fault.key)
             else:
-                # A short-form membership entry can arrive before the descriptor that it refers to
-                # (see `row_delta`). That isn't the peer's fault, so only count it.
+                # An abbreviated membership entry can arrive before the member record that it refers
+                # to (see `row_delta`). That isn't the peer's fault, so count the rejection without
+                # logging it.
                 self._context.refuse(fault.reason)
             return None
         if new:
@@ -281,7 +292,7 @@ class Broadcaster:
         return link.blocked_since is not None and self._queue.fullness(link.id) > 0.5
 
     def flush_soon(self) -> None:
-        """Send what was queued now, or a little later if flushes follow each other closely."""
+        """Send the queued entries immediately, or as soon as the rate limit allows."""
         if not self._unflushed:
             return
         wait = self.pacer.due - self._context.now.monotonic
@@ -347,7 +358,7 @@ class Broadcaster:
     # Pages
 
     def is_responsive(self, link: Link) -> bool:
-        """Whether the peer on this link is a member that we have not found unresponsive."""
+        """Whether the peer on this link is a known member that currently counts as responsive."""
         member = self._members.get(link.peer or "")
         return member is not None and member.responsive
 
@@ -364,6 +375,7 @@ class Broadcaster:
 
     def send_exchange(self, link: Link, exchange: Exchange) -> None:
         """Send a peer an exchange (a control message) that refers to this set."""
-        # The threshold of half a probe period is low enough that sketches are announced too. A peer
-        # that pulls from us therefore learns early that we announce large frames.
+        # A large frame is preceded by a notice of its size. `periods=0.5` lowers the size threshold
+        # so that the digest at the start of a pull gets such a notice too. The pulling peer thus
+        # learns early that we announce large frames.
         send_announced(self._context, [link], framed(exchange, self.name), periods=0.5)

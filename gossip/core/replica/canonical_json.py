@@ -94,7 +94,7 @@ def _trimmed(text: bytes) -> bytes:
 
 
 def _is_plain_string(text: bytes) -> bool:
-    """Whether this JSON, if valid, is a string without escapes, which needs no normalization."""
+    """Whether the JSON looks like a string without escapes, which needs no normalization."""
     return text[:1] == b'"' == text[-1:] and _BACKSLASH not in text
 
 
@@ -165,7 +165,7 @@ def depth_exceeds(text: bytes, limit: int) -> bool:
 
 
 def _with_numbers(value: JSON, number: Callable[[_Held], _Written]) -> Any:
-    """The value with `number` applied to each of its numbers."""
+    """Return a copy of a JSON value in which each number `n` is replaced by `number(n)`."""
     match value:
         case bool() | None | str():
             return value
@@ -178,7 +178,7 @@ def _with_numbers(value: JSON, number: Callable[[_Held], _Written]) -> Any:
 
 
 def _held(number: _Held) -> _Held:
-    """Return the number as JavaScript would hold it: beyond the safe integers, as a float."""
+    """Return a number with JavaScript's precision: an int if it is a safe integer, else a float."""
     if isinstance(number, float):
         return int(number) if number.is_integer() and abs(number) <= MAX_SAFE_INTEGER else number
     if abs(number) <= MAX_SAFE_INTEGER:
@@ -191,7 +191,10 @@ def _held(number: _Held) -> _Held:
 
 
 def _written(number: _Held) -> _Written:
-    """Like `_held`, but write a whole number below 1e21 in full, as JavaScript does."""
+    """Prepare a number for JSON encoding, rounded to JavaScript's precision.
+
+    As in JavaScript, a whole number below 1e21 is written with all its digits and no exponent.
+    """
     held = _held(number)
     if isinstance(held, float) and held.is_integer() and abs(held) < _EXPONENT_FROM:
         return msgspec.Raw(rfc8785.dumps(held))
@@ -254,7 +257,7 @@ def _stored(digits: str) -> Decimal:
 
 
 def _may_round(given: bytes) -> bool:
-    # The regular expression alone would be slow on long texts.
+    # Run the cheap check for 16 digits first, because the regular expression is slow on long texts.
     return _maybe_beyond_safe(given) and _has_large_integer(given) is not None
 
 

@@ -48,17 +48,23 @@ CATCH_UP_TIMEOUT = 60.0
 COMPARE_TIMEOUT = 10.0
 """The maximum number of seconds that `/readyz` waits for the first pull after a restart."""
 _STORE_EVERY = 60
-"""How often to save `SyncStatus.together`, the time connected to complete peers, in seconds."""
+"""The interval in seconds for saving how long this node has been connected to fully synced peers
+(`SyncStatus.together`).
+"""
 _LEGACY_RETRY = 10.0
 """Seconds before we try again to read the state of a legacy node."""
 _PULLS = 2
-"""The number of pulls from one peer. The second fetches the writes made during the first."""
+"""How many times the initial sync pulls from the same peer. The second pull fetches the writes that
+were made during the first.
+"""
 _FAILURES = 2
-"""Skip a peer after this many failed pulls, provided that we have finished with another peer."""
+"""The initial sync skips a peer after this many failed pulls, provided that the download from
+another peer has succeeded.
+"""
 
 
 class _Source(msgspec.Struct):
-    """A peer from which we can download the data, because it reported that it was complete.
+    """A peer that we can download from, because it reported having all the cluster's data.
 
     The peer remains a source even if it starts to catch up again itself. Otherwise, two nodes that
     are each missing some of the other's entries would wait for each other.
@@ -97,18 +103,20 @@ class CatchUp:
         self._since = 0.0
         """Monotonic seconds when the fetch began, or when it last made progress."""
         self._alone_at = inf
-        """When a node that has forgotten its members stops waiting for them and considers itself a
-        cluster of one, in monotonic seconds.
+        """The monotonic time at which this node stops waiting for members, and assumes that it is
+        alone. This applies only if a new cluster name or node ID made it discard its member list.
         """
         self._together = 0
-        """The seconds spent connected to complete peers. Saved as `SyncStatus.together`."""
+        """The seconds spent connected to fully synced peers. Saved as `SyncStatus.together`."""
         self._sources: dict[LinkId, _Source] = {}
-        """Keyed by connection instead of node ID, because a peer may reconnect without its data."""
+        """The peers to download from. They are keyed by connection instead of node ID, because a
+        peer may lose its data and then reconnect.
+        """
         self._pulling = False
-        """Whether a download that this class started, from a native or legacy peer, is running."""
+        """Whether a download that this class started is still running."""
 
     def start(self) -> None:
-        """Start looking for a peer with the data or, if this node is complete, for missed writes.
+        """Start the initial sync or, if it finished before a restart, fetch the missed writes.
 
         A new node that has no peers to ask bootstraps a cluster immediately.
         """
@@ -124,7 +132,7 @@ class CatchUp:
             self._search()
 
     def store(self) -> None:
-        """Save the time spent with complete peers, so that it isn't reset by a restart."""
+        """Save the time spent connected to fully synced peers, so that it survives a restart."""
         context = self._context
         contact = context.sync_status.contact and context.now.wall
         context.remember(together=self._together, contact=contact)
@@ -138,13 +146,13 @@ class CatchUp:
 
     @property
     def misses_members(self) -> bool:
-        """Whether this node has forgotten its members, and still expects to learn them again."""
+        """Whether this node discarded its member list, and is waiting to learn it again."""
         context = self._context
         if not context.sync_status.forgot_members or context.now.monotonic >= self._alone_at:
             return False
         return not (self._is_in_touch() and self._reconnector.knows_members())
 
-    # The phase
+    # Phase transitions
 
     def _on(self, trigger: Trigger) -> None:
         """Apply a trigger to the phase, and update the stored status and the peers as needed."""
@@ -159,7 +167,10 @@ class CatchUp:
         self._announce()
 
     def _announce(self) -> None:
-        """Send our root hash to the peers if its `stage` or `waits` field has changed."""
+        """Tell the peers if our sync progress or our reason for waiting has changed.
+
+        Both are sent with our root hash, as its `stage` and `waits` fields.
+        """
         state, phase = self._state, self._context.phase
         stage, waits = phase.stage, ""
         if phase.searching:
@@ -184,7 +195,7 @@ class CatchUp:
             self._context.set_timer("search", STEP, self._search)
 
     def on_peer_root(self, link: Link, theirs: Root) -> None:
-        """Handle a peer's root hash. If the peer is complete, we may start to download from it."""
+        """Handle a peer's root hash. If the peer is fully synced, we may download from it."""
         if theirs.stage is not Stage.COMPLETE:
             return
         sync = link.sync("data")
@@ -210,8 +221,8 @@ class CatchUp:
         # Stop waiting if the quota has rejected entries. No pull can succeed then, and the node
         # must become ready so that an operator can delete keys.
         hopeless = context.now.monotonic >= deadline or self._replica.quota.has_shortfall
-        # A node that has forgotten its members can't connect to them, so it waits for them to
-        # connect.
+        # A node that discarded its member list no longer has the members' addresses, so it waits
+        # for an incoming connection.
         expects_peer = self._reconnector.starting or context.sync_status.forgot_members
         if hopeless or not (responds or expects_peer):
             self._on(Trigger.COMPARED)
@@ -220,10 +231,10 @@ class CatchUp:
             self._compare()
 
     def _compare(self) -> None:
-        """After a restart, pull once from a complete peer, even if its root hash equals ours.
+        """After a restart, pull once from a fully synced peer, even if its root hash equals ours.
 
-        The root hash in the peer's `join` may predate a write with `copies=all` that didn't yet
-        wait for this node.
+        The hash from the peer's `join` may be outdated. A write with `copies=all` may have
+        succeeded since then without waiting for this node, and we must not miss that write.
         """
         if self._context.phase is not Phase.COMPARING or self._pulling:
             return
@@ -260,8 +271,10 @@ class CatchUp:
         return list(filter(self._replica.broadcaster.is_responsive, self._context.links.best()))
 
     def _pull(self, links: list[Link]) -> None:
-        """Pull from the source with the most entries, then from any that still have more than
-        us.
+        """Start the next pull of the initial sync, or finish the sync if none is needed.
+
+        Begin with the peer that has the most entries. Then pull from any peer that still has more
+        entries than this node.
         """
         sources = [(link, self._sources[link.id]) for link in links]
         wanted = [(link, source) for link, source in sources if source.pulls < _PULLS]
@@ -309,23 +322,25 @@ class CatchUp:
         source.failed_at = self._context.now.monotonic
 
     def _end(self) -> None:
-        # Adopt the peers' garbage collection watermarks only now. Otherwise, every old key in the
-        # download would be logged as a key that may have been deleted.
+        # Each peer reports the time up to which it has discarded tombstones. Adopt those times only
+        # after the download. Otherwise, every downloaded key from before then would be logged as
+        # possibly deleted.
         for link in filter(_is_complete, self._context.links.native()):
             self._replica.tombstones.on_peer_root(link.data_root.floor)
         self._context.remember(complete=True)
 
     def stored(self, sync_status: SyncStatus) -> None:
-        """Handle a `SyncStatus` reaching the disk, which means that all earlier entries have
-        too.
+        """Finish the initial sync once the status that marks it as complete is on disk.
+
+        The downloaded entries were queued before that status, so they are on disk too.
         """
         if sync_status.complete and sync_status == self._context.sync_status:
             self._on(Trigger.STORED)
 
     def tick(self) -> None:
-        """Continue the download, announce changes to our stage, and count the time with peers.
+        """Continue the download, and tell peers if our sync progress has changed.
 
-        Called once a second.
+        Called once a second. It also counts the seconds spent connected to fully synced peers.
         """
         if self._is_fetching:
             self._check_progress()
@@ -347,7 +362,7 @@ class CatchUp:
         self._on(Trigger.STALL if waited >= CATCH_UP_TIMEOUT else Trigger.PROGRESS)
 
     def _is_in_touch(self) -> bool:
-        """Whether a complete peer is responsive."""
+        """Whether any responsive peer is fully synced. Legacy peers count as fully synced."""
         return any(not link.native or _is_complete(link) for link in self._responsive_links())
 
     def reasons(self) -> Iterator[str]:
@@ -368,5 +383,5 @@ class CatchUp:
 
 
 def _is_complete(link: Link) -> bool:
-    """Whether a native peer's last root hash reported that its data is complete."""
+    """Whether the peer reported, with its last root hash, that it has all the cluster's data."""
     return link.data_root.stage is Stage.COMPLETE

@@ -15,10 +15,12 @@ from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
 
 _IN_FLIGHT = 10.0
-"""A difference that has lasted for fewer seconds than this is attributed to writes in transit."""
+"""If our data has differed from a peer's for fewer seconds than this, we assume that the cause is
+writes that are still in transit.
+"""
 LONG = 120.0
-"""The health check reports a difference that has been stuck for this many seconds. With the default
-interval, anti-entropy has normally run at least twice by then.
+"""The health check warns if our data differs from a peer's for this many seconds without progress.
+With the default gossip interval, anti-entropy has normally run at least twice by then.
 """
 
 
@@ -33,7 +35,7 @@ def same_data(context: Context, member: Member) -> bool | None:
 
 
 def reasons(context: Context, table: MemberList) -> Iterator[str]:
-    """Yield a health warning if a difference from a peer has been stuck for `LONG` seconds."""
+    """Yield a health warning if syncing with a peer has been stuck for `LONG` seconds."""
     members = filter(None, (table.get(link.peer or "") for link in context.links.native()))
     differing = [
         member.record.called
@@ -47,8 +49,10 @@ def reasons(context: Context, table: MemberList) -> Iterator[str]:
 
 
 def _sync(context: Context, member: Member) -> SyncState | None:
-    """Return the anti-entropy state for a member's data, if it responds and has sent a root
-    hash.
+    """Return the state of the comparison between our data and this member's data.
+
+    Return None if there is nothing to compare: the member is disconnected, is unresponsive, is a
+    legacy node, or hasn't sent a root hash yet.
     """
     links = [link for link in context.links.to(member.record.node_id) if link.native]
     sync = links[-1].sync("data") if links and member.responsive else None

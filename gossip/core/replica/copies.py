@@ -67,15 +67,15 @@ class _PendingWrite(msgspec.Struct, kw_only=True):
     copied: tuple[Entry, ...]
     """The entries to copy: the new ones, and the existing ones for keys that didn't change."""
     wanted: int | set[str]
-    """The required number of copies or, for `copies="all"`, the other native members' IDs."""
+    """The required number of copies. For `copies="all"`, this is instead the IDs of the other
+    members that must confirm the write, which excludes legacy nodes.
+    """
     due: float = 0.0
     """When to stop waiting for confirmations, in monotonic seconds."""
     frames: dict[int, bytes] = {}
-    """The encoded `keep` frames, by frame number."""
+    """The encoded `keep` frames, which ask a peer to store the entries, by frame number."""
     unconfirmed: dict[LinkId, set[int]] = {}
-    """For each connection that was sent the frames, the frame numbers that are still
-    unconfirmed.
-    """
+    """The numbers of the frames that we sent and the peer hasn't confirmed, by connection."""
     stored: set[str] = set()
     """The peers that have confirmed all frames."""
     refused: set[str] = set()
@@ -100,7 +100,7 @@ class CopyRequests:
         self._stale = stale
         self._committing: dict[RequestId, _PendingWrite] = {}
         self._waiting: dict[RequestId, _PendingWrite] = {}
-        """Committed writes, the oldest first."""
+        """The writes that are committed locally and await peers' confirmations, oldest first."""
         self._by_frame: dict[int, _PendingWrite] = {}
         self._numbers = count(1)
         self._bytes = 0
@@ -112,10 +112,12 @@ class CopyRequests:
     def admit(
         self, event: WriteRequested, written: tuple[Entry, ...], results: tuple[Entry, ...]
     ) -> tuple[Entry, ...]:
-        """Return the entries to commit for a batch. Raises `WriteRefused` if it cannot get copies.
+        """Register a batch that peers must confirm, and return the entries to commit locally.
 
         `written` has all new entries, and `results` has those that belong in the reply. Call
-        `committed` or `failed` when that commit ends.
+        `committed` or `failed` when the commit ends.
+
+        Raises `WriteRefused` if too few peers can confirm the batch, or too much data is waiting.
         """
         wanted = self._require_all() if event.copies == "all" else self._require_count(event.copies)
         copied = (*written, *self._unchanged(event, written))
@@ -164,7 +166,7 @@ class CopyRequests:
         return Status.INACTIVE if member is None else member.status
 
     def _unchanged(self, event: WriteRequested, written: tuple[Entry, ...]) -> Iterator[Entry]:
-        """Yield the existing entries for the keys in a batch that the batch doesn't change."""
+        """Yield the current entry of each key for which the requested write changed nothing."""
         changed = {entry.key for entry in written}
         for key in (write.key for write in event.writes if write.key not in changed):
             if (held := self._broadcaster.state.get(key)) is not None:
@@ -178,7 +180,7 @@ class CopyRequests:
     # After the commit
 
     def committed(self, request: RequestId) -> bool:
-        """Request the copies of a batch that was just merged. Returns False if it needs none."""
+        """Ask peers to store a committed batch. Return False if it needs no confirmations."""
         if (write := self._committing.pop(request, None)) is None:
             return False
         self._waiting[request] = write
@@ -193,7 +195,10 @@ class CopyRequests:
         return True
 
     def _pages(self, entries: tuple[Entry, ...]) -> Iterator[list[bytes]]:
-        """Split entries into pages. Always yield one, because peers need a frame to confirm."""
+        """Split entries into pages, one for each frame.
+
+        Without entries, yield one empty page, because peers still need a frame to confirm.
+        """
         rest, most = iter(entries), self._context.config.limits.slice_entries
         yield self._broadcaster.page(rest, most)
         while page := self._broadcaster.page(rest, most):
@@ -282,7 +287,7 @@ class CopyRequests:
 
 
 class CopyResponder:
-    """Commits the entries in a peer's `keep` frame immediately, and reports whether that worked."""
+    """Stores entries immediately when a peer asks for a copy, and reports whether that worked."""
 
     def __init__(self, context: Context, broadcaster: Broadcaster) -> None:
         self._context = context
@@ -314,7 +319,7 @@ class CopyResponder:
             self._context.emit(Commit(request, held))
 
     def ended(self, requests: Iterable[RequestId], *, stored: bool) -> None:
-        """Send `kept` for each of these finished commits that a peer requested."""
+        """Tell the peers that requested these commits whether their entries were stored."""
         for request in requests:
             if request in self._commits:
                 link, number, weight = self._commits.pop(request)

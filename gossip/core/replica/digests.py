@@ -28,13 +28,17 @@ MODULUS = 2**128
 """The modulus of the root hash's sum. It is so large that 2^64 hashes of 64 bits can't overflow."""
 Count = Annotated[int, Meta(ge=0, le=MAX_VERSION)]
 SILENT, REFUSED = "silent", "refused"
-"""The values of `Root.waits`."""
+"""The reasons why a node waits before it starts a new cluster (`Root.waits`): another node doesn't
+respond, or an attempt to join was refused.
+"""
 
 PARTS = 256
 CELLS = 32
-"""The number of hash sums (cells) in the finer sketch of one part."""
+"""The number of subdivisions (cells) in each of the set's 256 hash buckets (parts)."""
 _PART = 2**56
-"""The number of possible element values in one part. `_RANGE` is the number in one cell."""
+"""The number of possible 64-bit entry IDs in one hash bucket (part). `_RANGE` is the number in one
+subdivision (cell) of a bucket.
+"""
 _RANGE = _PART // CELLS
 _CELL = 2**64 - 1
 _WIDTH = 8
@@ -84,14 +88,17 @@ def _packed(hashes: bytes) -> bytes:
 
 
 def ranges_of(parts: bytes) -> list[int]:
-    """Return the range number of each cell in the sketch of `parts`, or of the whole set."""
+    """Return the numbers that identify the subdivisions of the hash buckets in `parts`.
+
+    If `parts` is empty, return one number for each of the 256 whole buckets.
+    """
     if not parts:
         return [part << 8 for part in range(PARTS)]
     return [part << 8 | place + 1 for part in parts for place in range(CELLS)]
 
 
 def end_of(number: int) -> int:
-    """Return the exclusive upper bound of the elements in the range with this number."""
+    """Return the exclusive upper bound of the 64-bit entry IDs in the given hash range."""
     part, place = divmod(number, 256)
     return part * _PART + (place * _RANGE or _PART)
 
@@ -104,11 +111,11 @@ class Summary:
         """The number of entries."""
         self._sums = [0] * PARTS
         self._packed = [bytearray() for _ in range(PARTS)]
-        """The unsorted elements of each part, packed as bytes. A dict needs five times the
-        memory.
+        """The 64-bit entry IDs in each hash bucket, unsorted and packed as bytes. A dict would need
+        five times the memory.
         """
         self._keys: list[list[str]] = [[] for _ in range(PARTS)]
-        """The key of each element, in the same order as in `_packed`."""
+        """The keys of the entries in each hash bucket, in the order of their IDs in `_packed`."""
 
     def add(self, entries: Iterable[Entry]) -> None:
         """Add entries to the summary. Any previous entries for their keys must be removed first."""
@@ -144,11 +151,14 @@ class Summary:
         return sum(self._sums) % MODULUS
 
     def size(self, part: int) -> int:
-        """The number of entries in a part."""
+        """Return the number of entries in one of the 256 hash buckets (parts)."""
         return len(self._keys[part])
 
     def sketch(self, parts: bytes = b"") -> list[int]:
-        """Return the sketch, which has one 64-bit hash sum for each range in `ranges_of(parts)`."""
+        """Return a digest of the set: one 64-bit hash sum for each of its 256 hash buckets.
+
+        If `parts` lists some buckets, return a sum for each of their subdivisions instead.
+        """
         if not parts:
             return [total & _CELL for total in self._sums]
         sums = [0] * (len(parts) * CELLS)
@@ -158,7 +168,7 @@ class Summary:
         return [total & _CELL for total in sums]
 
     def elements(self, ranges: Iterable[int], start: int = 0) -> Iterator[tuple[int, str]]:
-        """Yield sorted (element, key) pairs for these ranges, skipping elements below `start`."""
+        """Yield sorted (entry ID, key) pairs in these hash ranges, skipping IDs below `start`."""
         for number in sorted(set(ranges)):
             end = end_of(number)
             if end > start:

@@ -54,7 +54,9 @@ class Handover:
         self._had_peer = False
         """Whether a peer has disconnected or announced its shutdown since this node started."""
         self._storing: list[Link] = []
-        """The connections to leaving peers that we will confirm to once our data is on disk."""
+        """The connections to peers that are shutting down, and are waiting for us to confirm that
+        their entries are on our disk.
+        """
 
     # The node that leaves
 
@@ -78,8 +80,9 @@ class Handover:
         return [link for link in self._context.links.native() if not link.leaves]
 
     def _request(self) -> None:
-        """Ask more peers until `_FANOUT` are pending, or finish if no useful response can
-        arrive.
+        """Ask more peers to store our entries, until `_FANOUT` requests are pending.
+
+        End the handover if no peer is left that is worth asking or waiting for.
         """
         links = [link for link in self._staying() if link.id not in self._tried]
         if self._received:
@@ -96,16 +99,18 @@ class Handover:
         if self._received or self._may_be_cut_off():
             self._give_up()
         else:
-            # If all others have left gracefully, nobody expects a hand-over.
+            # All other members have left gracefully, so finish without a warning.
             self._end()
 
     def _may_be_cut_off(self) -> bool:
-        """Whether other nodes may still run, although no peer is left to ask."""
+        """Whether other nodes may still be running, although none is available for a handover."""
         context, links = self._context, self._context.links
-        # A member whose link has just broken is not suspected yet.
+        # Check for disconnected members too, because a member whose link has just broken isn't
+        # suspected yet.
         member_unlinked = any(not links.linked(it.record.node_id) for it in self._table.native())
         member_silent = self._table.any_silent()
-        # Members that left gracefully before this run may be back, behind a partition.
+        # If we have reached no peer since startup, we may be behind a network partition. Members
+        # that had left gracefully may have returned without our knowledge.
         no_peer_reached = bool(context.config.bootstrap) and not (self._had_peer or links.best())
         # A node that hasn't caught up may never have been in contact with its cluster.
         not_caught_up = not context.sync_status.complete
@@ -172,8 +177,9 @@ class Handover:
             self._store(link)
 
     def _store(self, link: Link) -> None:
-        """Save the `SyncStatus`, which flushes the database because queued entries are saved
-        first.
+        """Flush our entries to disk, so that we can confirm the handover to the leaving peer.
+
+        Saving the `SyncStatus` does this, because all queued entries are saved before it.
         """
         context = self._context
         self._storing = [*(each for each in self._storing if not each.closing), link]

@@ -48,7 +48,7 @@ class _Batch(msgspec.Struct):
     growth: int = 0
     """The bytes by which values and imported entries grow the state."""
     tombstone_growth: int = 0
-    """The bytes by which the tombstones of missing keys grow the state."""
+    """The bytes of tombstones that the batch adds by deleting keys that this node doesn't have."""
     skipped_key: str | None = None
     """A missing key whose tombstone didn't fit in the quota, if there is one."""
 
@@ -135,8 +135,9 @@ class LocalWrites:
 
     def _new_batch(self, event: WriteRequested) -> _Batch:
         self._check_node(len(event.writes))
-        # Our clock may disagree with the majority's. Check expiries by the earlier time, and set
-        # them by the later one, so that no lease ends early: neither ours nor another node's.
+        # Our clock may differ from the time that most nodes agree on. Use the earlier of the two
+        # times to check whether a key has expired, and the later one to set a new expiry. That way,
+        # neither our leases nor those of other nodes end early.
         earlier, later = sorted((self._context.now.wall, self._clocks.majority_time()))
         batch = _Batch(self._context.now.monotonic)
         for write in event.writes:
@@ -160,7 +161,7 @@ class LocalWrites:
         return batch
 
     def _add(self, batch: _Batch, entry: Entry, growth: int) -> None:
-        """Add an entry to the batch and to its reply, unless the quota refuses the growth."""
+        """Add an entry to the batch and its reply. Raise `WriteRefused` if it exceeds the quota."""
         self._replica.quota.check_write(entry.key, growth, self._pending_growth + batch.growth)
         batch.growth += max(0, growth)
         batch.entries.append(entry)
@@ -169,7 +170,7 @@ class LocalWrites:
     def _add_missing_key(
         self, batch: _Batch, delete: KeyWrite, held: Entry | None, later: int
     ) -> None:
-        """Add the tombstone of a key without a value to the batch, but not to its reply."""
+        """Handle the delete of a missing key. Any tombstone for it is left out of the reply."""
         # Peers would reject our tombstone for a key that belongs to another node.
         if not (delete.tombstone_absent and self._replica.owners.may_write(delete.key)):
             return
@@ -181,7 +182,7 @@ class LocalWrites:
             batch.entries.append(tombstone)
 
     def _add_unknown_key(self, batch: _Batch, tombstone: Entry) -> None:
-        """Add the tombstone of a key that this node doesn't have, while it lacks other data too.
+        """Add a tombstone for a key that we don't have, when our copy of the data is incomplete.
 
         The key may well exist on the other nodes. So if the tombstone doesn't fit, refuse the batch
         instead of skipping the delete.
@@ -191,7 +192,7 @@ class LocalWrites:
         self._add(batch, tombstone, 0)
 
     def _reserve_room(self, batch: _Batch, tombstone: Entry) -> bool:
-        """Count the tombstone of a new key against its limit. Return False if it doesn't fit."""
+        """Reserve quota for the tombstone of a missing key. Return False if it doesn't fit."""
         growth = batch.tombstone_growth + size_of(tombstone)
         fits = self._replica.quota.fits_missing_key(self._pending_tombstone_growth + growth)
         if fits:
@@ -234,7 +235,7 @@ class LocalWrites:
             raise WriteRefused("owner", f"{key!r} belongs to the node whose id is in it", key)
         version = max(later, self._version_above(held))
         if version > self._replica.horizon:
-            # Peers would refuse it, so we must not acknowledge it.
+            # Peers would reject a version this far in the future, so reject the write here.
             why = "the stored version is too far ahead of this node's clock"
             raise WriteRefused("clock", why, key)
         if write.lifetime == KEEP_EXPIRY:
@@ -268,11 +269,11 @@ class LocalWrites:
         return reason is None and self._replica.complete
 
     def _version_above(self, held: Entry | None) -> int:
-        """Return the lowest version that wins against `held` and any entry derived from it.
+        """Return the lowest version with which a new write safely replaces the entry `held`.
 
-        Other nodes may add one to the version to resolve a tie, and one more when the entry
-        expires. The result is also above the garbage collection watermark (`floor`), because a
-        discarded tombstone may have had any version up to that.
+        Other nodes may add one to the version of `held` to resolve a tie, and one more when it
+        expires, so the result leaves room for that. The result also exceeds `floor`, the highest
+        version that a discarded tombstone may have had.
         """
         if held is None:
             return self._state.floor + 2

@@ -60,19 +60,25 @@ class Owners:
         return b64encode(bytes.fromhex(self._key.public) + signed).decode()
 
     def is_forged(self, entry: Entry, held: Entry | None) -> bool:
-        """Whether a peer's entry would replace ours, but its owner did not write it."""
+        """Whether to reject an entry because it isn't validly signed by the node that owns its key.
+
+        This is checked only if `GOSSIP_ADMISSION` is `require`, and `entry` would replace `held`.
+        """
         required = self._context.rules.mode is Admission.REQUIRE
         return required and is_forged(entry, held, self._context.now.wall)
 
 
 def owner_of(key: str) -> str | None:
-    """Return the prefix of a key that belongs to a node; None for any other key."""
+    """Return the `@<node id>/` prefix of a key, or None if no node owns the key."""
     owned = _OWNED.match(key)
     return owned[0] if owned else None
 
 
 def is_forged(entry: Entry, held: Entry | None, wall: int) -> bool:
-    """Whether an entry would replace the held one, but its owner did not write it."""
+    """Whether `entry` would replace our entry `held` without a valid signature of the key's owner.
+
+    A signed expiry tombstone also counts as forged if it arrives too long before the expiry time.
+    """
     owned = _OWNED.match(entry.key)
     if owned is None or not entry.supersedes(held):
         return False
@@ -84,9 +90,10 @@ def is_forged(entry: Entry, held: Entry | None, wall: int) -> bool:
             _is_signed_by(owned[1], entry, signature[:SIGNATURE])
             and _is_signed_by(owned[1], entry.ended(), signature[SIGNATURE:])
         )
-    # Only an expiry tombstone, which is signed in advance, can arrive too early. An explicit delete
-    # is never mistaken for one: its version is never below its timestamp, and is at least two above
-    # the version of the deleted value.
+    # The owner signs an expiry tombstone in advance, so another node could publish it too early.
+    # Recognize such a tombstone here in order to check its time. An explicit delete matches neither
+    # test: its version is at least its timestamp, and at least two above the deleted value's
+    # version.
     in_advance = entry.timestamp > entry.version or (held is not None and entry == held.ended())
     early = entry.deleted and in_advance and entry.timestamp > wall + _EARLY
     return early or not _is_signed_by(owned[1], entry, signature)

@@ -18,21 +18,25 @@ _COALESCE = 0.003
 frame. It is shorter than a typical commit takes.
 """
 _FRAME_COST = 0.003
-"""Each frame to one peer uses up this many seconds of the period, up to `_PERIOD` per flush. In a
-paced cluster, a flush of our own writes uses a whole period instead.
+"""During a stream of writes, each frame that we send delays the next flush by this many seconds.
+
+One flush adds at most `_PERIOD`. In a cluster of 32 nodes or more, a flush that includes our own
+writes adds the full rate limit period instead.
 """
 _PERIOD = 0.05
-"""The period in seconds in a small cluster, which is also the longest that a push is delayed."""
+"""The longest time in seconds between rate-limited flushes in a cluster of under 32 nodes."""
 _PACED_PERIOD = 0.2
-"""The period in seconds in a cluster of 32 nodes or more, as long as commits are fast."""
+"""The seconds between rate-limited flushes of our own writes in a cluster of 32 nodes or more. Slow
+commits lengthen this time.
+"""
 _LONGEST_PERIOD = 2.0
-"""The upper limit on the period in seconds, no matter how slow commits are."""
+"""The longest time in seconds between rate-limited flushes, no matter how slow commits are."""
 _COMMITS_PER_PERIOD = 20
-"""In a cluster of 32 nodes or more, the target period is this multiple of the slowest recent
-commit.
+"""In a cluster of 32 nodes or more, the target time between rate-limited flushes is the duration of
+the slowest recent commit, multiplied by this number.
 """
 _BURST = 5
-"""The size of the burst of flushes that isn't rate-limited, so that a few writes aren't delayed."""
+"""How many flushes may occur in a burst before the rate limit starts to delay writes."""
 
 
 class Pacer:
@@ -41,8 +45,8 @@ class Pacer:
     def __init__(self) -> None:
         self._flushed_at = -inf
         self._level = 0.0
-        """The level of the leaky bucket at `_flushed_at`, in flushes. It drops by one per
-        period.
+        """The level of the leaky bucket just after the last flush. Each flush adds up to 1, and the
+        level drops by 1 every `_period` seconds.
         """
         self._period = _PERIOD
         self._slowest_commit = 0.0
@@ -74,6 +78,9 @@ class Pacer:
         self._flushed_at = now
 
     def _paced_period(self) -> float:
-        """Return the next period. One slow commit can at most double it."""
+        """Return the new time between flushes, based on how long recent commits took.
+
+        One slow commit can at most double the time.
+        """
         wanted = _COMMITS_PER_PERIOD * self._slowest_commit
         return max(_PACED_PERIOD, self._period / 2, min(wanted, 2 * self._period, _LONGEST_PERIOD))

@@ -88,7 +88,10 @@ class Trigger(Enum):
     SOURCE = auto()
     """The node is connected to a peer that has the data."""
     FULLER = auto()
-    """The node is young (see `catch_up`), and a new peer has over twice as many entries."""
+    """A newly connected peer has over twice as many entries as this node, which may therefore have
+    started a separate cluster by mistake. This applies only until the node has spent ten minutes
+    connected to fully synced peers.
+    """
     STALL = auto()
     PROGRESS = auto()
     STORED = auto()

@@ -29,17 +29,24 @@ the second to values and tombstones together.
 """
 _OLD_TOMBSTONES = 0.25
 """The fraction of the quota that tombstones may use after their grace period has ended.
-`tombstones` also uses it to limit renewals, and the memory for the hashes of discarded tombstones.
+
+The `tombstones` module uses the same fraction for two more limits: the total size of tombstones at
+which it stops restarting grace periods, and the memory for hashes of discarded tombstones.
 """
 _FOR_MISSING_KEYS = 0.4
-"""The fraction of the quota that all tombstones may take before deletes of missing keys stop adding
-more. It is below the tombstones' extra room of 0.5, because other nodes add some concurrently."""
+"""Once tombstones use this fraction of the quota, deleting a missing key adds no tombstone.
+
+Tombstones have an extra allowance of half the quota. This limit is lower, to leave room for the
+tombstones that other nodes add at the same time.
+"""
 _SKIP_WARNING_INTERVAL = 60.0
 """The minimum number of seconds between two warnings about skipped tombstones."""
 _WARNING = 0.8
 """The health check warns once this fraction of the quota is in use."""
 _ABOVE_INHERITED = 1.5
-"""The default quota is raised to at least this multiple of the data left by an older release."""
+"""After an upgrade from a release without a quota, the default quota is raised to at least the size
+of the existing data, multiplied by this number.
+"""
 _SHORTFALL_FOR = 120.0
 """For this many seconds after the quota rejects a peer's entry, assume that we are still missing
 the entry. A peer that has the entry offers it again within this time.
@@ -61,14 +68,15 @@ class Quota:
         self._refused: Entry | None = None
         """The last entry that did not fit."""
         self._offered_at = -inf
-        """When that entry arrived, in monotonic seconds. Unlike `_refused_at`, `tick` leaves it."""
+        """When a peer last sent an entry that didn't fit in the quota, in monotonic seconds.
+        `_refused_at` starts with the same value, but `tick` may advance that one.
+        """
         self._skip_warned_at = -inf
 
     def start(self) -> None:
-        """Restore the saved shortfall, and raise the default quota if existing data needs more
-        room.
+        """Restore the saved quota status, including whether we are missing entries that didn't fit.
 
-        The quota is raised only for data that was written by a release without a quota.
+        Also raise the default quota if necessary, to fit data from a release that had no quota.
         """
         if self._context.sync_status.shortfall and self._context.sync_status.complete:
             self._refused_at = self._context.now.monotonic
@@ -84,8 +92,8 @@ class Quota:
 
         `cut_off` is True if we have lost all peers, so that none could offer those entries again.
         """
-        # Extend the shortfall while this node is full or cut off, even if no peer is offering the
-        # entries. The node that has them may be offline.
+        # While this node is full or cut off, keep reporting the rejected entries as missing, even
+        # if no peer sends them again. The node that has them may be offline.
         if self.has_shortfall and (cut_off or self.used >= 1):
             self._refused_at = self._context.now.monotonic
         self._context.remember(shortfall=self.has_shortfall)
@@ -175,10 +183,10 @@ class Quota:
         return self._context.now.monotonic - self._refused_at < _SHORTFALL_FOR
 
     def on_equal_peer(self) -> None:
-        """Clear the shortfall, because a peer that reports complete data has the same entries."""
-        # Keep the shortfall if the rejected entry was offered recently and is still missing. The
-        # equal peer may be full too, and not have reported that yet. An entry that is no longer
-        # offered may be gone from all nodes, so don't wait for it.
+        """Stop reporting rejected entries as missing, because a fully synced peer matches us."""
+        # Make an exception if the last rejected entry arrived recently and we still need it. The
+        # matching peer may have a full quota too, without having reported that yet. If the entry
+        # hasn't arrived recently, it may be gone from all nodes, so don't wait for it.
         refused = self._refused
         offered = self._context.now.monotonic - self._offered_at < _SHORTFALL_FOR
         if not (offered and refused and refused.supersedes(self._state.get(refused.key))):

@@ -3,8 +3,8 @@
 import msgspec
 
 ESTABLISHED = 600
-"""After this many seconds connected to complete peers, a node can assume that it has found its real
-cluster, because every node retries its unreachable bootstrap peers within this time.
+"""After this many seconds connected to fully synced peers, a node assumes that it didn't start a
+separate cluster by mistake. Every node retries its unreachable bootstrap peers within this time.
 """
 
 
@@ -17,14 +17,14 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     complete: bool = True
     """Whether the node has finished its initial sync, or has bootstrapped the cluster."""
     together: int = ESTABLISHED
-    """The total number of seconds spent connected to complete peers, up to `ESTABLISHED`."""
+    """The total seconds spent connected to fully synced peers, capped at `ESTABLISHED`."""
     floor: int = 0
-    """The tombstone garbage collection watermark. See `Root.floor`."""
+    """The Unix time in milliseconds up to which tombstones have been discarded."""
     contact: int | None = None
-    """A Unix time in milliseconds, or None if the node has never found or bootstrapped a cluster.
+    """None until the node first finds or starts a cluster, and then a Unix time in milliseconds.
 
-    Only release 0.3.0 uses the time itself. It is kept up to date because that release would
-    withhold keys from its peers if the time were before `floor`.
+    Only release 0.3.0 uses the time itself. We keep updating it in case of a downgrade, because
+    that release withholds keys from its peers if this time is earlier than `floor`.
     """
     withheld: tuple[str, ...] = ()
     """The keys that release 0.3.0 withheld from its peers. They are logged and cleared at

@@ -46,7 +46,7 @@ class TombstoneHashes:
     """Remembers the most recently discarded tombstones, and evicts the oldest record when full."""
 
     def __init__(self, most: int) -> None:
-        """Keep up to `most` records. Signed tombstones have a separate budget of the same size."""
+        """Keep up to `most` hashes. Signed tombstones may use the same amount of memory again."""
         self._most = most
         self._buckets = defaultdict[int, bytearray](bytearray)
         self._queue = bytearray()
@@ -109,8 +109,8 @@ class TombstoneHashes:
         signed = self._signed.get(key)
         if signed is not None and signed.version >= version:
             return signed
-        # Without a timestamp, a legacy node would add the current time, and send the tombstone back
-        # as a recent one.
+        # Use the version as the timestamp. If the tombstone had no timestamp, a legacy node would
+        # add the current time, and send it back as a recent delete.
         return Entry(key, version, None, timestamp=version) if version else None
 
     def covering(self, entry: Entry) -> Entry | None:

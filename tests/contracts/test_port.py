@@ -269,7 +269,9 @@ async def test_entries_are_ordered_by_key(port: NodePort) -> None:
     assert [entry.key for entry in await held(port)] == ["A", "a", "ab", "b", "ä"]
 
 
-async def test_entries_filters_by_prefix_and_after(port: NodePort) -> None:
+async def test_listing_returns_keys_that_match_prefix_and_sort_after_given_key(
+    port: NodePort,
+) -> None:
     for key in ("a", "a/1", "a/2", "ab", "b"):
         await port.write(key, b"1")
     for prefix, after, found in (
@@ -285,7 +287,7 @@ async def test_entries_filters_by_prefix_and_after(port: NodePort) -> None:
         assert [entry.key for entry in await held(port, prefix, after)] == found, (prefix, after)
 
 
-async def test_filtered_entries_are_complete_across_chunks(port: NodePort) -> None:
+async def test_filtered_listing_is_complete_across_chunks(port: NodePort) -> None:
     keys = [f"{letter}{number:03}" for letter in "abc" for number in range(400)]
     await asyncio.gather(*(port.write(key, b"1") for key in keys))
     for prefix, after in product(("", "b", "b1", "b399"), ("", "a399", "b", "b0999", "b398", "c")):
@@ -294,7 +296,7 @@ async def test_filtered_entries_are_complete_across_chunks(port: NodePort) -> No
         assert found == wanted, (prefix, after)
 
 
-async def test_entries_yields_each_existing_key_once_despite_concurrent_writes(
+async def test_listing_returns_each_existing_key_once_despite_concurrent_writes(
     port: NodePort,
 ) -> None:
     keys = [f"k{number:04}" for number in range(2 * STEP + 1)]
@@ -311,14 +313,14 @@ async def test_entries_yields_each_existing_key_once_despite_concurrent_writes(
     assert changed in await held(port)
 
 
-async def test_entries_yields_smaller_chunks_for_large_values() -> None:
+async def test_listing_uses_smaller_chunks_for_large_values() -> None:
     async with in_process() as subject:
         for number in range(5):
             await subject.port.write(f"k{number}", b'"%b"' % (b"x" * 40_000))
         assert [len(step) async for step in subject.port.entries()] == [2, 2, 1]
 
 
-async def test_entries_yields_to_event_loop_between_chunks(port: NodePort) -> None:
+async def test_listing_yields_to_event_loop_between_chunks(port: NodePort) -> None:
     await asyncio.gather(*(port.write(f"k{number}", b"1") for number in range(2 * STEP)))
     reading, turn = port.entries(), asyncio.Event()
     await anext(reading)

@@ -21,7 +21,7 @@ def test_node_survives_thousands_of_mutated_frames() -> None:
     assert len(stats.refused) > 15
 
 
-def test_fuzzer_memory_check_passes_during_sync_in_which_all_hash_buckets_differ() -> None:
+def test_fuzzer_memory_check_passes_while_node_syncs_completely_different_data() -> None:
     attack = Attack(101)
     subject = attack._subject
     subject.joined(1, "a")
@@ -37,6 +37,6 @@ def test_tampered_handshake_never_results_in_unencrypted_link() -> None:
     assert outcomes["apart"] > 50
 
 
-def test_tampered_first_join_does_not_affect_authenticated_link() -> None:
+def test_tampering_with_first_join_message_does_not_affect_authenticated_connection() -> None:
     outcomes = attack_first_joins(101, 100)
     assert outcomes["proven"] > 50

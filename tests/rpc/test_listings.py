@@ -12,7 +12,7 @@ from tests.support.runtime import until
 __all__ = ["socket_path"]
 
 
-async def test_concurrent_listings_keep_limited_rpc_streams_open_and_still_return_all_keys(
+async def test_concurrent_listings_return_all_keys_despite_limit_on_open_rpc_streams(
     socket_path: str,
 ) -> None:
     keys = [f"{number:04}" for number in range(2 * STEP)]

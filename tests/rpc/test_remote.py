@@ -247,7 +247,9 @@ async def test_health_checks_do_not_fetch_member_list_every_time(
     await world.stop()
 
 
-async def test_copies_count_and_unconfirmed_write_error_are_passed_over_rpc(world: World) -> None:
+async def test_rpc_client_receives_number_of_copies_for_confirmed_and_unconfirmed_writes(
+    world: World,
+) -> None:
     assert (await world.remote.write("k", b"1", copies=3)).copies == 3
     assert (await world.remote.batch([], "all")).copies == 1
     world.node.refusal = WriteUnconfirmed(2, "the write is made")

@@ -75,7 +75,7 @@ async def test_large_batches_wait_for_replication_concurrently() -> None:
     assert late.value.copies == 2
 
 
-async def test_shutdown_fails_each_pending_write_with_error_showing_how_far_it_got() -> None:
+async def test_error_for_write_interrupted_by_shutdown_depends_on_commit_progress() -> None:
     asked: list[WriteRequested] = []
     writers = Writers(asked.append, lambda _: None, lambda: False, 10, copies="all")
     tasks = [asyncio.create_task(writers.write(LARGE[:1])) for _ in range(3)]

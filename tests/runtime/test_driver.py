@@ -256,7 +256,7 @@ async def test_unfinished_work_from_one_connection_does_not_pause_another(monkey
         assert node.events[-1] == Resumed()
 
 
-async def test_timer_that_is_set_twice_fires_for_the_second_setting() -> None:
+async def test_setting_a_timer_again_replaces_the_pending_timer() -> None:
     node = ScriptedNode(once([SetTimer("round", 1, 0.0), SetTimer("round", 2, 0.0)]))
     driver = make(node)
     driver.start(STARTED)

@@ -201,7 +201,7 @@ async def test_stopping_engine_repeatedly_is_safe_at_every_startup_stage() -> No
         assert world.journal.closed == (steps > 0)
 
 
-async def test_cancelled_finish_completes_in_background(world: World) -> None:
+async def test_engine_shutdown_continues_in_background_if_caller_is_cancelled(world: World) -> None:
     await world.start()
     world.journal.held = True
     write = asyncio.create_task(world.engine.port.write("k", b"1"))
@@ -363,7 +363,7 @@ async def test_stopping_without_leaving_cluster_still_completes_pending_writes(
     assert None not in (wire.closed_with, late.closed_with)
 
 
-async def test_sharing_engine_with_other_processes_fails_before_engine_is_prepared(
+async def test_sharing_an_unprepared_engine_raises_runtime_error(
     world: World,
 ) -> None:
     with pytest.raises(RuntimeError, match="not prepared"):

@@ -194,7 +194,7 @@ async def test_watcher_beyond_limit_is_rejected() -> None:
     assert feed.counts == WatchCounts(watching=WATCHERS, refused=1, dropped=0)
 
 
-async def test_internal_watchers_have_separate_limit_and_are_not_counted() -> None:
+async def test_internal_watchers_have_separate_limit_and_are_excluded_from_statistics() -> None:
     feed, internal = Feed(), ChangeFilter(internal=True)
     for _ in range(INTERNAL):
         begin(feed, internal)
@@ -335,7 +335,7 @@ async def test_watcher_with_closed_event_loop_is_dropped_when_queue_overflows() 
     assert feed.counts.dropped == 1
 
 
-async def test_waiting_for_changes_times_out_at_its_own_deadline_not_that_of_earlier_call() -> None:
+async def test_each_wait_for_changes_uses_its_own_deadline() -> None:
     feed, now = Feed(), asyncio.get_running_loop().time
     watch = begin(feed)
     for earlier, seconds in ((0.02, 0.1), (60.0, 0.02)):

@@ -134,7 +134,7 @@ def test_recorded_notices_are_limited_per_kind_and_hour(recorder: Recorder, cloc
     assert len(recorded(recorder)) == NOTICES_PER_HOUR + 2
 
 
-def test_recorded_tag_changes_have_lower_hourly_limit(recorder: Recorder) -> None:
+def test_number_of_tag_changes_recorded_per_hour_is_limited(recorder: Recorder) -> None:
     for _ in range(TAG_CHANGES_PER_HOUR + 1):
         recorder.on_notice(Notice(NoticeKind.PEER_UPDATED, "0xa", "load=3"))
     assert len(recorded(recorder)) == TAG_CHANGES_PER_HOUR

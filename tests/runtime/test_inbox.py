@@ -67,7 +67,7 @@ def test_urgent_events_precede_frames() -> None:
 TIMER = TimerFired("round", 1)
 
 
-def test_timer_waits_only_for_number_of_frames_queued_before_it() -> None:
+def test_timer_queued_behind_four_frames_is_fifth_event_even_if_more_frames_arrive() -> None:
     inbox, later = Inbox(), Frames(3, 5)
     inbox.enlist(Frames(1, 3))
     inbox.enlist(Frames(2, 1))
@@ -146,7 +146,7 @@ def test_frame_arriving_on_suspended_connection_is_delivered_after_release() -> 
     assert links(drain(inbox)) == [1]
 
 
-def test_suspending_does_nothing_if_last_event_came_from_no_connection() -> None:
+def test_hold_after_a_local_event_suspends_no_connection() -> None:
     inbox = Inbox()
     inbox.enlist(Frames(1, 2))
     inbox.next()

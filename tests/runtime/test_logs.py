@@ -154,7 +154,7 @@ def test_process_exits_even_if_stderr_is_never_read(closes):
         assert int(process.stdout.read()) > 0
 
 
-def test_logging_waits_for_blocked_stderr_for_warnings_but_not_for_info_events():
+def test_blocked_stderr_makes_warning_calls_wait_but_not_info_calls():
     joined, removed = logged(
         "import os, threading; from gossip.utils import stderr; stderr.WRITE_TIMEOUT = 60\n"
         "from gossip.core.effects import Notice, NoticeKind\n"

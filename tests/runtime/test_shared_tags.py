@@ -19,7 +19,7 @@ def begun(carried: TagTable) -> SharedTags:
     return shared
 
 
-def test_new_engine_adopts_newest_tags_that_other_processes_kept_from_its_predecessor() -> None:
+def test_new_engine_restores_newest_copy_of_previous_engines_tags() -> None:
     shared = begun(table((3, 9), "removed", "kept"))
     for offered in table((4, 2), "kept", "new", "refused"), table((4, 1), "removed"):
         shared.offer(offered)
@@ -40,7 +40,7 @@ def test_tag_that_expired_during_takeover_is_not_restored() -> None:
     assert begun(TagTable((4, 1), {"over": ("v", monotonic() - 1)})).table.tags == {}
 
 
-def test_engine_may_exit_only_after_another_process_confirms_it_will_keep_the_tags() -> None:
+def test_engine_delays_exit_until_another_process_has_a_copy_of_the_current_tags() -> None:
     shared = begun(table((4, 1), "kept"))
     assert not shared.release()
     with shared.copy() as copy:
@@ -51,9 +51,10 @@ def test_engine_may_exit_only_after_another_process_confirms_it_will_keep_the_ta
         assert shared.release()
 
 
-async def test_engine_with_tags_delays_exit_only_if_another_process_recently_disconnected(
+async def test_engine_delays_exit_to_hand_over_tags_if_a_process_recently_disconnected(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """The engine doesn't wait if it has no tags, or if no process disconnected recently."""
     assert begun(table((4, 1))).release()
     shared = begun(TagTable())
     await shared.changed(TagRequested("alone", "v", None))

@@ -49,7 +49,7 @@ async def test_stop_returns_if_there_are_no_tasks() -> None:
     await Tasks().stop()
 
 
-async def test_ended_waits_for_running_tasks() -> None:
+async def test_ended_method_waits_for_running_tasks_to_finish() -> None:
     tasks, gate, done = Tasks(), asyncio.Event(), []
 
     async def work() -> None:

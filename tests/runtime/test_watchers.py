@@ -42,7 +42,7 @@ async def test_maximum_size_batch_fits_in_watcher_queue_and_resume_buffer() -> N
     assert begin(feed, after=watch.start).resumed
 
 
-async def test_limited_number_of_watchers_read_large_backlogs_per_event_loop_iteration() -> None:
+async def test_watchers_with_large_backlogs_are_spread_over_event_loop_iterations() -> None:
     feed = Feed()
     watches = [begin(feed) for _ in range(5 * AT_ONCE)]
     for number in range(100):

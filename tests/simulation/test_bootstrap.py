@@ -61,7 +61,7 @@ def test_rejection_log_includes_name_and_address_of_new_node() -> None:
     assert any(it.name == "shop-2" and url_of("n001") in it.detail for it in refusals)
 
 
-def test_new_node_does_not_bootstrap_if_its_bootstrap_peer_was_rejected() -> None:
+def test_new_node_stays_unready_if_its_bootstrap_peer_was_refused_by_the_cluster() -> None:
     cluster = running(admission=rules(Admission.REQUIRE, KEY))
     wrong = rules(Admission.REQUIRE, OTHER_KEY)
     replaced(cluster, "n001", admission=wrong, bootstrap=(url_of("n000"),))
@@ -77,7 +77,8 @@ def all_down_and_one_empty(**changes):
     return cluster, replaced(cluster, "n002", **changes)
 
 
-def test_provisional_node_is_stale_and_rejects_only_conditional_writes() -> None:
+def test_new_node_waiting_for_peers_reports_stale_data_and_rejects_conditional_writes() -> None:
+    """Unconditional writes are accepted, and replicate when the peers return."""
     cluster, new = all_down_and_one_empty()
     cluster.run(2.5)
     new.write("own", b"1")
@@ -96,7 +97,7 @@ def test_provisional_node_is_stale_and_rejects_only_conditional_writes() -> None
     assert [(host.node.ready, host.node.stale) for host in cluster.up] == [(True, None)] * 3
 
 
-def test_provisional_node_with_own_writes_is_still_unready_after_restart() -> None:
+def test_local_write_and_restart_do_not_make_new_node_ready_while_peers_are_down() -> None:
     cluster, new = all_down_and_one_empty()
     cluster.run(30)
     new.write("own", b"1")
@@ -126,7 +127,7 @@ def test_time_spent_stalled_does_not_count_towards_bootstrap_timeout() -> None:
     assert not new.node.ready
 
 
-def test_no_node_bootstraps_while_peer_waits_for_unresponsive_bootstrap_url() -> None:
+def test_unresponsive_bootstrap_peer_of_one_node_delays_bootstrap_of_all_nodes() -> None:
     cluster = Cluster(1, 4)
     for before, name in ("n001", "n002"), ("n002", "n003"):
         host = cluster.hosts[name]
@@ -138,7 +139,7 @@ def test_no_node_bootstraps_while_peer_waits_for_unresponsive_bootstrap_url() ->
     assert all(host.node.ready for host in cluster.up)
 
 
-def test_bootstrap_url_shared_by_several_nodes_keeps_new_nodes_provisional() -> None:
+def test_new_nodes_delay_bootstrap_if_bootstrap_url_may_lead_to_several_nodes() -> None:
     shared = "ws://cluster.example/ws"
     cluster = Cluster(1, 2, settings={"bootstrap": (shared,)})
     cluster.world.network.register(shared, "n000")
@@ -191,7 +192,7 @@ def test_graceful_leaves_do_not_make_remaining_node_stale() -> None:
     assert cluster.hosts["n000"].node.stale is None
 
 
-def test_provisional_node_warns_at_shutdown_that_writes_were_not_handed_over() -> None:
+def test_new_node_waiting_for_peers_warns_of_unreplicated_writes_at_shutdown() -> None:
     cluster, new = all_down_and_one_empty()
     new.write("own", b"1")
     cluster.run(5)
@@ -200,7 +201,7 @@ def test_provisional_node_warns_at_shutdown_that_writes_were_not_handed_over() -
     assert [each.host for each in cluster.notices(NoticeKind.NOT_HANDED_OVER)] == ["n002"]
 
 
-def test_write_with_copies_all_is_not_stored_while_node_is_starting() -> None:
+def test_starting_node_does_not_store_write_that_requires_copies_on_all_members() -> None:
     cluster = running(5)
     cluster.world.network.conditions = Conditions(latency=0.02, jitter=0.05)
     cluster.kill("n000")
@@ -280,7 +281,9 @@ def test_no_node_bootstraps_while_distant_member_waits_for_bootstrap_peer(seed: 
 
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("fate", ["runs", "crashes"])
-def test_no_node_bootstraps_while_distant_member_has_data(seed: int, fate: str) -> None:
+def test_empty_nodes_do_not_bootstrap_while_indirectly_connected_member_has_data(
+    seed: int, fate: str
+) -> None:
     """The data can't replicate beyond n001, whose quota is too small to store it."""
     cluster = in_a_row(seed)
     holder, full, *others = cluster.hosts.values()

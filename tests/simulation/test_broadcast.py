@@ -126,7 +126,7 @@ def test_a_node_whose_clock_is_too_far_ahead_refuses_writes() -> None:
     assert cluster.get("n001", "other") is None
 
 
-def test_a_future_version_of_one_key_does_not_raise_the_versions_of_others() -> None:
+def test_write_from_fast_clock_does_not_inflate_versions_of_other_keys() -> None:
     cluster = Cluster(1, 2, settings={"max_clock_skew": 3_600.0})
     cluster.hosts["n001"].skew = 600_000
     cluster.start()
@@ -154,7 +154,7 @@ def test_write_reaches_all_nodes_with_few_frames_per_node(size, options, frames)
     assert (result["missed"], 1 <= result["frames"] <= frames) == (0, True), result
 
 
-def test_loss_detection_frames_after_a_broadcast_use_few_connections_except_the_last() -> None:
+def test_only_the_last_loss_detection_frame_after_a_broadcast_is_flooded() -> None:
     cluster, receivers, counts = settled(40, settings=SPARSE), [], []
     cluster.world.network.arrived = lambda end, frame: (
         b'"x":"post"' in frame and b'"origin"' in frame and receivers.append(end.owner.name)

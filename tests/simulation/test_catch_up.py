@@ -66,7 +66,8 @@ def test_initial_sync_resumes_after_restart() -> None:
     never_denies(cluster, new)
 
 
-def test_new_node_stops_waiting_and_reports_behind_a_minute_after_its_sync_source_dies() -> None:
+def test_new_node_stops_catching_up_a_minute_after_its_sync_source_dies() -> None:
+    """The health check then reports `behind` until the source returns."""
     cluster = holding(2, 1)
     new = cluster.hosts["n001"]
     new.start()
@@ -144,7 +145,7 @@ def test_joining_node_with_more_data_does_not_make_established_nodes_unready() -
     assert cluster.equal()
 
 
-def test_restarting_one_node_recovers_new_cluster_whose_only_sync_source_died() -> None:
+def test_cluster_stuck_in_initial_sync_from_dead_node_recovers_when_one_node_restarts() -> None:
     cluster = small_cluster(age=10)
     nodes, source = cluster.up, cluster.hosts["n003"]
     # Keep the three nodes apart until all of them are downloading from the source. Otherwise, one
@@ -288,7 +289,7 @@ def test_restarted_node_does_not_wait_for_peer_with_empty_disk() -> None:
     assert cluster.wait_for(lambda: cluster.hosts["n000"].node.ready, within=5) < 2.5
 
 
-def test_long_standing_node_stays_caught_up_when_larger_peer_joins_despite_restarts() -> None:
+def test_often_restarted_node_stays_caught_up_when_peer_with_more_data_joins() -> None:
     cluster = Cluster(1, 3, conditions=FAR)
     cluster.start("n000", "n001", apart=3.0)
     for end, seconds in [(cluster.stop, 55)] * 6 + [(cluster.kill, 70)] * 6:

@@ -51,7 +51,7 @@ def no_tombstones_for_missing_keys(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Node, "handle", handle_without_tombstones)
 
 
-def test_delete_that_reports_not_found_beats_earlier_write() -> None:
+def test_delete_wins_over_earlier_write_that_has_not_reached_the_node_yet() -> None:
     cluster = scenario(DELETE_BEFORE_KEY_ARRIVES).run()
     assert [each.not_found for each in responses(cluster)] == [False, True]
     assert cluster.visible("key", None)
@@ -79,7 +79,7 @@ def test_checker_detects_lost_delete_from_client_history_alone(
 
 
 @pytest.mark.parametrize("copies", [(), (AskForCopies(),)], ids=["without copies", "with copies"])
-def test_random_load_passes_when_quota_has_no_room_for_tombstones(copies) -> None:
+def test_random_workload_stays_consistent_when_quota_has_no_room_for_tombstones(copies) -> None:
     fill = (Write("n000", f"never set/{number}", None) for number in range(100))
     operations = (*copies, *fill, Load(2.0), Run(40.0), *LOAD_DURING_PARTITION)
     cluster = scenario(operations, max_state_bytes=100_000, max_state_is_default=False).run()

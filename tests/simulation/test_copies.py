@@ -56,7 +56,9 @@ def test_write_with_too_few_copies_reports_count_and_still_replicates(fault: str
 
 
 @pytest.mark.parametrize(("failing", "warned"), [(["n001"], False), (["n001", "n002"], True)])
-def test_handover_warns_unless_some_peer_has_working_disk(failing: list[str], warned: bool) -> None:
+def test_stopping_node_warns_of_unreplicated_data_if_disks_of_all_peers_are_failing(
+    failing: list[str], warned: bool
+) -> None:
     cluster = started(3)
     for name in failing:
         cluster.hosts[name].fail_disk(failing=True)
@@ -78,7 +80,8 @@ def test_stopping_all_nodes_together_logs_no_handover_warning(size: int) -> None
     assert not cluster.notices(NoticeKind.NOT_HANDED_OVER)
 
 
-def test_node_with_discarded_member_list_is_ready_before_accepting_copies_all() -> None:
+def test_node_that_forgot_its_members_temporarily_refuses_writes_that_need_all_members() -> None:
+    """The node becomes ready first, and accepts `copies="all"` only later."""
     subject = Subject(started=False)
     subject.handle(Started(incarnation=subject.wall, sync_status=SyncStatus(forgot_members=True)))
     seen = []

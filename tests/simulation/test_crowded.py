@@ -26,7 +26,7 @@ def rush(seed=1, *, keyed=False, bootstraps=1, **options):
 
 
 @pytest.mark.parametrize("options", [{"keyed": True}, {"unreachable": ["n003", "n085", "n090"]}])
-def test_node_turned_away_by_full_peer_syncs_without_reporting_keys_missing(options):
+def test_node_turned_away_at_connection_limit_syncs_without_reporting_keys_missing(options):
     cluster, rest = rush(**options)
     cluster.write("n000", "key", b"1")
     cluster.run(1)

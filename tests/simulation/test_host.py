@@ -168,7 +168,7 @@ def test_a_timer_fires_when_due_unless_a_later_one_replaced_it() -> None:
     assert script.instants[-1].monotonic == 2.0
 
 
-def test_node_that_asks_twice_to_be_resumed_is_resumed_once() -> None:
+def test_two_pending_resume_requests_produce_one_resumed_event() -> None:
     stage = Stage()
     script = stage.start(stage.a)
     stage.make_it(

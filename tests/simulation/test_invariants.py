@@ -107,18 +107,22 @@ def report_not_found(
     return ledger
 
 
-def test_tombstone_of_missing_key_counts_as_acknowledged() -> None:
+def test_write_checker_records_delete_of_missing_key_as_acknowledged_write() -> None:
     assert report_not_found(TOMBSTONE, before=EXPIRED).acknowledged == {"key": TOMBSTONE}
 
 
 @pytest.mark.parametrize("stored", [(), (EXPIRED,)])
-def test_delete_of_missing_key_requires_new_tombstone(stored: tuple[Entry, ...]) -> None:
+def test_write_checker_requires_new_tombstone_for_delete_of_missing_key(
+    stored: tuple[Entry, ...],
+) -> None:
     with pytest.raises(InvariantBroken, match="no tombstone"):
         report_not_found(*stored, before=next(iter(stored), None))
 
 
 @pytest.mark.parametrize("reason", ["conditional", "warned"])
-def test_tombstone_is_optional_for_conditional_delete_or_after_warning(reason: str) -> None:
+def test_write_checker_needs_no_tombstone_for_conditional_delete_or_after_quota_warning(
+    reason: str,
+) -> None:
     assert report_not_found(**{reason: True}).acknowledged == {}
 
 
@@ -135,7 +139,7 @@ def test_write_checker_rejects_restart_that_loses_stored_entry() -> None:
         ledger.check_restored("a", disk_with(NEW), {"key": OLD}.get)
 
 
-def test_write_checker_tolerates_lost_write_after_disk_loss_only_if_no_other_disk_has_it() -> None:
+def test_write_checker_stops_tracking_a_write_when_its_last_copy_on_disk_is_lost() -> None:
     ledger = Ledger()
     acknowledge(ledger)
     ledger.release([disk_with(), disk_with(NEW)])

@@ -162,7 +162,7 @@ class TestOrder:
         tale = Tale().fault("a", FaultKind.CLOCK, 1, amount=180).write("a", b"1").wait(5)
         assert tale.write("b", b"2").read("ab", b"1").found() == set()
 
-    def test_write_must_beat_delete_that_its_node_has_seen(self) -> None:
+    def test_write_must_win_over_delete_that_the_writing_node_has_already_seen(self) -> None:
         tale = spread().fault("b", FaultKind.CLOCK, amount=-180).write("a", None).read("b", None)
         assert tale.write("b", b"2").read("ab", None).found() == {"lost"}
 
@@ -223,7 +223,9 @@ class TestDeletesOfMissingKeys:
     def test_conditional_delete_does_not_have_to_beat_earlier_write(self) -> None:
         assert only_on_a().not_found("b", conditional=True).read("ab", b"1").found() == set()
 
-    def test_conditional_delete_must_not_remove_value_from_other_node(self) -> None:
+    def test_conditional_delete_of_locally_missing_key_must_not_remove_value_elsewhere(
+        self,
+    ) -> None:
         assert only_on_a().not_found("b", conditional=True).read("ab", None).found() == {"lost"}
 
     @pytest.mark.parametrize("value", [None, b"1"])
@@ -233,7 +235,7 @@ class TestDeletesOfMissingKeys:
         assert tale.read("ab", value).found() == set()
 
     @pytest.mark.parametrize(("node", "age", "copies"), [("a", 0, 1), ("b", 61, 1), ("b", 0, 2)])
-    def test_lost_delete_is_reported_if_quota_warning_does_not_apply_to_it(
+    def test_unrelated_quota_warning_does_not_excuse_lost_delete(
         self, node: str, age: int, copies: int
     ) -> None:
         tale = only_on_a().logs(node, NoticeKind.TOMBSTONE_SKIPPED).wait(age)
@@ -282,7 +284,7 @@ class TestForgetting:
 
     @pytest.mark.parametrize("disk", [FaultKind.WIPED, FaultKind.DAMAGED, FaultKind.RESTORED])
     @pytest.mark.parametrize(("shown_at", "found"), [("a", set()), ("ab", {"lost"})])
-    def test_disk_loss_excuses_lost_write_only_if_no_other_node_had_it(
+    def test_write_may_be_lost_with_a_disk_that_held_the_only_copy(
         self, disk: FaultKind, shown_at: str, found: set[str]
     ) -> None:
         tale = spread().write("a", b"2").read(shown_at, b"2").wait(2).restart("a", disk, amount=5)
@@ -323,7 +325,7 @@ class TestCopies:
         assert Tale().copy("a", b"1", 2, 1).read("ab", b"1").found() == {"copies"}
 
     @pytest.mark.parametrize(("active", "found"), [("b", set()), ("bc", {"lost"})])
-    def test_write_with_copies_all_must_be_visible_on_every_active_member(
+    def test_write_that_requires_all_copies_must_be_visible_on_every_active_member(
         self, active: str, found: set[str]
     ) -> None:
         tale = spread("abc").copy("a", b"2", "all", len(active) + 1, active).read("c", b"1")
@@ -379,7 +381,7 @@ class TestExpiry:
         assert tale.wait(20).read("ab", b"1").found() == {"late"}
 
     @pytest.mark.parametrize(("age", "found"), [(65, set()), (80, {"late"})])
-    def test_key_may_expire_minute_late_if_writer_with_fast_clock_dies(
+    def test_key_may_expire_one_minute_late_if_writer_with_fast_clock_dies(
         self, age: int, found: set[str]
     ) -> None:
         tale = (
@@ -485,12 +487,12 @@ class TestWatchers:
 
 
 class TestAgreement:
-    def test_nodes_must_not_differ_at_the_end(self) -> None:
+    def test_all_nodes_must_have_the_same_data_when_the_simulation_ends(self) -> None:
         assert Tale().write("a", b"1").write("b", b"2").read("a", b"1").read("b", b"2").found() == {
             "apart"
         }
 
-    def test_all_nodes_are_ready_at_the_end(self) -> None:
+    def test_all_nodes_must_be_ready_when_the_simulation_ends(self) -> None:
         assert spread().says("b", "catching-up", ready=False).found() == {"unready"}
 
     @pytest.mark.parametrize(("reasons", "found"), [((), {"healthy"}), (("differs: b",), set())])
@@ -533,17 +535,17 @@ class TestDroppedTombstones:
         assert tale.read("ab", None).found() == {"lost"}
 
     @pytest.mark.parametrize(("evicted", "found"), [("", {"back"}), ("a", {"back"}), ("ab", set())])
-    def test_deleted_key_may_return_only_if_all_nodes_evicted_its_hash(
+    def test_deleted_key_may_reappear_only_if_all_nodes_evicted_the_tombstone_hash(
         self, evicted: str, found: set[str]
     ) -> None:
         tale = deleted_without_c(evicted).logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'")
         assert tale.read("abc", b"1").found() == found
 
-    def test_node_with_no_record_left_of_a_delete_may_serve_the_key_temporarily(self) -> None:
+    def test_node_that_forgot_a_delete_may_serve_the_deleted_key_temporarily(self) -> None:
         tale = deleted_without_c("a").logs("a", NoticeKind.OLD_KEYS_SPREAD, "'k'").read("a", b"1")
         assert tale.read("abc", None).found() == set()
 
-    def test_delete_in_a_batch_may_be_undone_alone_once_no_record_of_it_is_left(self) -> None:
+    def test_key_resurrected_after_tombstone_cleanup_is_not_reported_as_partial_batch(self) -> None:
         tale = spread().fault("b", FaultKind.CUT, 1_000)
         for key, value in ("k", None), ("other", b"2"):
             tale.history.add(WriteInvoked(tale.now, "a", key, value, batch=1))
@@ -558,16 +560,17 @@ class TestDroppedTombstones:
         assert tale.read("abc", b"1").found() == {"silent"}
 
     @pytest.mark.parametrize(("after", "found"), [(0.5, set()), (2.0, {"silent"})])
-    def test_resurrected_key_needs_no_warning_only_if_node_is_killed_within_a_second(
+    def test_node_killed_just_after_resurrecting_a_key_need_not_log_a_warning(
         self, after: float, found: set[str]
     ) -> None:
         tale = deleted_without_c("ab").read("abc", b"1").wait(after).restart("a").restart("b")
         assert tale.read("abc", b"1").found() == found
 
     @pytest.mark.parametrize(("caught_up", "found"), [(True, {"silent"}), (False, set())])
-    def test_new_node_must_warn_of_resurrected_key_only_after_catching_up(
+    def test_new_node_need_not_warn_of_key_resurrected_during_initial_sync(
         self, caught_up: bool, found: set[str]
     ) -> None:
+        """The warning is required once the node has caught up."""
         tale = spread("abc").fault("c", FaultKind.KILLED).write("a", None).read("ab", None)
         tale.wait(900).drop("ab").wait(10).restart("b", FaultKind.WIPED)
         if caught_up:
@@ -576,7 +579,7 @@ class TestDroppedTombstones:
         assert tale.read("bc", b"1").found() == found
 
     @pytest.mark.parametrize(("nodes", "found"), [("ab", set()), ("a", {"lost"})])
-    def test_later_write_may_lose_after_tombstone_cleanup_only_if_most_clocks_were_fast(
+    def test_earlier_write_may_win_if_most_clocks_were_fast_during_tombstone_cleanup(
         self, nodes: str, found: set[str]
     ) -> None:
         tale = Tale("abc")

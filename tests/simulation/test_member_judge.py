@@ -52,7 +52,7 @@ def report(name: str, active: str | None = None, *reasons: str) -> MemberReport:
         (InjectedFault(10, "", FaultKind.LOSS), 15, True),
     ],
 )
-def test_only_a_recent_fault_between_two_nodes_excuses_a_suspicion(
+def test_checker_allows_suspicion_only_after_recent_fault_affecting_the_two_nodes(
     kind: NoticeKind, fault: InjectedFault, at: float, excused: bool
 ) -> None:
     judge = judging(fault)
@@ -166,7 +166,7 @@ def test_member_returning_during_connect_timeout_is_not_reported_unreachable() -
 
 
 @pytest.mark.full
-def test_member_behind_nat_is_not_suspected_when_node_that_vouches_for_it_is_overloaded() -> None:
+def test_member_behind_nat_is_not_suspected_when_its_peer_is_overloaded() -> None:
     assert prove(168, "", fault="one-starved-under-writes", profile="default").outcome == RIGHT
 
 

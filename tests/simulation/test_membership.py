@@ -167,7 +167,7 @@ def test_two_nodes_cut_off_from_each_other_stay_members_while_others_reach_both(
     assert unlisted_by_all(cluster, "n004")
 
 
-def test_healed_node_refutes_suspicion_and_new_incarnation_reaches_all_nodes() -> None:
+def test_node_refutes_suspicion_after_partition_and_all_nodes_learn_new_incarnation() -> None:
     cluster = formed(5)
     cluster.partition(["n004"])
     others = [name for name in cluster.hosts if name != "n004"]
@@ -296,7 +296,7 @@ def test_member_lists_recover_after_node_with_duplicate_id_stops(
 
 
 @pytest.mark.full
-def test_original_address_of_a_node_is_restored_after_another_node_with_its_id_stops() -> None:
+def test_member_address_is_restored_after_node_with_duplicate_id_stops() -> None:
     cluster = Cluster(4, 60, settings=SPARSE)
     cluster.start(apart=0.1)
     cluster.wait_for(cluster.complete, within=60, every=0.5)
@@ -316,7 +316,7 @@ def test_original_address_of_a_node_is_restored_after_another_node_with_its_id_s
 
 
 @pytest.mark.parametrize("end", ["stop", "kill"])
-def test_node_behind_nat_is_not_suspected_when_only_peer_has_duplicate_id(end: str) -> None:
+def test_node_behind_nat_is_not_suspected_when_id_of_its_sole_peer_is_duplicated(end: str) -> None:
     hidden = "n003"
     cluster = Cluster(1, 4, unreachable=[hidden])
     entrance = (url_of("n001"),)

@@ -247,9 +247,7 @@ def test_forged_and_replayed_messages_are_rejected_when_admission_is_required() 
 
 
 @pytest.mark.parametrize(("topics", "trailers"), [(["_reply/1"], 0), (["t", "_reply/1"], 3)])
-def test_node_that_sent_only_replies_sends_no_extra_frames_for_loss_detection(
-    topics, trailers
-) -> None:
+def test_replies_alone_do_not_trigger_loss_detection_frames(topics, trailers) -> None:
     cluster, posts = formed(2), []
     cluster.world.network.arrived = lambda _end, frame: posts.append(b'"x":"post"' in frame)
     for topic in topics:

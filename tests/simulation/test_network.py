@@ -170,7 +170,7 @@ def test_every_frame_arrives_twice_at_full_duplication() -> None:
     assert wires.b.frames == [frame for frame in TEN for _ in range(2)]
 
 
-def test_reordered_frames_all_arrive_in_another_order() -> None:
+def test_reordering_shuffles_frames_without_losing_any() -> None:
     wires = Wires(Conditions(reordering=0.5))
     near, _ = wires.connect()
     wires.send(near, TEN)
@@ -200,7 +200,7 @@ def test_a_close_arrives_after_earlier_frames_and_closes_both_ends() -> None:
     assert wires.a.codes == wires.b.codes == [4409]
 
 
-def test_an_unanswered_close_ends_after_two_seconds() -> None:
+def test_unanswered_close_handshake_times_out_after_two_seconds() -> None:
     wires = Wires()
     near, far = wires.connect()
     wires.network.partition(["a"], ["b"], reset=False)

@@ -56,7 +56,9 @@ def assert_they_meet(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("late", mostly_full([30.0, LOST_FOR - 60]))
 @pytest.mark.parametrize("seed", range(3))
-def test_racks_reconnect_when_network_returns_long_after_power(seed: int, late: float) -> None:
+def test_racks_reconnect_if_network_stays_down_long_after_power_is_restored(
+    seed: int, late: float
+) -> None:
     cluster = dark(seed)
     cluster.partition(ONE)
     cluster.start(*ONE, *OTHER)
@@ -99,7 +101,7 @@ def test_wrong_clock_does_not_end_search_for_lost_members(
     assert_they_meet(cluster)
 
 
-def test_peer_with_empty_disk_learns_lost_members_instead_of_erasing_them() -> None:
+def test_wiped_node_learns_list_of_lost_members_from_its_peer() -> None:
     cluster = dark()
     cluster.partition(ONE)
     cluster.start(ONE[0], *OTHER)

@@ -51,7 +51,7 @@ def uneven(size: int = 2) -> Cluster:
     return cluster
 
 
-def test_node_accepts_peer_entries_up_to_150_percent_and_syncs_rest_after_deletes() -> None:
+def test_node_stops_syncing_at_150_percent_of_quota_and_resumes_after_deletes() -> None:
     cluster = uneven()
     small = cluster.hosts["n001"]
     cluster.run(2 * LONG)
@@ -95,7 +95,7 @@ def test_new_node_with_too_small_quota_reports_catching_up_and_quota() -> None:
     assert (denied(small, KEYS), words(small)) == ([], ["catching-up", "quota"])
 
 
-def test_default_quota_fits_pre_upgrade_data_but_does_not_grow_on_restart() -> None:
+def test_default_quota_is_raised_only_once_to_fit_data_from_before_upgrade() -> None:
     cluster = Cluster(1, 1, settings={"max_state_bytes": QUOTA})
     host = cluster.hosts["n000"]
     host.disk.sync_status = SyncStatus()
@@ -108,7 +108,7 @@ def test_default_quota_fits_pre_upgrade_data_but_does_not_grow_on_restart() -> N
         host.kill(dark=False)
 
 
-def test_health_reports_persistent_difference_despite_ongoing_writes() -> None:
+def test_health_reports_lasting_data_mismatch_between_nodes_despite_ongoing_writes() -> None:
     cluster = Cluster(1, 2)
     cluster.hosts["n000"].disk.upsert(Entry("refused", EPOCH + 2 * MOST_AHEAD, None))
     cluster.start(apart=5.0)
@@ -192,7 +192,7 @@ def test_node_at_its_quota_stays_stale_after_the_only_peer_with_all_keys_leaves(
     cluster.wait_for(lambda: small.node.stale is None, within=200, every=1)
 
 
-def test_recently_joined_full_node_stays_ready_when_peer_has_far_more_data() -> None:
+def test_recently_joined_node_at_its_quota_stays_ready_when_peer_has_far_more_data() -> None:
     cluster = uneven()
     write_all(cluster, "n000", [f"more {number}" for number in range(30)])
     cluster.kill("n001")

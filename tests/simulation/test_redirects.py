@@ -90,7 +90,7 @@ def assert_never_ready_and_never_reports_missing_key(cluster, new, seconds):
         assert (new.node.ready, denied(new, ["setting"])) == (False, [])
 
 
-def test_new_node_reports_no_missing_keys_while_redirect_times_out():
+def test_new_node_does_not_report_existing_key_as_missing_while_redirect_times_out():
     cluster, new = peer_with_broken_url()
     cluster.world.network.register(PUBLIC_URL, "n002")
     cluster.partition(["n002"])

@@ -136,7 +136,7 @@ def test_deleted_key_returns_with_warning_if_all_tombstone_hashes_are_lost() -> 
     assert (shown(cluster, "access"), old_keys(cluster)) == ({(b"1", ())}, {"'access'"})
 
 
-def test_new_node_syncs_old_keys_without_warning() -> None:
+def test_new_node_joining_after_tombstone_cleanup_causes_no_resurrection_warning() -> None:
     cluster = together(3, running=2)
     forget_deletes(cluster)
     cluster.start("n002")
@@ -174,7 +174,9 @@ def test_node_stalled_beyond_grace_period_does_not_resurrect_key() -> None:
 
 
 @pytest.mark.parametrize("founds", [False, True])
-def test_no_deleted_key_returns_through_an_empty_node(founds: bool) -> None:
+def test_wiped_node_that_synced_from_outdated_peer_does_not_resurrect_deleted_key(
+    founds: bool,
+) -> None:
     cluster = together(3, running=2)
     away, new = cluster.hosts["n001"], cluster.hosts["n002"]
     cluster.kill("n001")
@@ -208,7 +210,7 @@ def test_a_delete_at_a_node_that_is_cut_off_reaches_all_nodes() -> None:
     assert [value(host, "stays") for host in cluster.up] == [None] * 4
 
 
-def test_returning_peer_applies_deletes_whose_tombstones_lone_node_discarded() -> None:
+def test_returning_node_applies_missed_deletes_after_its_sole_peer_discarded_tombstones() -> None:
     cluster = together(2)
     cluster.kill("n001")
     forget_deletes(cluster)
@@ -246,7 +248,9 @@ def test_deletes_on_both_sides_of_partition_apply_after_tombstones_are_discarded
 
 
 @pytest.mark.parametrize("lifetime", [None, 20_000])
-def test_discarded_tombstone_of_owned_key_applies_while_owner_is_down(lifetime: int | None) -> None:
+def test_node_owned_key_stays_deleted_after_tombstone_cleanup_while_owner_is_down(
+    lifetime: int | None,
+) -> None:
     admission = {"admission": rules(Admission.REQUIRE, KEY)}
     cluster = Cluster(1, 3, settings=SETTINGS | admission)
     for host in cluster.hosts.values():

@@ -68,7 +68,7 @@ def test_a_scenario_carries_out_all_its_operations() -> None:
 
 
 @pytest.mark.parametrize(("others", "reached"), [(None, False), (("n001",), True)])
-def test_partition_separates_hosts_from_given_hosts_or_from_all_by_default(
+def test_partition_cuts_hosts_off_from_all_others_unless_other_side_is_specified(
     others: tuple[str, ...] | None, reached: bool
 ) -> None:
     cluster = formed(3)

@@ -58,7 +58,9 @@ def test_outage_shorter_than_suspicion_timeout_causes_no_suspicion(
 
 @pytest.mark.parametrize("timeout", [30.0, 90.0])
 @pytest.mark.parametrize("fault", ["power failure", "cut with resets", "crash behind NAT"])
-def test_a_silent_member_is_suspected_at_the_timeout(fault: str, timeout: float) -> None:
+def test_silent_member_is_suspected_when_suspicion_timeout_expires(
+    fault: str, timeout: float
+) -> None:
     hidden = [LAST] if fault == "crash behind NAT" else []
     cluster = four(PATIENT | {"suspicion_timeout": timeout}, unreachable=hidden)
     if fault == "cut with resets":
@@ -116,7 +118,7 @@ def test_member_reachable_by_indirect_probe_is_not_suspected_before_timeout() ->
     assert not suspicions(cluster)
 
 
-def test_node_with_long_timeout_ignores_earlier_suspicion_from_other_nodes() -> None:
+def test_node_waits_for_its_own_suspicion_timeout_even_if_peers_suspect_sooner() -> None:
     cluster = Cluster(1, 4)
     patient = cluster.hosts["n000"]
     patient.config = Cluster(1, 4, settings=PATIENT).hosts["n000"].config
@@ -145,7 +147,7 @@ def test_push_stops_at_hop_limit_and_anti_entropy_delivers_rest(most: int) -> No
     cluster.wait_for(cluster.equal, within=30, every=0.5)
 
 
-def test_short_heartbeat_interval_updates_heartbeat_counts_in_both_directions() -> None:
+def test_short_heartbeat_interval_on_one_node_speeds_up_heartbeats_in_both_directions() -> None:
     rare = {"interval": 3600.0}
     often = rare | {"heartbeat_interval": 0.5}
     cluster = Cluster(1, 3, settings=rare)

@@ -270,7 +270,7 @@ def test_report_does_not_round_small_loss_rate_to_zero(loss: float, expected: st
     assert f", {expected} loss, seed 1" in picture(plan, nothing)
 
 
-def test_the_command_prints_figures_and_writes_a_picture(tmp_path: Path) -> None:
+def test_simulategossip_prints_statistics_and_writes_svg_chart(tmp_path: Path) -> None:
     output, progress, file = StringIO(), StringIO(), tmp_path / "curves.svg"
     options = {"nodes": 5, "writes": 1, "kills": 1, "quiet_seconds": 5, "picture": file}
     call_command("simulategossip", stdout=output, stderr=progress, **options)

@@ -114,9 +114,8 @@ def return_after_a_delete(make_node: MakeNode, hashes: int) -> Cluster:
 @pytest.mark.parametrize(
     ("faulty", "hashes", "kind"), [(Amnesic, 1, "back"), (Silent, 0, "silent")]
 )
-def test_checker_detects_key_resurrected_despite_hash_or_without_warning(
-    faulty: MakeNode, hashes: int, kind: str
-) -> None:
+def test_checker_detects_wrongly_resurrected_key(faulty: MakeNode, hashes: int, kind: str) -> None:
+    """One faulty node ignores tombstone hashes. The other resurrects the key without a warning."""
     return_after_a_delete(Node, hashes).judge()
     with pytest.raises(InvariantBroken, match=rf"{kind}: 'key' at n000"):
         return_after_a_delete(faulty, hashes).judge()

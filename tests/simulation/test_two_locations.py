@@ -54,7 +54,7 @@ def test_node_with_slow_clock_keeps_distant_members_active(
     assert cluster.complete()
 
 
-def test_distant_nodes_do_not_each_suspect_same_member_in_turn() -> None:
+def test_cluster_across_two_locations_forms_without_repeated_false_suspicions() -> None:
     cluster = two_locations(12)
     cluster.start(apart=0.1)
     cluster.run(90)

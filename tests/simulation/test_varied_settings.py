@@ -27,7 +27,7 @@ FAST_ROUNDS = {"GOSSIP_INTERVAL": "500"}
 LONG_TIMEOUT = {"GOSSIP_SUSPICION_TIMEOUT": "90000"}
 
 
-def test_variables_are_interpreted_by_settings_loader() -> None:
+def test_simulated_environment_variables_are_parsed_by_real_settings_loader() -> None:
     cluster = Cluster(1, 2, settings={"found_after": inf})
     before = [host.config for host in cluster.hosts.values()]
     Configure({"GOSSIP_SUSPICION_TIMEOUT": "3000"}, ("n001",)).apply(cluster)
@@ -37,7 +37,7 @@ def test_variables_are_interpreted_by_settings_loader() -> None:
     assert after == [before[0], replace(before[1], **changes)]
 
 
-def test_contradictory_variables_are_rejected() -> None:
+def test_contradictory_environment_variables_are_rejected() -> None:
     variables = {"GOSSIP_SUSPICION_TIMEOUT": "3000", "GOSSIP_HEARTBEAT_INTERVAL": "5000"}
     with pytest.raises(ConfigurationError, match="GOSSIP_HEARTBEAT_INTERVAL"):
         Configure(variables).apply(Cluster(1, 1))
@@ -87,7 +87,7 @@ def test_time_limits_of_membership_checker_follow_node_with_slowest_settings(
 @pytest.mark.parametrize(
     ("variables", "limit"), [({}, 60), (FAST_ROUNDS, 60), (SLOW_ROUNDS, 135), (LONG_TIMEOUT, 120)]
 )
-def test_time_that_isolated_node_may_miss_a_key_without_warning_depends_on_settings(
+def test_deadline_for_isolated_node_to_mark_responses_stale_depends_on_settings(
     variables: Variables, limit: int
 ) -> None:
     def findings(seconds: int) -> set[str]:

@@ -104,7 +104,7 @@ def test_a_rolling_restart_of_two_sites_shows_no_suspicion() -> None:
     assert suspected_since(cluster, begun) == set()
 
 
-def test_member_behind_nat_reannounces_itself_once_when_node_that_vouches_for_it_fails() -> None:
+def test_member_behind_nat_increments_incarnation_once_when_its_vouching_peer_fails() -> None:
     hidden = [name_of(index) for index in range(5, 20)]
     cluster = at_rest(20, hidden)
     before, begun = incarnations(cluster), cluster.now

@@ -193,9 +193,10 @@ def test_rows_missing_from_sqlite_file_fail_startup(alias: str, file: Path) -> N
         start(alias)
 
 
-async def test_damaged_key_that_was_deleted_is_not_reported_again_after_tombstone_is_discarded(
+async def test_deleting_a_damaged_key_clears_the_damage_report_permanently(
     either: str,
 ) -> None:
+    """The key isn't reported at the next start, even though its tombstone was discarded."""
     await asyncio.to_thread(damage, either)
     await asyncio.to_thread(start, either)
     async with running(either) as (journal, _):

@@ -367,7 +367,7 @@ async def test_the_journal_measures_the_time_to_commit(alias: str) -> None:
 
 
 @pytest.mark.parametrize("tombstone_waits", [False, True])
-async def test_older_imported_entry_is_stored_after_tombstone_is_discarded(
+async def test_discarded_tombstone_does_not_block_import_of_entry_with_lower_version(
     alias: str, tombstone_waits: bool
 ) -> None:
     tombstone, imported = Entry("k", 9, None), Entry("k", 5, b"1")
@@ -380,7 +380,7 @@ async def test_older_imported_entry_is_stored_after_tombstone_is_discarded(
     assert (answers.committed, await stored(alias)) == ([1], {"k": imported})
 
 
-async def test_member_updates_and_history_are_saved_along_with_next_urgent_change(
+async def test_minor_member_updates_and_history_are_buffered_until_another_change_is_saved(
     alias: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "BOOKKEEPING", 3_600)

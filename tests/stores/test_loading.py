@@ -49,7 +49,7 @@ def test_incarnation_is_greater_of_wall_time_and_previous_plus_one(either: str) 
     assert incarnations == [1_000, 1_001, 1_002, 5_000]
 
 
-def test_each_start_increments_the_epoch_whatever_the_clock_and_the_node_id(either: str) -> None:
+def test_each_start_increments_epoch_even_if_clock_or_node_id_changes(either: str) -> None:
     lives = [("me", 1_000), ("me", 900), ("you", 10**15), ("me", 1)]
     epochs = [begin_epoch(name, wall, alias=either).epoch for name, wall in lives]
     assert epochs == [1, 2, 3, 4]

@@ -37,7 +37,7 @@ def test_data_directory_records_url_of_database_server(tmp_path: Path) -> None:
             assert external_database(tmp_path) == database_name(alias)
 
 
-def test_with_sqlite_the_data_directory_records_no_location(tmp_path: Path) -> None:
+def test_data_directory_records_no_database_url_for_sqlite(tmp_path: Path) -> None:
     keep_location(tmp_path)
     assert list(tmp_path.iterdir()) == []
 

@@ -16,7 +16,7 @@ from tests.support.process import migrated
 
 
 @pytest.mark.parametrize("remember_loss", [False, True])
-def test_replaced_database_file_is_accepted_on_next_start_attempt_unless_configured_not_to(
+def test_remember_loss_option_decides_whether_replaced_database_file_stays_refused(
     alias, file, remember_loss
 ):
     with pinned(alias, remember_loss=remember_loss):

@@ -137,7 +137,7 @@ async def test_a_crash_of_the_server_loses_no_acknowledged_write(
 
 
 @pytest.mark.parametrize("before", [True, False])
-async def test_a_commit_with_an_unknown_outcome_is_retried_until_it_is_known(
+async def test_commit_interrupted_by_connection_loss_is_retried_and_succeeds(
     alias: str, before: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with running(alias) as (journal, answers):

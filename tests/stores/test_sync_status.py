@@ -36,7 +36,9 @@ def test_database_from_earlier_release_counts_as_complete_and_joined(either: str
     assert [started(either), started(either)] == [SyncStatus(contact=900)] * 2
 
 
-def test_sync_status_is_adjusted_if_an_older_release_has_run_on_the_database(either: str) -> None:
+def test_last_contact_time_is_updated_if_an_older_release_has_run_on_the_database(
+    either: str,
+) -> None:
     started(either)
     write_sync_status(either, SETTLED)
     NodeRow.objects.using(either).update(incarnation=2_000_000)
@@ -69,7 +71,7 @@ def test_saving_sync_status_does_not_rewrite_its_unchanged_list_of_keys(alias: s
     assert StandingRow.objects.using(alias).count() == 2
 
 
-def test_data_is_not_reported_complete_if_node_first_starts_during_the_check(
+def test_completeness_check_returns_false_when_racing_with_first_node_start(
     alias: str,
 ) -> None:
     def start_before_the_second(execute, sql, *arguments):

@@ -270,7 +270,7 @@ async def test_dialer_does_not_connect_to_forbidden_address() -> None:
 
 
 @pytest.mark.parametrize("talks", [True, False])
-async def test_peer_without_pongs_is_dropped_only_if_no_other_data_arrives(
+async def test_missing_pongs_close_connection_unless_peer_is_sending_data(
     monkeypatch: pytest.MonkeyPatch, talks: bool
 ) -> None:
     monkeypatch.setattr(client, "PING_INTERVAL", 0.1)

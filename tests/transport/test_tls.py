@@ -203,9 +203,10 @@ async def test_new_connections_use_renewed_certificate_files(
         (2, -1, "expired"),
     ],
 )
-def test_certificate_expiry_warning_starts_in_last_tenth_of_lifetime_at_most_30_days_ahead(
+def test_certificate_expiry_warning_period_depends_on_certificate_lifetime(
     tmp_path: Path, age: int, left: int, verb: str
 ) -> None:
+    """The warning appears in the last tenth of the lifetime, but at most 30 days before expiry."""
     file = certified("localhost", tmp_path, age=age, left=left)
     found = [problem.partition(" on 20")[0] for problem in server_tls(file, None).problems()]
     assert found == ([f"certificate: GOSSIP_TLS_CERT_FILE={file}: it {verb}"] if verb else [])

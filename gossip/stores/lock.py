@@ -22,9 +22,9 @@ import msgspec
 from gossip.core.errors import ConfigurationError
 
 NO_PORT = 0
-"""The port number that a process writes to the lock file if it doesn't serve HTTP.
+"""A placeholder port number in the lock file, which means that the process doesn't serve HTTP.
 
-This applies to a development node, and to `rungossip --no-web` without Redis.
+It is written by a development node, and by `rungossip --no-web` without Redis.
 """
 
 

@@ -78,7 +78,7 @@ Receivers give a member extra time to refute a suspicion that is at least `_LATE
 value is a second longer, in case their clocks are behind.
 """
 _HEARSAY_WAIT = 10.0
-"""How many seconds a member stays active after we suspect it, if we have no direct contact with it.
+"""How many seconds a member stays active after we suspect it, if only other nodes can reach it.
 
 Our failure to reach such a member is weak evidence, and its refutation may have to wait for a new
 connection or an anti-entropy round.
@@ -196,7 +196,7 @@ class MemberTable(MemberList):
         return True
 
     def _trust_if_late(self, member: Member, row: Entry) -> None:
-        """Give an active member time to refute a late report that it is suspected or dead.
+        """Give an active member time to refute a late report that it has failed or is gone.
 
         The refutation travels the same paths as the report, so allow as much time as the report
         took to arrive, up to `_MOST_TRUST`.

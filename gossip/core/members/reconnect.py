@@ -30,8 +30,8 @@ _START_POLL_INTERVAL = 0.025
 _DIALS_PER_TIMEOUT = 15
 """Sets how often we try to reconnect to a silent member before `suspicion_timeout` expires.
 
-The longest pause between attempts is the timeout divided by this number, but at least
-`dial_backoff`. With a timeout of 30 seconds, there is about one attempt per second.
+The longest pause between attempts is the timeout divided by this number, kept between
+`dial_backoff` and `dial_backoff_max`. A timeout of 30 seconds gives about one attempt per second.
 """
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)

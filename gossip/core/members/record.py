@@ -69,7 +69,8 @@ class PeerRecord(
     cluster_keys: tuple[str, ...] = ()
     """The names of the cluster keys that the node accepts.
 
-    During a key rotation, they show whether every node has the new key yet.
+    During a key rotation, they show whether every node has the new key, so that the old one can be
+    removed.
     """
     tags: dict[str, str] = {}
     """Metadata set by the node's operator or a local program (see `tags`). The dict is shared, so

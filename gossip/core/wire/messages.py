@@ -134,7 +134,7 @@ class Cosign(Body, frozen=True):
 
 
 class Unknown(Body, frozen=True):
-    """An unknown kind of message, perhaps from a newer release. It is counted and ignored."""
+    """An unknown kind of `Exchange`, perhaps from a newer release. It is counted and ignored."""
 
 
 class Envelope(msgspec.Struct, frozen=True):

@@ -298,7 +298,7 @@ def _is_of_another_directory(node: NodeSettings, stored: "Contents") -> bool:
         return False
     if node.node_id or node.node_state_file:
         # A configured node ID can't tell data directories apart, because all containers with these
-        # settings share it. Instead, compare the database's name with the name that is saved in
+        # settings share it. Instead, compare the database's URL with the URL that is saved in
         # this data directory.
         return external_database(node.data_dir) != database_name(alias)
     from gossip.stores.identity import resolve

@@ -64,7 +64,7 @@ class TooManyCaseVariants(Exception):
 
 
 def case_variants(prefix: str) -> list[str]:
-    """Return the upper and lower case variants of `prefix` that occur in stored keys, sorted.
+    """Return the upper and lower case variants of `prefix` that stored keys start with, sorted.
 
     For example, with the keys `App/a` and `app/b`, the prefix `app` gives `["App", "app"]`.
     """

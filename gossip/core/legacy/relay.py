@@ -149,8 +149,8 @@ class HeartbeatRelay:
         self.named = BoundedDict[str, PeerRecord](context.config.limits.peer_list)
         """Legacy nodes that other gossipnode nodes told us about, by ID.
 
-        We had no connection to them at the time. Before relaying a heartbeat from one of them, we
-        send its record to our legacy peers.
+        We had no connection to them at the time. When a gossipnode node passes us a heartbeat from
+        one of them, we introduce the sender to our legacy peers before relaying the heartbeat.
         """
 
     def tick(self) -> None:

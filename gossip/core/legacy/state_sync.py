@@ -45,7 +45,7 @@ from gossip.core.wire.json_split import elements, entry_of, read_apart
 from gossip.core.wire.messages import Entries
 
 TURN = 12
-"""Seconds between polls of a legacy node. The gossipnode nodes take turns of this length.
+"""The gossipnode nodes take turns to poll a legacy node. Each turn lasts this many seconds.
 
 Polling is needed because legacy nodes take minutes to gossip a few keys, but each poll downloads
 all of their data.
@@ -53,7 +53,7 @@ all of their data.
 LARGE = 1_048_576
 """A legacy node is polled less often if its response is larger than this many bytes."""
 LONG_TURN = 48
-"""Seconds between polls of a legacy node whose data is large.
+"""The length in seconds of each turn to poll a legacy node whose data is large.
 
 The heartbeat that announces a change can take another ten seconds, so the change still reaches us
 within a minute.
@@ -162,7 +162,7 @@ class _Peer(msgspec.Struct):
 
     @property
     def turn(self) -> int:
-        """Seconds between polls of this legacy peer. The gossipnode nodes take turns to poll it."""
+        """The length in seconds of each gossipnode node's turn to poll this legacy peer."""
         return LONG_TURN if self.large else TURN
 
 

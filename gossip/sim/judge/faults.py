@@ -87,7 +87,7 @@ class Faults:
         return any(fault.key in ("", key) for fault in self.during(node, since, until, *kinds))
 
     def stored_until(self, node: str, at: float) -> float:
-        """Return the time up to which the node's buffered writes should have reached its disk.
+        """Return the time up to which the node was able to write to its disk.
 
         This is normally `at`. If a disk fault or a suspended process was delaying writes then, it
         is the time at which the delay began.

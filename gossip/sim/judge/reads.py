@@ -76,7 +76,7 @@ class ReadChecker:
         """Caches the last read result that was checked, by node and key.
 
         The same result is skipped until the node sees another write to the key, becomes ready or
-        restarts.
+        restarts. Values with a TTL aren't cached, because they must eventually expire.
         """
         self._since: dict[tuple[str, TrackedWrite], float] = {}
         """For each node and write, the time at which the node started returning that write."""
@@ -132,7 +132,7 @@ class ReadChecker:
                 self._began.pop(node, None)
 
     def finish(self) -> None:
-        """Check that every write has replicated by the end of the run.
+        """Check that the surviving writes have replicated by the end of the run.
 
         Collect the writes that any running node has seen, and check each node's final reads against
         all of them.
@@ -384,7 +384,7 @@ class ReadChecker:
         return self._offered(node, key, peers, self._began[node].at)
 
     def _offered(self, node: str, key: str, peers: list[str], began: float) -> Knowledge:
-        """Return the writes to this key that the node would get by syncing with any of `peers`.
+        """Return the writes to this key that the node must get, whichever peer it syncs with.
 
         These are the writes that the peers had in common at the time `began`.
         """

@@ -88,7 +88,7 @@ async def test_async_api_reads_writes_and_sends_config_updated_signal(config: An
     assert updates == [("PRICE", Decimal("1.00"), Decimal("2.50"))]
 
 
-def test_backend_uses_key_prefix_of_gossip_cache_alias_but_not_its_timeout(
+def test_backend_uses_key_prefix_but_ignores_timeout_from_cache_settings(
     config: Any, settings: Settings
 ) -> None:
     ours = {"BACKEND": "gossip.cache.GossipCache", "KEY_PREFIX": "shop", "TIMEOUT": 1}
@@ -225,7 +225,7 @@ exec("shop.guarded()", {"shop": shop})
 """
 
 
-def test_read_without_node_raises_operational_error_only_at_startup_and_in_migrations(
+def test_missing_node_raises_operational_error_only_during_startup_and_migrations(
     tmp_path: Path,
 ) -> None:
     project = Project(tmp_path, GUARDED | {"settings.py": FILES["settings.py"]})

@@ -310,7 +310,7 @@ async def test_close_accepts_none_as_reason(hub):
     await peer.disconnect()
 
 
-async def test_subclass_with_channels_signatures_sees_frames_and_disconnect(hub):
+async def test_consumer_subclass_can_override_standard_send_receive_and_disconnect_methods(hub):
     seen = []
 
     class Recording(GossipConsumer):

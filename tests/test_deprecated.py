@@ -25,7 +25,7 @@ def test_deprecated_histogram_total_still_works_and_warning_points_to_caller() -
     assert [warning.filename for warning in got] == [__file__]
 
 
-def test_entry_moved_to_method_shifts_version_timestamp_and_expiry_equally() -> None:
+def test_moving_entry_to_new_version_shifts_timestamp_and_expiry_by_same_amount() -> None:
     moved = services.Entry("key", 1_000, b"1", expires_at=1_500).moved_to(3_000)
     assert (moved.version, moved.timestamp, moved.expires_at) == (3_000, 3_000, 3_500)
 
@@ -57,7 +57,7 @@ def test_deprecated_life_and_hash_properties_of_peer_record_still_work() -> None
     ("endpoint", "started", "another"),
     [("ws://b/ws", 5, True), ("ws://b/ws", 6, False), ("ws://a/ws", 5, False), (None, 5, False)],
 )
-def test_deprecated_is_another_method_detects_second_node_with_same_id(
+def test_deprecated_peer_record_method_still_detects_second_node_with_same_id(
     endpoint: str | None, started: int, another: bool
 ) -> None:
     other = PeerRecord(node_id="a", gossip_endpoint=endpoint, started=started)

@@ -51,7 +51,7 @@ def test_pinned_constraints_satisfy_requirements(python: str) -> None:
 
 
 @pytest.mark.parametrize("end", [0, -1], ids=["oldest", "newest"])
-def test_oldest_and_newest_python_pin_oldest_and_newest_django(end: int) -> None:
+def test_constraints_pair_oldest_python_with_oldest_django_and_newest_with_newest(end: int) -> None:
     django = supported("Framework :: Django")[end]
     assert pinned(PYTHONS[end])["django"].startswith(f"{django}.")
 

@@ -146,7 +146,7 @@ async def test_without_receivers_no_watch_is_opened() -> None:
     await asyncio.wait_for(send_messages(), 5)
 
 
-async def test_receivers_get_messages_and_messages_missed_signal(
+async def test_signals_are_sent_for_received_and_missed_messages(
     node: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(signals, "RETRY", 0.001)

@@ -115,7 +115,7 @@ def test_concurrent_delete_is_reported_and_second_save_restores_entry(client, st
     assert stored() == b'"mine"'
 
 
-def test_request_without_version_writes_unconditionally(client, store):
+def test_form_submitted_without_version_overwrites_existing_value(client, store):
     store(THEIRS)
     open_form(client, ADD).fill(key="k", value="1").tamper(seen="").submit()
     assert stored() == b"1"
@@ -268,7 +268,7 @@ def test_choosing_unused_key_after_conflict_adds_entry(client, store):
     assert (stored(), stored("unused")) == (b'"theirs"', b"1")
 
 
-def test_add_only_user_cannot_confirm_guess_of_existing_value(store):
+def test_add_form_does_not_reveal_whether_add_only_user_guessed_existing_value(store):
     store(THEIRS)
     form = open_form(logged_in("add"), ADD).fill(key="k")
     right, wrong = (messages(form.fill(value=guess).submit()) for guess in ('"theirs"', "1"))
@@ -277,7 +277,7 @@ def test_add_only_user_cannot_confirm_guess_of_existing_value(store):
 
 
 @pytest.mark.parametrize("view", ["change", "delete", "history"])
-def test_add_only_user_is_denied_pages_of_missing_keys(port, view):
+def test_add_only_user_gets_403_for_admin_pages_of_missing_key(port, view):
     assert logged_in("add").get(f"{LIST}missing/{view}/").status_code == 403
 
 

@@ -121,7 +121,7 @@ async def test_failed_login_counts_once_and_successful_login_does_not_count(web,
 
 
 @both_paths
-async def test_login_limit_applies_to_each_client_of_local_proxy(web, root):
+async def test_login_limit_counts_each_client_behind_local_proxy_separately(web, root):
     guesser, other = ({"X-Forwarded-For": address} for address in ("192.0.2.1", "192.0.2.2"))
     for _ in range(ATTEMPTS):
         assert await log_in(web, root, headers=guesser) == 200
@@ -131,7 +131,7 @@ async def test_login_limit_applies_to_each_client_of_local_proxy(web, root):
 
 
 @pytest.mark.parametrize("root", ["/admin/", "/de/admin/", "/own/"])
-async def test_other_origins_can_link_to_admin_but_cannot_load_it(web, root):
+async def test_admin_allows_cross_origin_links_but_rejects_cross_origin_script_tags(web, root):
     for page in ("login/", "", "gossip/entryrow/", "now/members/", "auth/user/", "missing/"):
         refused = await web.get(root + page, headers=SCRIPT)
         assert refused.status_code == 403

@@ -50,7 +50,7 @@ def test_successful_login_does_not_reset_earlier_failures():
     assert [try_login(limit, "a"), try_login(limit, "a")] == [0, WINDOW]
 
 
-def test_successful_and_blocked_logins_do_not_count_towards_limit_per_proxy():
+def test_login_limit_shared_by_clients_of_proxy_ignores_successful_and_blocked_logins():
     limit = LoginLimit(Clock())
     for _ in range(PROXY_ATTEMPTS):
         limit.take_back(limit.count("user", "proxy"))

@@ -427,7 +427,7 @@ def test_change_history_does_not_reveal_members_to_user_without_permission(clien
         assert client.get(f"{MEMBERS}{node_id}/history/").status_code == 403
 
 
-def test_forget_page_returns_503_without_node_for_user_with_only_delete_permission(client):
+def test_forget_member_page_returns_503_to_delete_only_user_if_no_node_is_running(client):
     user = User.objects.create_user("forgetter", is_staff=True)
     user.user_permissions.add(Permission.objects.get(codename="delete_peerrow"))
     client.force_login(user)

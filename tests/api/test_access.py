@@ -77,9 +77,10 @@ async def test_an_exposed_node_refuses_writes_without_a_token(
     assert "GOSSIP_API_TOKENS" in answer.json()["message"]
 
 
-async def test_write_without_token_needs_host_setting_if_another_asgi_server_binds_the_port(
+async def test_write_without_token_is_refused_if_node_does_not_know_its_bind_address(
     configure: Configure, port: FakePort
 ) -> None:
+    """Under a third-party ASGI server, the node relies on the `HOST` variable for the address."""
     message = (await write(configure(binds_itself=False))).json()["message"]
     assert "HOST" in message
     assert "other machines" not in message
@@ -87,7 +88,7 @@ async def test_write_without_token_needs_host_setting_if_another_asgi_server_bin
     assert (await write(configured)).status_code == 201
 
 
-async def test_refused_write_on_embedded_node_suggests_api_token_not_host_setting(
+async def test_refused_write_suggests_api_token_if_node_is_embedded_in_django_site(
     configure: Configure, port: FakePort
 ) -> None:
     message = (await write(configure(binds_itself=False, embedded=True))).json()["message"]
@@ -296,7 +297,9 @@ async def test_health_probes_of_orchestrators_need_no_token(
     assert (await closed.get(path)).status_code == 200
 
 
-async def test_ws_path_without_upgrade_gets_426_without_token(closed: httpx.AsyncClient) -> None:
+async def test_plain_http_request_to_websocket_path_gets_426_even_without_token(
+    closed: httpx.AsyncClient,
+) -> None:
     assert (await closed.get("/ws")).status_code == 426
 
 
@@ -321,7 +324,7 @@ async def test_the_refusal_of_a_head_request_has_no_body(configure: Configure) -
     assert (refused.status, refused.body) == (401, b"")
 
 
-async def test_token_requirement_added_during_upload_rejects_write(
+async def test_write_gets_401_if_tokens_become_required_while_body_is_uploading(
     configure: Configure, client: httpx.AsyncClient
 ) -> None:
     async def body():

@@ -16,7 +16,7 @@ async def test_the_list_of_deferred_updates_is_empty_and_deprecated(
     assert document()["paths"]["/gossip/aside"]["get"]["deprecated"] is True
 
 
-async def test_deprecated_aside_delete_returns_404_and_keeps_the_key(
+async def test_deprecated_endpoint_for_deleting_deferred_update_returns_404_and_keeps_key(
     client: httpx.AsyncClient,
 ) -> None:
     await client.put("/gossip/data/k", json=1)

@@ -53,7 +53,7 @@ async def test_write_response_says_how_many_nodes_stored_the_write(
 
 
 @pytest.mark.parametrize("kind", KINDS)
-async def test_response_omits_copies_if_none_were_requested(
+async def test_write_response_omits_replica_count_unless_client_requested_replicas(
     client: httpx.AsyncClient, kind: str
 ) -> None:
     answer = await write(client, kind)
@@ -62,7 +62,7 @@ async def test_response_omits_copies_if_none_were_requested(
 
 
 @pytest.mark.parametrize("kind", KINDS)
-async def test_invalid_copies_get_400_and_nothing_is_written(
+async def test_invalid_replica_count_gets_400_and_nothing_is_written(
     client: httpx.AsyncClient, port: FakePort, kind: str
 ) -> None:
     for wrong in (0, -1, 1.5, True, None, "", "most", [2], services.LIMITS.members + 1, 10**30):
@@ -83,7 +83,7 @@ async def test_invalid_copies_get_400_and_nothing_is_written(
         ("GET", "/gossip/data/k?copies=2", None),
     ],
 )
-async def test_copies_option_gets_400_where_it_is_not_supported(
+async def test_replica_count_gets_400_on_unsupported_endpoint_or_in_wrong_part_of_request(
     client: httpx.AsyncClient, method: str, path: str, body: object
 ) -> None:
     answer = await client.request(method, path, json=body)
@@ -92,7 +92,7 @@ async def test_copies_option_gets_400_where_it_is_not_supported(
 
 
 @pytest.mark.parametrize("kind", KINDS)
-async def test_write_gets_503_if_too_few_peers_exist_and_504_if_copies_time_out(
+async def test_write_gets_503_if_too_few_peers_exist_and_504_if_replication_times_out(
     client: httpx.AsyncClient, port: FakePort, kind: str
 ) -> None:
     port.refusal = WriteRefused("copies", "too few peers")

@@ -192,13 +192,13 @@ async def test_event_that_ends_initial_listing_says_why_data_may_be_stale(
 
 
 @pytest.mark.parametrize("query", ["current=true&types=peer_left", "current=", "beats=maybe"])
-async def test_invalid_value_of_current_or_beats_query_parameter_gets_400(
+async def test_event_stream_rejects_invalid_initial_listing_or_heartbeat_option_with_400(
     client: httpx.AsyncClient, query: str
 ) -> None:
     assert (await client.get(f"/gossip/events?{query}")).status_code == 400
 
 
-async def test_heartbeat_events_are_sent_only_with_beats_option(port: FakePort) -> None:
+async def test_heartbeat_events_are_sent_only_if_client_requests_them(port: FakePort) -> None:
     port.stale = "minority"
     async with browsing(b"heartbeat=1") as plain, browsing(b"heartbeat=1&beats=true") as with_beats:
         await until(lambda: b": minority" in plain.body and b": minority" in with_beats.body)

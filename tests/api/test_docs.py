@@ -39,7 +39,7 @@ def test_shipped_openapi_document_matches_generated_document() -> None:
     assert json.loads(made) == json.loads(shipped), "gossip/api/schema/__init__.py has the command"
 
 
-def test_openapi_document_describes_exactly_served_urls() -> None:
+def test_urls_in_openapi_document_match_urlconf() -> None:
     patterns = [str(pattern.pattern) for pattern in urls.urlpatterns]
     served = {
         "/" + re.sub(r"\(\?P<(\w+)>.*?\)", r"{\1}", pattern).strip("^").removesuffix(r"\Z")
@@ -49,7 +49,7 @@ def test_openapi_document_describes_exactly_served_urls() -> None:
     assert {path.removesuffix("/?") for path in served} - OTHERS == described
 
 
-def test_openapi_document_describes_exactly_supported_methods() -> None:
+def test_http_methods_in_openapi_document_match_views() -> None:
     described = document()["paths"]
     for pattern in urls.urlpatterns:
         view = pattern.callback.view_class  # type: ignore[attr-defined]  # a class-based view

@@ -43,7 +43,7 @@ REASONS = ["is stopping", "does not start the node", "GOSSIP_TOKENS_FILE"]
 
 @pytest.mark.parametrize("path", [b"/gossip/events", b"/gossip/events/", b"/gossip/messages"])
 @pytest.mark.parametrize("why", REASONS)
-async def test_refused_cross_origin_event_source_gets_200_with_retry_delay_instead_of_503(
+async def test_unavailable_node_tells_cross_origin_eventsource_client_to_retry(
     configure: Configure, tmp_path: Path, why: str, path: bytes
 ) -> None:
     request = scope("GET", path, headers={"accept": STREAM, "origin": APP})
@@ -65,7 +65,7 @@ async def test_refused_cross_origin_event_source_gets_200_with_retry_delay_inste
     ],
 )
 @pytest.mark.parametrize("why", REASONS)
-async def test_clients_other_than_event_source_get_503_while_node_is_unavailable(
+async def test_clients_other_than_browser_eventsource_get_503_while_node_is_unavailable(
     configure: Configure, tmp_path: Path, why: str, method: str, path: bytes, accept: str
 ) -> None:
     request = scope(method, path, headers={"accept": accept})

@@ -228,7 +228,9 @@ async def test_watcher_over_limit_gets_503(client: httpx.AsyncClient, port: Fake
     assert stats["watchersDropped"] == 0
 
 
-async def test_refused_event_source_gets_retry_delay_instead_of_503(port: FakePort) -> None:
+async def test_stopping_node_sends_eventsource_client_retry_delay_instead_of_503(
+    port: FakePort,
+) -> None:
     port.feed.close()
     request = scope("GET", b"/gossip/events", headers={"accept": "text/event-stream"})
     answer = await ask(ApiHandler(), request)

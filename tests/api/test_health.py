@@ -9,7 +9,7 @@ from tests.api.conftest import Configure, FakeNode
 from tests.support.fake_port import NOW, FakePort
 
 
-async def test_health_reports_status_peers_gossip_and_connectivity(
+async def test_health_response_includes_status_peer_counts_and_gossip_statistics(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa")

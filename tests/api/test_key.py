@@ -34,7 +34,7 @@ async def test_a_deleted_key_gets_404(client: httpx.AsyncClient, port: FakePort)
     assert (await client.get("/gossip/data/k")).status_code == 404
 
 
-async def test_missing_key_gets_200_with_compat_missing_200_setting(
+async def test_compatibility_setting_makes_missing_key_return_200_instead_of_404(
     configure: Configure, port: FakePort
 ) -> None:
     answer = await configure(compat_missing_200=True).get("/gossip/data/k")

@@ -25,7 +25,7 @@ def named(body: bytes) -> list[Any]:
     return [event for event in parse(body) if event.kind != ":"]
 
 
-async def test_listener_receives_messages_matching_its_prefix_and_notices_of_lost_messages(
+async def test_listener_receives_messages_under_topic_prefix_and_is_told_of_lost_messages(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     async with browsing(b"prefix=new", path=PATH.encode()) as listener:
@@ -71,7 +71,9 @@ async def test_query_events_include_deadline_and_expired_queries_are_skipped(
     assert delivered == [now + 60_000, now + 70_000]
 
 
-async def test_listener_gets_heartbeat_events_only_with_beats_option(port: FakePort) -> None:
+async def test_message_stream_has_heartbeat_events_only_if_client_requests_them(
+    port: FakePort,
+) -> None:
     async with (
         browsing(b"heartbeat=1", path=PATH.encode()) as plain,
         browsing(b"heartbeat=1&beats=true", path=PATH.encode()) as with_beats,
@@ -82,7 +84,7 @@ async def test_listener_gets_heartbeat_events_only_with_beats_option(port: FakeP
         assert [event.kind for event in named(plain.body)] == ["hello"]
 
 
-async def test_reply_stream_gets_heartbeat_events_only_with_beats_option(
+async def test_reply_stream_has_heartbeat_events_only_if_client_requests_them(
     client: httpx.AsyncClient,
 ) -> None:
     urls = f"{PATH}?heartbeat=1", f"{PATH}?heartbeat=1&beats=true"
@@ -111,7 +113,7 @@ async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient
         ('{"\\n\x7f€":1,"\\n\x7f€":9007199254740993}', ["rounded", "repeated_name"]),
     ],
 )
-async def test_warnings_about_value_of_query_message_are_returned_in_response_header(
+async def test_sending_query_returns_json_value_warnings_in_response_header(
     client: httpx.AsyncClient, value: str, reasons: list[str]
 ) -> None:
     body = f'{{"topic":"t","wait":0.01,"value":{value}}}'

@@ -85,7 +85,9 @@ async def test_health_endpoints_accept_any_host_header(
     assert (await get(client, "node-7.pods.example:3001", path)).status_code == 200
 
 
-async def test_a_post_to_health_needs_a_known_host_name(client: httpx.AsyncClient) -> None:
+async def test_post_to_health_endpoint_with_unknown_host_header_gets_400(
+    client: httpx.AsyncClient,
+) -> None:
     answer = await client.post("/gossip/health", headers={"Host": "node-7.pods.example"})
     assert answer.status_code == 400
 

@@ -126,9 +126,10 @@ async def test_an_option_with_two_values_is_refused(
 
 
 @pytest.mark.parametrize("path", ["data?limit=1&limit=1", "data?_=1&_=2", "peers?tag=a&tag=b"])
-async def test_query_parameter_may_repeat_if_values_are_equal_or_it_is_unknown_or_a_list(
+async def test_harmless_duplicate_query_parameters_are_accepted(
     client: httpx.AsyncClient, path: str
 ) -> None:
+    """A duplicate is harmless if the values match, or if the parameter is unknown or a list."""
     assert (await client.get(f"/gossip/{path}")).is_success
 
 

@@ -20,7 +20,7 @@ def cluster(port: FakePort) -> None:
 
 
 @pytest.mark.usefixtures("cluster")
-async def test_peer_list_is_empty_for_query_that_nodes_use_to_identify_legacy_peers(
+async def test_request_that_identifies_legacy_nodes_gets_empty_peer_list_from_gossipnode(
     client: httpx.AsyncClient,
 ) -> None:
     assert (await client.get(OWN_RECORD)).json()["peers"] == []
@@ -81,7 +81,7 @@ async def test_members_can_be_listed_by_status(
     assert [peer["nodeId"] for peer in answer["peers"]] == ids
 
 
-async def test_optional_fields_of_a_member_come_last(
+async def test_optional_member_fields_come_last_in_peer_list_json(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
     port.know("0xa", "lost", name="node3", software="0.2.0", cluster_keys=("ab",))

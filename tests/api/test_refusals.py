@@ -23,7 +23,7 @@ async def test_a_write_beyond_the_quota_gets_507_without_retry_after(
 
 
 @pytest.mark.parametrize("reason", ["behind", "damaged"])
-async def test_conditional_write_gets_503_not_409_if_nodes_data_is_outdated_or_damaged(
+async def test_conditional_write_gets_503_if_local_data_is_outdated_or_corrupt(
     client: httpx.AsyncClient, port: FakePort, reason: str
 ) -> None:
     port.refusal = WriteRefused(reason, "the condition cannot be judged")

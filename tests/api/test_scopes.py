@@ -119,7 +119,7 @@ async def test_listing_or_watch_of_prefix_outside_scope_gets_403(
 
 
 @pytest.mark.parametrize("types", [b"", b"&types=data_set,peer_joined"])
-async def test_prefix_outside_token_scope_is_accepted_if_stream_includes_member_events(
+async def test_stream_with_member_events_accepts_key_prefix_outside_token_scope(
     shop: httpx.AsyncClient, types: bytes
 ) -> None:
     async with streaming(b"/gossip/events", query=b"prefix=c&current=true" + types) as watcher:

@@ -85,7 +85,7 @@ async def test_entries_are_ordered_and_without_tombstones(
     assert await asyncio.to_thread(asyncio.run, in_another_loop()) == keys
 
 
-async def test_entries_come_in_slices_of_bounded_length(port: FakePort) -> None:
+async def test_slices_function_yields_entries_in_chunks_of_limited_size(port: FakePort) -> None:
     port.hold(*(Entry(f"k{number:04}", 1, b"1") for number in range(2 * STEP + 1)))
     sizes = [STEP, STEP, 1]
     assert [len(entries) async for entries in services.aslices()] == sizes
@@ -117,7 +117,7 @@ async def test_members_can_be_listed_by_status(port: FakePort) -> None:
     assert [view.record.node_id for view in await services.amembers("suspected")] == ["0xb"]
 
 
-async def test_threads_and_other_event_loops_read_the_same_as_a_coroutine(port: FakePort) -> None:
+async def test_reads_give_same_results_from_any_thread_or_event_loop(port: FakePort) -> None:
     port.know("0xa")
     both: list[tuple[Callable[[], Coroutine[Any, Any, object]], Callable[[], object]]] = [
         (services.amembers, services.members),
@@ -256,7 +256,7 @@ async def test_a_value_that_contains_itself_is_refused(port: FakePort) -> None:
     assert fault.value.reason == "depth"
 
 
-async def test_a_value_may_have_32_levels(port: FakePort) -> None:
+async def test_value_nested_32_levels_deep_is_accepted(port: FakePort) -> None:
     assert (await services.aset("k", nested(32))).value == b"[" * 32 + b"]" * 32
 
 
@@ -276,7 +276,7 @@ async def test_deleting_a_missing_key_raises_a_key_error(port: FakePort) -> None
         assert str(unknown.value) == f"Key '{key}' not found"
 
 
-async def test_deleting_missing_key_writes_tombstone_only_if_key_is_valid_and_no_version_is_given(
+async def test_unconditional_delete_of_missing_key_writes_tombstone_if_key_is_valid(
     port: FakePort,
 ) -> None:
     for key, version in ("plain", None), ("conditional", 7), ("", None), ("x" * 513, None):
@@ -286,7 +286,7 @@ async def test_deleting_missing_key_writes_tombstone_only_if_key_is_valid_and_no
 
 
 @pytest.mark.parametrize(("reason", "error"), [("owner", UnknownKey), ("journal", WriteRefused)])
-async def test_deleting_missing_key_owned_by_another_node_raises_unknown_key(
+async def test_deleting_missing_key_owned_by_another_node_raises_unknown_key_error(
     port: FakePort, reason: str, error: type[Exception]
 ) -> None:
     port.refusal = WriteRefused(reason)
@@ -302,7 +302,7 @@ async def test_write_refusal_is_raised_by_set_and_aset(port: FakePort) -> None:
         await asyncio.to_thread(services.set, "k", 1)
 
 
-async def test_unanswered_write_times_out_with_write_unanswered(
+async def test_write_timeout_raises_error_saying_write_may_still_happen(
     port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dispatch, "TIMEOUT", 0.01)
@@ -347,7 +347,7 @@ async def test_a_watch_receives_the_changes_below_its_prefix(port: FakePort) -> 
     assert services.watch_counts().watching == 0
 
 
-async def test_a_watch_can_be_limited_to_kinds_and_resume(port: FakePort) -> None:
+async def test_watch_can_filter_by_change_kind_and_resume_after_change_id(port: FakePort) -> None:
     async with services.watch(kinds={ChangeKind.DATA_DELETED}) as changes:
         port.hold(Entry("a", 1, b"1"), Entry("a", 2, None))
         last = await anext(changes)
@@ -370,7 +370,7 @@ async def test_a_watch_works_in_another_event_loop(port: FakePort) -> None:
     await until(lambda: port.watch_counts.watching == 0)
 
 
-async def test_watch_without_running_node_raises_no_engine() -> None:
+async def test_watch_raises_if_no_node_is_running() -> None:
     with pytest.raises(NoEngine):
         async with services.watch():
             pass

@@ -36,9 +36,10 @@ async def test_key_and_member_responses_have_stale_header_if_node_is_stale(
     assert await marks(client, "/healthz", "/api/schema") == {None}
 
 
-async def test_stale_header_says_partial_only_on_listings_and_if_no_other_reason_applies(
+async def test_node_with_incomplete_data_adds_stale_header_only_to_listings(
     client: httpx.AsyncClient, port: FakePort
 ) -> None:
+    """The header's value is `partial`, unless the node is also stale for another reason."""
     port.partial = True
     assert await marks(client, *LISTINGS) == {"partial"}
     assert await marks(client, *OTHERS) == {None}

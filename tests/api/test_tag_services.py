@@ -34,7 +34,7 @@ class TestTags:
         assert found("all", tag="role=signer") == ["a", "inactive", "lost", "suspected"]
         assert services.members(tag=[]) == services.members()
 
-    def test_tag_search_includes_local_node_only_while_tagged(self) -> None:
+    def test_tag_search_finds_local_node_until_tag_is_removed(self) -> None:
         me = services.overview().me.node_id
         services.tag("role", "signer", ttl=60)
         services.tags().clear()
@@ -66,6 +66,6 @@ class TestTags:
             services.tag(name, value, ttl=ttl)
         assert (getattr(caught.value, "reason", None), services.tags()) == (reason, {})
 
-    def test_search_with_invalid_tag_name_raises_entry_fault(self) -> None:
+    def test_search_with_invalid_tag_name_is_rejected(self) -> None:
         with pytest.raises(services.EntryFault, match="the name of a tag"):
             found(tag="role:signer")

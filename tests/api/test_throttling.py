@@ -22,7 +22,9 @@ async def test_large_requests_yield_to_other_tasks_and_small_requests_are_not_th
     assert order == ["a", "c", "after a", "after c", "b", "after b"]
 
 
-async def test_throttle_timeout_raises_overloaded(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_request_is_refused_as_overloaded_if_throttled_for_too_long(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(throttling, "THROTTLE_TIMEOUT", 0)
     await throttling.throttle(throttling.SMALL + 1, SendRefused)
     with pytest.raises(SendRefused) as refusal:

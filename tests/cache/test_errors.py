@@ -56,7 +56,7 @@ async def journal() -> AsyncIterator[MemoryJournal]:
 
 
 @pytest.mark.parametrize("name", ALL)
-async def test_every_method_raises_no_engine_without_node(name: str) -> None:
+async def test_every_cache_method_raises_if_no_node_is_running(name: str) -> None:
     for call in both(name):
         with pytest.raises(services.NoEngine):
             await call()

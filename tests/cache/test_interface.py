@@ -37,7 +37,7 @@ def nested(depth: int) -> Any:
     return 0 if depth == 0 else [nested(depth - 1)]
 
 
-def test_cache_key_maps_to_same_entry_key_and_never_expires_by_default(cache: Any) -> None:
+def test_cache_stores_key_in_node_unchanged_and_without_expiry_by_default(cache: Any) -> None:
     assert cache.set("flags/dark mode", True) is None
     services.set("other", {"a": 1})
     assert state() == {"flags/dark mode": True, "other": {"a": 1}}

@@ -62,7 +62,7 @@ class Empty(ScriptedNode):
         pass
 
 
-async def test_direct_read_does_not_trust_missing_key_while_node_handles_event() -> None:
+async def test_peek_reports_missing_key_as_uncertain_while_node_handles_event() -> None:
     node = Empty()
     nobody: Any = None
     driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
@@ -77,7 +77,7 @@ async def test_direct_read_does_not_trust_missing_key_while_node_handles_event()
     assert port.peek("k") == (False, None)
 
 
-async def test_direct_read_does_not_trust_missing_key_before_node_starts() -> None:
+async def test_peek_reports_missing_key_as_uncertain_before_node_starts() -> None:
     """Threads can reach an engine just before it starts, while its damaged keys are unknown."""
     config = Config(node_id="me", public_key="", gossip_endpoint=None, api_endpoint="")
     node = Node(config, Random(1))
@@ -91,7 +91,7 @@ async def test_direct_read_does_not_trust_missing_key_before_node_starts() -> No
     assert (before, after) == ((False, None), (False, None))
 
 
-async def test_direct_read_does_not_trust_value_while_commit_is_being_applied() -> None:
+async def test_peek_reports_value_as_uncertain_while_commit_is_being_applied() -> None:
     """Otherwise a thread could see one key of a batch, and miss the next."""
     node = Empty()
     node.get = lambda key: Entry(key, 1, b"1")

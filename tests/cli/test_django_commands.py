@@ -55,7 +55,7 @@ def test_run_backup_export_and_import_work_without_checkout(tmp_path: Path) -> N
     assert "imported 1 entries" in imported.errors
 
 
-def test_key_identity_and_simulate_print_their_results(script: Script) -> None:
+def test_subcommands_key_and_identity_and_simulate_print_results(script: Script) -> None:
     assert read_key(script("key").output.strip()) is not None
     assert len(script("identity").output.split()) == 2
     options = ("--nodes", "3", "--writes", "2", "--quiet-seconds", "1", "--kills", "0")

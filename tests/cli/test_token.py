@@ -30,7 +30,7 @@ def test_appended_token_tables_are_valid_toml_and_contain_only_hashes(command):
     assert len({token for token in tokens.values() if token not in text}) == 2
 
 
-def test_token_is_printed_after_one_line_notice(command):
+def test_token_command_prints_reminder_to_save_token(command):
     notice, _token = command("token", "shop").errors.splitlines()
     assert notice.startswith("Save this token for 'shop'.")
 

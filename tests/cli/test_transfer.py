@@ -240,9 +240,10 @@ def test_interrupted_export_keeps_existing_file(run: Run) -> None:
     assert (done.code, Path("out").read_text()) == (ExitCode.UNREACHABLE, "before")
 
 
-def test_import_without_url_writes_local_database_and_warns_about_gossip_url(
+def test_import_without_url_option_writes_to_local_database(
     tmp_path: Path,
 ) -> None:
+    """The command doesn't send the data to `GOSSIP_URL`, and warns if that variable is set."""
     directory = tmp_path / "local"
     local = Script(f"http://localhost:{free_port()}", tmp_path, GOSSIP_DATA_DIR=str(directory))
     tried = local("import", "-", "--dry-run", given='{"a": 1}')

@@ -39,14 +39,14 @@ def waiting(
             process.kill()
 
 
-def test_watch_once_ends_after_one_change(script: Script, node: NodeProcess) -> None:
+def test_once_option_makes_watch_exit_after_first_change(script: Script, node: NodeProcess) -> None:
     with waiting(script, node, "watch", "once", "--once") as process:
         node.client.set("once", "here")
         assert process.communicate(timeout=30) == ("set\tonce\there\n", "")
         assert process.returncode == 0
 
 
-def test_wait_exits_on_existing_value_newer_version_or_timeout(
+def test_wait_command_exits_when_awaited_value_is_available_or_timeout_expires(
     script: Script, node: NodeProcess
 ) -> None:
     version = node.client.set("version", "old")
@@ -265,7 +265,7 @@ def test_exec_program_can_read_from_terminal(script: Script, node: NodeProcess) 
     assert (done.returncode, done.stdout) == (0, b"got secret\n")
 
 
-def test_watch_with_current_and_debounce_options_runs_program_even_if_no_key_exists(
+def test_debounced_watch_runs_program_for_initial_listing_even_if_listing_is_empty(
     script: Script,
 ) -> None:
     program = "sh -c 'echo $GOSSIP_WATCH_EVENT $GOSSIP_WATCH_COUNT; wc -c'"
@@ -299,7 +299,7 @@ def test_debounced_watch_retries_program_that_fails_on_initial_values(
 
 
 @pytest.mark.parametrize("current", [True, False])
-def test_changed_only_skips_writes_of_same_value(
+def test_watch_with_changed_only_option_skips_writes_that_keep_same_value(
     script: Script, node: NodeProcess, current: bool
 ) -> None:
     prefix = f"renewed/{current}/"

@@ -64,7 +64,9 @@ def test_merge_accepts_exported_lines_and_stores_only_newer_versions(client: Cli
     assert [each.version for each in client.entries("saved/")] == [newer["version"]]
 
 
-def test_node_accepts_largest_batch_from_in_batches(node: NodeProcess) -> None:
+def test_oversized_batch_is_rejected_but_chunk_from_splitting_helper_is_accepted(
+    node: NodeProcess,
+) -> None:
     writes = [Write(f"large/{number}", "ü" * 60_000) for number in range(9)]
     first, second = in_batches(writes)
     assert first + second == writes

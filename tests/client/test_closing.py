@@ -179,7 +179,7 @@ async def test_close_makes_pending_wait_raise(kind, server, stream_is_idle):
 
 
 @pytest.mark.parametrize("method", ["set", "ask"])
-async def test_close_during_write_raises_answer_lost(kind, server, method):
+async def test_closing_client_makes_pending_write_raise_answer_lost_error(kind, server, method):
     server.is_frozen = True
     client = kind(server.url)
     write = getattr(client, method)

@@ -117,7 +117,7 @@ def test_http_504_raises_different_errors_depending_on_whether_node_or_proxy_sen
         assert pickle.loads(pickle.dumps(raised.value)).copies == 2
 
 
-def test_client_raises_if_older_node_ignores_or_rejects_copies() -> None:
+def test_client_raises_if_older_node_does_not_support_replica_count_option() -> None:
     ignored = answer(200, {"success": True, "version": 7}, "DELETE")
     for copies in (2, "all"):
         with pytest.raises(Unconfirmed, match="is made with one copy"):

@@ -78,7 +78,7 @@ def test_client_makes_no_health_checks_if_first_node_is_healthy_or_the_only_one(
     assert several.probed == single.probed == []
 
 
-def test_incomplete_key_listing_is_retried_on_next_node_but_writes_use_first_node() -> None:
+def test_incomplete_key_listing_causes_failover_for_reads_but_not_for_writes() -> None:
     caller = Caller()
     assert caller.call({0: "partial"}) == 1
     assert caller.call({}, is_read=False) == 0

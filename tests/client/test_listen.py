@@ -54,7 +54,7 @@ def test_listener_dropped_as_slow_reconnects_to_same_node_and_reports_gap() -> N
     assert list(listening.receive(HELLO)) == [Gap()]
 
 
-def test_interrupted_query_raises_answer_lost_and_is_not_resent() -> None:
+def test_interrupted_query_raises_error_instead_of_being_resent() -> None:
     query = QueryStream("t", 1, None, 5.0, Attempts(NodeSelector(2), 2, 10.0, is_read=False))
     query.begin()
     with pytest.raises(Exception, match="Too slow") as ended:

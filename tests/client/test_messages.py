@@ -35,7 +35,7 @@ def heard(item: Message | Gap) -> Message:
     return item
 
 
-def test_client_sets_tag_only_on_its_first_node_and_member_watch_reports_it(
+def test_tag_is_set_on_first_configured_node_and_appears_in_member_watch(
     cluster: Cluster, connect: Connect
 ) -> None:
     first, second = map(url, cluster)

@@ -71,7 +71,7 @@ def test_no_proxy_matches_hosts_ports_urls_and_ip_ranges(
     assert caplog.messages == []
 
 
-def test_proxy_depends_on_scheme_and_wildcard_disables_it(monkeypatch):
+def test_proxy_is_chosen_by_url_scheme_and_disabled_by_wildcard_in_no_proxy_variable(monkeypatch):
     monkeypatch.setenv("ALL_PROXY", "all.example:1")
     monkeypatch.setenv("HTTPS_PROXY", PROXY)
     assert proxy_of("http://node.example") == "http://all.example:1"
@@ -89,12 +89,16 @@ def test_invalid_no_proxy_entry_logs_warning_only_if_request_uses_proxy(monkeypa
     assert f"ignoring {entry!r} in NO_PROXY" in caplog.text
 
 
-def test_ipv6_range_works_without_proxy(monkeypatch, connect, server):
+def test_ipv6_range_in_no_proxy_variable_does_not_break_direct_requests(
+    monkeypatch, connect, server
+):
     monkeypatch.setenv("NO_PROXY", "fd00::/8,[::1]")
     assert connect(address(server)).get("k").value == 1
 
 
-def test_ipv6_range_works_when_proxy_applies(monkeypatch, connect, server, other_server):
+def test_ipv6_range_in_no_proxy_variable_does_not_break_proxied_requests(
+    monkeypatch, connect, server, other_server
+):
     monkeypatch.setenv("HTTP_PROXY", other_server.url)
     monkeypatch.setenv("NO_PROXY", "fd00::/8")
     assert connect(address(server)).get("k").value == 1

@@ -55,7 +55,9 @@ def test_data_attribute_contains_written_value(api: Any, key: str) -> None:
     assert api.node.get(key) is None
 
 
-def test_every_form_of_absent_condition_rejects_existing_key(api: Any, key: str) -> None:
+def test_if_absent_option_and_equivalent_conditions_reject_write_to_existing_key(
+    api: Any, key: str
+) -> None:
     for absent in ({"if_absent": True}, {"if_version": 0}, {"only_if": api.own.Absent()}):
         api.node.set(key, 1, **absent)
         with pytest.raises(api.failed):

@@ -36,7 +36,7 @@ def throttled(retry_after, **headers):
 
 
 @pytest.mark.parametrize("use", USES)
-def test_throttled_request_is_repeated_after_retry_after(connect, server, use):
+def test_throttled_request_is_retried_with_delay_from_retry_after_header(connect, server, use):
     server.throttle(1, "0.3")
     USES[use](connect(server.url))
     refused, repeated, *_ = server.requests
@@ -60,7 +60,7 @@ def test_call_raises_instead_of_waiting_for_long_retry_after(connect, server, us
     assert (raised.value.retry_after, len(server.requests)) == (11, 1)
 
 
-def test_message_throttled_by_every_node_raises_congested(connect, server, other_server):
+def test_send_raises_congested_error_if_every_node_throttles_message(connect, server, other_server):
     server.throttle(1, "30")
     other_server.throttle(1, "20")
     with pytest.raises(Congested) as raised:
@@ -80,7 +80,7 @@ def test_throttled_key_listings_do_not_count_towards_retry_limit_of_watch(connec
     assert server.refusals == 0
 
 
-def test_wait_keeps_time_limit_while_throttled(connect, server):
+def test_waiting_for_key_times_out_on_time_despite_longer_retry_after_header(connect, server):
     server.throttle(100, "9", path="/state")
     began = time.monotonic()
     with pytest.raises(WaitTimeout):

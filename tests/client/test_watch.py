@@ -66,7 +66,7 @@ def following() -> Watcher[Change]:
     return made
 
 
-def test_watch_with_current_reports_existing_values_first() -> None:
+def test_watch_reports_existing_values_first_if_requested() -> None:
     following = follow("p/", current=True, retries=0)
     connect(following)
     assert read(following, state("p/", a=1, gone=None)) == [Change("p/a", 1, 1)]
@@ -108,7 +108,7 @@ def test_keys_missing_from_stale_listing_are_not_reported_as_deleted(
         assert read(following, marked) == []
 
 
-def test_heartbeat_does_not_make_watch_list_keys_again_if_they_span_several_pages(
+def test_watch_does_not_repeat_multi_page_key_listing_on_heartbeat(
     following: Watcher[Change],
 ) -> None:
     connect(following)
@@ -120,7 +120,7 @@ def test_heartbeat_does_not_make_watch_list_keys_again_if_they_span_several_page
     assert following.to_read is None
 
 
-def test_event_is_reported_once_even_if_initial_listing_contained_it(
+def test_write_seen_in_both_initial_listing_and_event_stream_is_reported_once(
     following: Watcher[Change],
 ) -> None:
     """The write happened after the event stream opened, but before the watch listed the keys."""
@@ -266,7 +266,7 @@ def test_failover_to_lagging_node_reports_no_old_versions_or_deletes(
     assert list(moved.receive(written("c", "back", 6, 5))) == [Change("c", "back", 6)]
 
 
-def test_watch_reconnects_once_after_read_timeout_before_failing_over(
+def test_watch_retries_same_node_on_first_read_timeout_and_fails_over_on_second(
     moved: Watcher[Change],
 ) -> None:
     read(moved, listing())
@@ -282,7 +282,7 @@ def test_frequent_heartbeats_do_not_trigger_extra_listings(moved: Watcher[Change
     assert moved.to_read is None
 
 
-def test_delete_event_is_reported_once_even_if_initial_listing_contained_it() -> None:
+def test_delete_seen_in_both_initial_listing_and_event_stream_is_reported_once() -> None:
     following = follow("", current=False, nodes=2, retries=0)
     connect(following)
     assert read(following, listing(a=(5, None))) == []

@@ -96,7 +96,8 @@ def test_watch_reports_older_data_30_seconds_after_nodes_are_restored_from_backu
     assert len(watcher.reported) == count
 
 
-def test_stale_response_or_failure_restarts_delay_before_watch_accepts_older_data() -> None:
+def test_watch_postpones_accepting_rolled_back_data_after_failure_or_stale_response() -> None:
+    """The watch accepts older data after 30 seconds. Each of these events restarts that timer."""
     watcher = WatchHarness(NEW)
     watcher.states = [OLD]
     watcher.fail()
@@ -122,7 +123,7 @@ def test_watch_reports_nothing_if_lagging_node_catches_up_in_time() -> None:
 
 
 @pytest.mark.parametrize("marks", [{}, {1: SILENT}, {1: "minority"}])
-def test_watch_ignores_older_value_from_node_that_never_had_the_newer_one(
+def test_watch_does_not_revert_to_older_value_from_lagging_node(
     marks: dict[int, str],
 ) -> None:
     watcher = WatchHarness(OLD, NEW)
@@ -134,7 +135,7 @@ def test_watch_ignores_older_value_from_node_that_never_had_the_newer_one(
     assert (watcher.run(200), watcher.following.node) == (values(NEW), 0)
 
 
-def test_watch_accepts_older_value_once_node_that_served_newer_one_has_lost_it() -> None:
+def test_watch_reverts_to_older_value_after_cluster_loses_latest_value() -> None:
     watcher = WatchHarness(OLD, NEW)
     watcher.fail()
     assert (watcher.run(12), watcher.following.node) == (values(NEW), 0)
@@ -143,7 +144,7 @@ def test_watch_accepts_older_value_once_node_that_served_newer_one_has_lost_it()
     assert watcher.run(50) == values(OLD)
 
 
-def test_watch_reports_older_version_if_node_keeps_serving_it() -> None:
+def test_watch_reverts_to_older_version_of_key_if_node_keeps_serving_that_version() -> None:
     watcher = WatchHarness(NEW, is_busy=True)
     watcher.states = [(Change("changed", "older", 3),)]
     assert list(watcher.following.receive(written("changed", "older", 3, 1))) == []

@@ -191,7 +191,9 @@ def test_missing_file_directory_and_pipe_are_rejected(operator: Operator, tmp_pa
         assert operator.refusal().endswith("it is not a regular file")
 
 
-def test_changed_file_takes_effect_after_two_identical_polls(operator: Operator) -> None:
+def test_edited_keys_file_takes_effect_after_two_polls_read_same_content(
+    operator: Operator,
+) -> None:
     operator.writes_keys(f"{OLD}\n")
     files = operator.start()
     assert files.poll() is None
@@ -275,7 +277,7 @@ BROKEN = {"missing": None, "empty": "", "malformed": "gossipkey_"}
 
 
 @pytest.mark.parametrize("content", BROKEN.values(), ids=BROKEN)
-def test_old_keys_stay_in_use_if_keys_file_becomes_invalid(
+def test_last_valid_cluster_keys_stay_in_use_if_keys_file_becomes_invalid(
     operator: Operator, content: str | None
 ) -> None:
     operator.writes_keys(OLD)

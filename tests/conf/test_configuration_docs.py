@@ -59,7 +59,7 @@ def test_uncommenting_any_env_example_line_causes_no_warning(name: str) -> None:
     assert load({name: uncommented}, Path("/")).warnings == ()
 
 
-def test_uncommenting_example_file_changes_no_engine_setting() -> None:
+def test_uncommenting_whole_env_example_file_keeps_default_node_settings() -> None:
     uncommented = dict(re.findall(r"^#(\w+)=(.*)$", EXAMPLE, re.MULTILINE))
     digests = (engine_digests(load(environ, Path("/"))) for environ in ({}, uncommented))
     assert differing(*digests) == []

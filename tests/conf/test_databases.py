@@ -74,7 +74,7 @@ def separated(default, **options):
     return separate(node, {"default": default, "other": {}}, "/mine.db", **options)[1]
 
 
-def test_giving_node_its_own_database_keeps_custom_options_of_default_database() -> None:
+def test_separating_node_database_preserves_custom_options_of_site_database() -> None:
     ours = settings_of(None, Path("/data"), {})
     edited = ours | {"OPTIONS": ours["OPTIONS"] | {"timeout": 20}}
     mine = ours | {"NAME": "/mine.db", "OPTIONS": {"timeout": 20}}

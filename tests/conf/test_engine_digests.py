@@ -58,7 +58,7 @@ def test_secret_variables_are_excluded_from_digests():
     assert not [each.name for each in FIELDS.values() if each.engine and each.secret]
 
 
-def test_settings_of_two_processes_differ_if_same_keys_file_has_different_content(tmp_path):
+def test_settings_comparison_detects_different_contents_of_keys_file(tmp_path):
     node, digests = load({"GOSSIP_CLUSTER_KEYS_FILE": "keys"}, tmp_path), []
     unmounted = engine_digests(node)
     for content in "12":

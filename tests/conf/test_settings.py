@@ -44,7 +44,7 @@ def test_defaults_match_legacy_nodes() -> None:
     assert node.warnings == ()
 
 
-def test_no_public_key_compatibility_setting_makes_node_advertise_empty_key() -> None:
+def test_compatibility_setting_makes_node_advertise_empty_public_key() -> None:
     assert settings(GOSSIP_COMPAT_NO_PUBLIC_KEY="true").core("0x1", "0x2").public_key == ""
 
 
@@ -285,7 +285,7 @@ def test_cleanup_timeout_must_be_at_least_explicit_suspicion_timeout() -> None:
         ("GOSSIP_CLEANUP_TIMEOUT", "5000", (10, 30, 5)),
     ],
 )
-def test_setting_one_timeout_changes_defaults_of_others_only_if_they_conflict(
+def test_default_timeouts_are_adjusted_only_to_avoid_conflict_with_configured_timeout(
     name: str, value: str, seconds: tuple[int, int, int]
 ) -> None:
     core = settings(**{name: value}).core("0x1", "0x2")
@@ -518,7 +518,7 @@ def test_api_tokens_are_parsed_as_comma_separated_list() -> None:
     assert node.warnings == ()
 
 
-def test_reads_need_token_only_if_read_access_is_token() -> None:
+def test_reads_need_token_only_if_required_by_read_access_setting() -> None:
     tokens = "0123456789abcdef"
     assert not settings(GOSSIP_API_TOKENS=tokens).reads_need_token
     assert settings(GOSSIP_API_TOKENS=tokens, GOSSIP_READ_ACCESS="token").reads_need_token
@@ -632,7 +632,7 @@ def test_invalid_allowed_host_is_rejected(text: str) -> None:
         ({"GOSSIP_PUBLIC_URL": "wss://node.example/ws"}, False),
     ],
 )
-def test_node_counts_as_loopback_only_if_host_and_public_urls_are_local(
+def test_node_counts_as_local_if_bind_address_and_public_urls_are_all_loopback(
     environ: dict[str, str], bound: bool
 ) -> None:
     assert load(environ, CWD).bound_to_loopback is bound
@@ -656,7 +656,8 @@ def test_network_reachable_node_accepts_any_peer_unless_authentication_is_requir
     assert load(environ, CWD).admits_strangers is admits
 
 
-def test_node_in_third_party_asgi_server_counts_as_loopback_only_if_host_is_set() -> None:
+def test_node_in_third_party_asgi_server_is_not_assumed_to_listen_on_loopback() -> None:
+    """The node doesn't know the server's bind address unless the `HOST` variable is set."""
     assert not replace(settings(), binds_itself=False).bound_to_loopback
     assert replace(settings(HOST="127.0.0.1"), binds_itself=False).bound_to_loopback
 
@@ -691,7 +692,7 @@ def test_help_lists_every_variable_once() -> None:
     assert max(map(len, lines)) <= 100
 
 
-def test_read_tokens_warn_if_misconfigured_and_must_differ_from_api_tokens() -> None:
+def test_misconfigured_read_tokens_cause_warning_or_error() -> None:
     token = "0123456789abcdef"
     [warning] = settings(GOSSIP_READ_TOKENS=token, GOSSIP_READ_ACCESS="token").warnings
     assert "writes are rejected" in warning
@@ -708,6 +709,6 @@ def test_example_token_causes_warning(token: str) -> None:
     assert warning.startswith("GOSSIP_API_TOKENS contains a publicly known example token")
 
 
-def test_trusting_local_clients_with_public_url_warns_about_x_forwarded_for() -> None:
+def test_local_http_access_with_public_url_causes_warning_about_proxy_header() -> None:
     [warning] = settings(GOSSIP_HTTP_ACCESS="local", PUBLIC_URL="https://node.example").warnings
     assert "X-Forwarded-For" in warning

@@ -89,7 +89,7 @@ async def test_blocking_query_for_key_names_wakes_for_new_key_resembling_existin
     assert len((await asyncio.wait_for(task, 10)).json()) == 4
 
 
-async def test_blocking_query_for_many_key_names_is_rerun_even_if_only_value_changes(
+async def test_value_change_reruns_blocking_query_for_key_names_if_listing_is_large(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     port.hold(*(Entry(f"{n:0200}", 5, b"1") for n in range(100)))
@@ -158,9 +158,10 @@ async def test_blocking_query_detects_new_value_with_same_version_right_after_st
 
 
 @pytest.mark.parametrize("count", [1, 1_000])
-async def test_index_from_older_release_or_before_restore_never_decreases(
+async def test_response_index_is_not_lower_than_index_sent_by_client(
     client: httpx.AsyncClient, port: FakePort, count: int
 ) -> None:
+    """The client's index may come from an older release, or from before a restore from backup."""
     port.hold(Entry("k", NOW, b"1"))
     hashed = int.from_bytes(sha256(b"1").digest()) % 2**32
 
@@ -179,7 +180,7 @@ async def test_creating_key_with_empty_value_wakes_blocking_query(
     assert (await task).status_code == 200
 
 
-async def test_unknown_index_returns_after_short_pause_to_prevent_busy_loop(
+async def test_query_with_unknown_index_returns_after_short_pause_to_prevent_busy_loop(
     client: httpx.AsyncClient,
 ) -> None:
     began = time.monotonic()
@@ -286,7 +287,7 @@ async def test_blocking_query_gets_503_when_token_is_revoked(
 
 
 @pytest.mark.parametrize("word", ["provisional", "behind", "worker", "minority"])
-async def test_stale_node_returns_503_unless_cause_is_being_in_minority_partition(
+async def test_stale_node_returns_503_but_node_in_minority_partition_keeps_serving(
     client: httpx.AsyncClient, port: FakePort, word: str
 ) -> None:
     port.stale = word
@@ -358,7 +359,7 @@ async def test_response_counts_towards_memory_limit_as_size_plus_32_kib(
     assert (await client.get("/v1/kv/?recurse")).status_code == status
 
 
-async def test_unfinished_key_listings_use_little_more_memory_than_estimated(
+async def test_key_listings_in_progress_exceed_memory_estimate_by_less_than_50_percent(
     client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     step, paused = [Entry(f"{n:03}", 5, b'"%b"' % (b"x" * 200)) for n in range(STEP)], list[str]()

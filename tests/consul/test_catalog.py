@@ -90,7 +90,7 @@ async def test_a_query_by_tag_ignores_case(
 
 
 @pytest.mark.parametrize("status", ["suspected", "lost"])
-async def test_minority_partition_keeps_unreachable_instances_if_service_has_no_others(
+async def test_node_in_minority_partition_lists_unreachable_instances_as_last_resort(
     client: httpx.AsyncClient, port: FakePort, status: str
 ) -> None:
     def know(name: str, status: str, silent_since: int | None, *offered: str) -> None:

@@ -129,7 +129,9 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
         yield stage
 
 
-def test_traefik_route_and_basic_auth_return_after_service_node_restarts(stage: Stage) -> None:
+def test_traefik_restores_route_and_basic_auth_after_node_offering_service_restarts(
+    stage: Stage,
+) -> None:
     node = stage.cluster.nodes[1]
     node.stop()
     eventually(lambda: stage.greetings() == {"404 page not found"})

@@ -34,7 +34,9 @@ def test_kv_put_get_cas_list_and_delete_work(consul: Consul, real: NodeProcess) 
     assert real.client.data("app/") == {}
 
 
-def test_a_blocking_query_returns_a_new_instance(consul: Consul, real: NodeProcess) -> None:
+def test_blocking_query_returns_when_service_instance_is_added(
+    consul: Consul, real: NodeProcess
+) -> None:
     index, instances = consul.health.service("blog", passing=True)
     assert instances == []
     with ThreadPoolExecutor() as pool:

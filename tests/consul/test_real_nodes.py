@@ -53,7 +53,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield two
 
 
-def test_blocking_query_wakes_for_late_write_for_delete_and_for_expiry(cluster: Cluster) -> None:
+def test_blocking_query_wakes_when_key_is_added_deleted_or_expired(cluster: Cluster) -> None:
+    """The added key has a lower version than the existing key, like a write that arrives late."""
     here, there = cluster.clients
     where = "/v1/kv/a/?keys"
     here.set("a/new", 1)

@@ -126,7 +126,7 @@ async def test_overview_mentions_lost_member_only_once(
 
 
 @pytest.mark.parametrize("view", ["overview", "keys"])
-async def test_headline_problem_and_details_appear_only_once(
+async def test_each_health_problem_appears_only_once_on_page(
     client: httpx.AsyncClient, port: FakePort, view: str
 ) -> None:
     port.set_overview(reasons=("journal: disk full", "quota: 90%"))

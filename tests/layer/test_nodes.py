@@ -229,7 +229,7 @@ def test_sites_sharing_channel_layer_receive_each_change_once_from_own_node(
 
 
 @pytest.mark.parametrize("backend", mostly_full([MEMORY, PUBSUB]))
-def test_consumers_get_each_change_once_and_detect_gap_if_other_process_takes_over(
+def test_multi_process_site_sends_each_change_once_and_reports_gap_after_leader_dies(
     stage: Stage, backend: str, tmp_path: Path
 ) -> None:
     shared = {

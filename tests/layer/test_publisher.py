@@ -109,7 +109,7 @@ async def test_timed_out_message_is_not_retried_and_consumer_detects_gap(
     assert await layer.heard() == (True, [])
 
 
-async def test_heartbeat_tells_consumer_that_its_full_channel_dropped_messages(
+async def test_heartbeat_lets_consumer_detect_messages_dropped_by_full_channel(
     layer: Layer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for key in "abcd":

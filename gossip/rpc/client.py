@@ -322,8 +322,8 @@ class RpcClient:
         then, now = self._listed_after, self.last(RemotePort.overview)
         if then is not None and not members_outdated(then, now, monotonic() - self.kept_at(method)):
             return True
-        # A starting node returns its members only after its first connection attempts have
-        # finished.
+        # A starting node delays its member list until its first connection attempts have finished,
+        # for up to `START_TIMEOUT` seconds. A refresh would block for that time.
         return Problem.STARTING in now.problems
 
     def _note_lost(self, session: "_Session") -> None:

@@ -78,7 +78,7 @@ class StoredEntries:
         self._more_work.set()
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
-        """Read the first `KEYS` keys from the database. Each unknown key gives None."""
+        """Read the first `KEYS` of these keys from the database. Unknown keys give None."""
         return await self._run(lambda: [_get(self._alias, key) for key in keys[:KEYS]])
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:

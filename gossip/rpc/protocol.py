@@ -77,6 +77,7 @@ class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
     start: str
     """The ID of the position in the worker's change feed at which this watch started."""
     resumed: bool
+    """Whether the watch continues from the requested ID without missing any changes."""
     changes: list[Change]
 
 

@@ -54,7 +54,8 @@ class Inbox:
         self._timers: deque[tuple[int, TimerFired]] = deque()
         """The fired timers, as `(count, event)` pairs.
 
-        Each timer waits until a total of `count` events have been taken from connections.
+        Each timer waits until a total of `count` events have been taken from connections, or until
+        no connection has an event ready.
         """
         self._taken = 0
         """The total number of events that have been taken from connections."""

@@ -215,8 +215,8 @@ def _impossible_write(key: str) -> Write:
 def _compare_versions(client: Client, plan: ImportPlan) -> str | None:
     """Update the plan to skip the entries that aren't newer than the node's own.
 
-    Also check the signatures of keys that belong to a specific node. Return one key whose entry
-    isn't validly signed by its owner, or None if there is no such key.
+    Also check the signatures of newer entries whose keys belong to a specific node. Return one key
+    whose entry isn't validly signed by its owner, or None if there is no such key.
     """
     forged, wall = None, int(time.time() * 1_000)
     lines = client.export(_common_prefix(*plan.spool.span()), partial=True)

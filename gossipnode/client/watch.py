@@ -178,7 +178,10 @@ class Watcher(Generic[T]):
         }
 
     def attempts(self, timeout: float) -> Attempts:
-        """Return the retry policy for the `to_read` request, which goes to a single node."""
+        """Return the retry policy for the `to_read` request, which goes to a single node.
+
+        If the request fails, the whole watch fails over.
+        """
         retries = 0 if self._has_others else self._retries
         timeout = min(timeout, SHORT_IDLE_TIMEOUT) if self._has_others else timeout
         # If the watch has a time limit, don't let `Attempts` wait for a `Retry-After` delay. Our

@@ -26,7 +26,7 @@ User.objects.create_superuser("operator", password="secret")
 """
 
 
-def test_entries_members_and_node_pages_work_with_unfold(browser: Browser, tmp_path: Path) -> None:
+def test_gossip_admin_pages_work_with_unfold_theme(browser: Browser, tmp_path: Path) -> None:
     site = copy(tmp_path / "site")
     with (site / "shop/settings.py").open("a") as settings:
         settings.write(THEME)

@@ -107,7 +107,7 @@ def peak(node: NodeProcess) -> int:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_stalling_and_resetting_clients_stay_within_documented_memory(
+def test_node_memory_stays_within_documented_limit_when_many_clients_stall_or_disconnect(
     node: NodeProcess, kind: str
 ) -> None:
     with ExitStack() as crowd:

@@ -86,7 +86,7 @@ def test_embedded_node_ignores_database_url_and_superuser_variables(
         ("P2P_BOOTSTRAP_PEERS", "/dns4/peer.example/tcp/4001"),
     ],
 )
-def test_invalid_unprefixed_variable_is_ignored_and_left_in_environment(
+def test_invalid_environment_variable_without_gossip_prefix_is_ignored_but_not_unset(
     environment: pytest.MonkeyPatch, name: str, text: str
 ) -> None:
     plain, settings = project(), project()
@@ -97,7 +97,7 @@ def test_invalid_unprefixed_variable_is_ignored_and_left_in_environment(
     assert os.environ[name] == text
 
 
-def test_valid_unprefixed_variables_apply_when_another_is_ignored(
+def test_port_and_public_url_variables_apply_even_if_host_variable_is_invalid(
     environment: pytest.MonkeyPatch,
 ) -> None:
     environment.setenv("PUBLIC_URL", "https://shop.example/cluster")
@@ -134,7 +134,7 @@ def test_runserver_port_overrides_setting_and_port_zero_falls_back_to_8000(
     ("arguments", "given", "warns"),
     [([], {}, True), (["3005"], {}, False), ([], {"GOSSIP_DATA_DIR": "mine"}, False)],
 )
-def test_runserver_warns_if_port_variable_gives_commands_another_data_directory(
+def test_runserver_warns_if_management_commands_would_use_different_data_directory(
     environment, tmp_path, arguments, given, warns
 ):
     environment.setattr("sys.argv", ["manage.py", "runserver", *arguments])

@@ -224,7 +224,7 @@ async def test_exception_in_site_startup_is_logged(
     ],
     ids=["off", *SERVERS],
 )
-def test_no_lifespan_warning_is_logged_once_and_only_if_lifespan_is_off(
+def test_warning_about_missing_lifespan_is_logged_once_if_lifespan_is_disabled(
     server: str, warnings: int, tmp_path: Path
 ) -> None:
     port = free_port()

@@ -58,7 +58,7 @@ def test_port_and_host_are_set_from_daphne_options(
         ),
     ],
 )
-def test_only_daphne_without_explicit_port_shares_data_directory_with_commands(
+def test_daphne_shares_data_directory_with_management_commands_by_default(
     options, variables, directory, tmp_path
 ):
     Launch("daphne", [*options, APPLICATION]).settle(environ := dict(variables))
@@ -80,7 +80,7 @@ def test_daphne_with_redis_and_default_port_warns_to_set_public_url(tmp_path):
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
-def test_variables_that_match_daphne_options_are_unchanged(host: str) -> None:
+def test_host_and_port_variables_are_kept_if_they_match_daphne_options(host: str) -> None:
     environ = {"PORT": "3001", "HOST": host}
     Launch("daphne", ["-p", "3001", APPLICATION]).settle(environ)
     assert environ == {"PORT": "3001", "HOST": host}
@@ -115,7 +115,9 @@ def test_daphne_with_unix_socket_fd_or_endpoint_requires_host_variable(options: 
 @pytest.mark.parametrize(
     ("loaded", "directory"), [({"GOSSIP_DATA_DIR": "mine"}, "mine"), ({}, "data/3001")]
 )
-def test_variables_loaded_later_by_settings_file_still_apply(loaded, directory, tmp_path):
+def test_environment_variables_loaded_by_settings_file_apply_under_daphne(
+    loaded, directory, tmp_path
+):
     Launch("daphne", [APPLICATION]).settle(environ := {"GOSSIP_READ_ACCESS": "token"})
     environ = {"GOSSIP_API_TOKENS": "a-token-of-this-test"} | loaded | environ
     assert load(environ, tmp_path).data_dir == tmp_path / directory
@@ -152,14 +154,14 @@ def test_command_is_recognized_by_first_argument(arguments, command, monkeypatch
     assert launch(["manage.py", *arguments]).command == command
 
 
-def test_importing_daphne_does_not_turn_runserver_into_daphne(monkeypatch):
+def test_runserver_port_is_detected_even_if_daphne_cli_is_imported(monkeypatch):
     import daphne.cli  # noqa: F401
 
     monkeypatch.setattr("sys.argv", ["manage.py", "runserver", "8001"])
     assert launch().address["PORT"] == "8001"
 
 
-def test_daphne_is_recognized_in_script_with_its_own_arguments(monkeypatch):
+def test_daphne_is_detected_when_started_from_custom_script(monkeypatch):
     import daphne.cli  # noqa: F401
 
     monkeypatch.setattr("sys.argv", ["serve.py", "--production"])
@@ -187,7 +189,7 @@ def test_daphne_and_runserver_accept_host_variable_that_spells_same_address_diff
     assert load(environ, tmp_path).port == 3001
 
 
-def test_runserver_prefers_variables_to_its_default_address():
+def test_host_and_port_variables_override_runserver_default_address():
     Launch("runserver").settle(environ := {"PORT": "3002", "HOST": "0.0.0.0"})
     assert environ == {"PORT": "3002", "HOST": "0.0.0.0"}
 
@@ -207,7 +209,9 @@ def test_runserver_refuses_host_that_contradicts_its_address():
         (Launch("daphne", ["-p", "3002", APPLICATION]), "data/3002"),
     ],
 )
-def test_port_in_dotenv_warns_about_different_data_directories(server, directory, line, tmp_path):
+def test_port_in_dotenv_causes_warning_that_commands_use_different_data_directory(
+    server, directory, line, tmp_path
+):
     (tmp_path / ".env").write_text(f"{line}\n")
     with capture_logs() as logs:
         server.settle({})
@@ -229,7 +233,9 @@ def test_port_in_dotenv_warns_about_different_data_directories(server, directory
         (Launch("daphne", ["-p", "3005", APPLICATION]), {}, "PORT=3005"),
     ],
 )
-def test_dotenv_does_not_warn_if_commands_share_data_directory(server, variables, text, tmp_path):
+def test_dotenv_causes_no_warning_if_server_and_commands_use_same_data_directory(
+    server, variables, text, tmp_path
+):
     (tmp_path / ".env").write_text(f"{text}\n")
     with capture_logs() as logs:
         server.settle(dict(variables))

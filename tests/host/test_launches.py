@@ -264,7 +264,9 @@ def test_server_without_lifespan_returns_503_that_suggests_rungossip(tmp_path: P
         assert "rungossip" in json.loads(answer)["message"]
 
 
-def test_daphne_tls_proxy_access_log_and_timeout_options_apply(tmp_path: Path) -> None:
+def test_daphne_honors_options_for_tls_and_proxy_headers_and_access_log_and_timeout(
+    tmp_path: Path,
+) -> None:
     certificate = certified("localhost", tmp_path)
     options = (
         *("-e", f"ssl:{{port}}:privateKey={certificate}:certKey={certificate}:interface=127.0.0.1"),

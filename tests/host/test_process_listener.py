@@ -45,7 +45,7 @@ async def has_ended(waiting: asyncio.Task[bool]) -> bool:
     return waiting.done()
 
 
-async def test_listener_only_reacts_to_close_of_listening_socket_on_server_port(
+async def test_waiting_for_server_socket_to_close_ignores_other_tcp_sockets(
     stack: ExitStack,
 ) -> None:
     server, other = listening(stack), listening(stack)
@@ -61,7 +61,7 @@ async def test_listener_only_reacts_to_close_of_listening_socket_on_server_port(
     assert waiting.result()
 
 
-async def test_event_streams_end_when_server_socket_closes_but_work_again_with_next_server(
+async def test_closing_server_socket_ends_event_streams_without_affecting_next_server(
     stack: ExitStack,
 ) -> None:
     IN_REQUEST.set(True)
@@ -78,7 +78,9 @@ async def test_event_streams_end_when_server_socket_closes_but_work_again_with_n
         ended.clear()
 
 
-async def test_close_is_detected_despite_duplicate_or_reused_descriptor(stack: ExitStack) -> None:
+async def test_closing_server_socket_is_detected_even_if_descriptor_is_duplicated_or_reused(
+    stack: ExitStack,
+) -> None:
     server = listening(stack)
     stack.enter_context(server.dup())
     waiting = await watch(server.getsockname())
@@ -87,7 +89,7 @@ async def test_close_is_detected_despite_duplicate_or_reused_descriptor(stack: E
 
 
 @pytest.mark.parametrize("server", ["uvicorn", "gunicorn"])
-async def test_listener_reacts_to_close_of_server_unix_socket_but_not_of_node_socket(
+async def test_waiting_for_server_unix_socket_to_close_ignores_node_socket(
     stack: ExitStack, server: str
 ) -> None:
     # Don't use `tmp_path`, which may be too long for the path of a Unix socket.

@@ -344,7 +344,7 @@ async def test_http_and_websockets_work_over_tls(
 
 
 @pytest.mark.parametrize("first", ["cert", "key"])
-async def test_renewed_certificate_is_served_once_key_matches(
+async def test_renewed_certificate_is_served_after_both_certificate_and_key_files_are_replaced(
     served: Served, files: dict[str, Path], monkeypatch: pytest.MonkeyPatch, first: str
 ) -> None:
     async def has_problem() -> bool:

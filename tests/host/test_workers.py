@@ -193,7 +193,7 @@ def test_worker_waiting_for_locked_database_stops_cleanly(directory: Path, redis
 
 
 @pytest.mark.full
-def test_worker_on_restored_backup_starts_epoch_above_all_previous_epochs(
+def test_worker_epoch_keeps_increasing_after_database_is_restored_from_backup(
     directory: Path, redis: Valkey
 ) -> None:
     redis.start()
@@ -229,7 +229,9 @@ def test_local_redis_runs_until_worker_that_started_it_stops(directory: Path) ->
     assert not os.path.lexists(directory / "data" / SOCKET)
 
 
-def test_repeated_attach_leaks_no_threads_or_file_descriptors(server: Valkey) -> None:
+def test_failed_attempts_to_attach_to_node_leak_no_threads_or_file_descriptors(
+    server: Valkey,
+) -> None:
     node = dataclasses.replace(settings.GOSSIP, redis_url=server.url)
 
     def attach() -> None:

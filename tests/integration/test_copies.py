@@ -78,7 +78,9 @@ def test_write_with_three_copies_survives_cluster_crash_and_loss_of_one_disk(
             node.kill()
 
 
-def test_shutdown_returns_504_with_copy_count_to_waiting_write(cluster: Cluster) -> None:
+def test_write_waiting_for_replication_returns_504_with_copy_count_when_node_stops(
+    cluster: Cluster,
+) -> None:
     writer, peer, frozen = cluster
     frozen.pause()
     try:

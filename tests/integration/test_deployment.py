@@ -171,7 +171,9 @@ def test_docker_health_check_succeeds_and_ignores_proxy_variables(
 @pytest.mark.parametrize("path", ["/gossip/events", "/gossip/messages"])
 @pytest.mark.parametrize("prefix", ["", "/node1"])
 @pytest.mark.full
-def test_nginx_returns_502_when_node_is_down_except_to_event_source(path: str, prefix: str) -> None:
+def test_nginx_returns_200_for_event_streams_and_502_for_other_requests_if_node_is_down(
+    path: str, prefix: str
+) -> None:
     with nginx([free_port()], below_a_path if prefix else str) as proxy:
         ask, url = TlsClient(proxy).request, prefix + path
         stream = ask("GET", url, Accept="text/event-stream", Origin="https://app.example")

@@ -173,7 +173,9 @@ def test_custom_middleware_applies_to_every_request(tmp_path, launch, prefix):
 
 
 @both_servers
-def test_access_host_and_size_limits_apply_with_custom_middleware(tmp_path, launch):
+def test_custom_middleware_does_not_bypass_access_control_or_host_check_or_size_limit(
+    tmp_path, launch
+):
     page = "https://page.example"
     variables = {"GOSSIP_HTTP_ACCESS": "local", "GOSSIP_CORS_ORIGINS": page}
     with serving(tmp_path, GATE, launch, **variables) as web:

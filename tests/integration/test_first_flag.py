@@ -61,7 +61,9 @@ def test_readme_example_writes_and_reads_key(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_install_guide_flag_changes_page_and_can_be_edited_in_admin(tmp_path: Path) -> None:
+def test_feature_flag_from_install_guide_controls_home_page_and_is_editable_in_admin(
+    tmp_path: Path,
+) -> None:
     project = NewProject(tmp_path, GUIDE)
     project.type_into_the_shell()
     project.manage("migrate")

@@ -118,7 +118,9 @@ def orphan(site, before):
         ),
     ],
 )
-def test_forked_child_neither_reads_stale_value_nor_destroys_later_write(site, before, seen):
+def test_read_in_forked_child_returns_no_stale_value_and_leaves_node_database_intact(
+    site, before, seen
+):
     with orphan(site, before) as let_child_read:
         # A clean stop deletes the write-ahead log that the child may have inherited. The crash then
         # leaves a write in a new log, which the child must not destroy.

@@ -46,7 +46,9 @@ def _says_so(node: NodeProcess) -> bool:
     return any(reason.startswith("identity") for reason in node.client.health()["reasons"])
 
 
-def test_peers_list_moved_node_at_new_address(cluster: Cluster, spare: NodeProcess) -> None:
+def test_peers_learn_new_address_of_node_restarted_on_different_port(
+    cluster: Cluster, spare: NodeProcess
+) -> None:
     *others, mover = cluster.nodes
     node_id = mover.client.node_id()
     mover.client.set("before", 1)

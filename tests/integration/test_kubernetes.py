@@ -35,7 +35,7 @@ TOKEN = "a-token-of-the-test"
 SETTINGS = load(environment("gossip-1", {"tokens": TOKEN}), Path("/app"))
 
 
-def test_pod_settings_require_cluster_key_and_warn_only_about_open_reads() -> None:
+def test_pod_settings_require_cluster_key_and_warn_only_about_unauthenticated_reads() -> None:
     assert SETTINGS.admission is Admission.REQUIRE
     [warning] = SETTINGS.warnings
     assert "GOSSIP_READ_ACCESS=token" in warning

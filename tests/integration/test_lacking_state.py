@@ -172,7 +172,9 @@ def test_node_too_full_to_replicate_all_keys_allows_list_and_delete_but_export_f
 
 
 @pytest.mark.full
-def test_new_node_with_stalled_sync_does_not_claim_missing_keys_are_absent(tmp_path: Path) -> None:
+def test_reading_missing_key_raises_unavailable_while_initial_sync_is_stalled(
+    tmp_path: Path,
+) -> None:
     async def read_missing() -> None:
         async with AsyncClient(url(small)) as client:
             await client.get("other")

@@ -129,7 +129,7 @@ def test_deployed_single_node_serves_development_data_but_rejects_peers(site, tm
         ]
     ),
 )
-def test_server_creates_development_directory_for_its_port_and_warns_of_others(
+def test_development_server_creates_data_directory_per_port_and_warns_if_another_exists(
     site, tmp_path, line
 ):
     site.add({"settings.py": DAPHNE})
@@ -201,7 +201,7 @@ def test_git_ignores_data_directory(site):
     assert subprocess.check_output([*git, "ls-files", "-o", "--exclude-standard", "data"]) == b""
 
 
-def test_following_first_deployment_error_messages_leads_to_working_site(site):
+def test_advice_in_error_messages_is_enough_to_complete_first_deployment(site):
     site.deploy()
     with socket.create_server(("127.0.0.1", site.port)), site.shell() as shell:
         [advice] = re.findall("`manage.py (.*?)`", shell("value('k')"))
@@ -244,9 +244,7 @@ def test_development_data_warning_includes_postgres_database_name(site, postgres
         assert re.search(f"{name}.*another database", advice)
 
 
-def test_write_in_development_explains_that_no_node_starts_because_database_lists_peers(
-    site, tmp_path
-):
+def test_write_refuses_to_start_development_node_if_database_lists_other_members(site, tmp_path):
     joins = {"GOSSIP_BOOTSTRAP_PEERS": site.url}
     with site, NodeProcess(free_port(), tmp_path / "peer", settings=joins) as peer:
         peer.client.set("k", 1)
@@ -257,7 +255,7 @@ def test_write_in_development_explains_that_no_node_starts_because_database_list
 
 @pytest.mark.full
 @pytest.mark.parametrize("node_id", ["", "the-same-everywhere"])
-def test_development_node_does_not_start_on_database_of_other_directory(
+def test_development_node_refuses_database_that_belongs_to_another_data_directory(
     tmp_path, postgres_server, node_id
 ):
     name = postgres_server.new_database()

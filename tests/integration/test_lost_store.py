@@ -110,7 +110,7 @@ def test_standby_with_redis_exits_instead_of_using_replaced_database(tmp_path):
 
 
 @pytest.mark.parametrize("lose", [shutil.rmtree, replace_directory])
-def test_daphne_without_redis_exports_worker_data_after_directory_is_lost(tmp_path, lose):
+def test_export_through_daphne_works_after_worker_loses_data_directory(tmp_path, lose):
     web = NodeProcess(free_port(), tmp_path / "node", launch=Launch.DAPHNE)
     worker = Worker(web.port, tmp_path / "worker", settings={"GOSSIP_DATA_DIR": str(web.data_dir)})
     worker.start()
@@ -157,7 +157,7 @@ def test_process_other_than_active_worker_refuses_to_open_replaced_database_file
         worker.kill()
 
 
-def test_writes_resume_when_symlink_above_data_directory_returns(tmp_path):
+def test_writes_resume_after_symlink_in_data_directory_path_is_restored(tmp_path):
     (tmp_path / "release").mkdir()
     (link := tmp_path / "current").symlink_to("release")
     with NodeProcess(free_port(), link / "node") as node:

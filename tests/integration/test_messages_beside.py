@@ -36,7 +36,7 @@ asyncio.run(main())
 """
 
 
-def test_message_burst_and_query_reach_program_on_other_node_in_both_directions(
+def test_scripts_on_different_nodes_exchange_message_bursts_and_queries(
     tmp_path: Path,
 ) -> None:
     with ScaledNode(tmp_path / "scaled", web=1, workers=1) as scaled, ThreadPoolExecutor() as pool:

@@ -90,7 +90,7 @@ def test_alerts_fire_for_unprotected_node_and_for_unreachable_bootstrap_peer(
         fires(server, "GossipTrouble", "reports a health problem: bootstrap")
 
 
-def test_memory_and_cpu_panels_show_worker_and_scraped_web_process(tmp_path):
+def test_dashboard_shows_memory_and_cpu_of_both_worker_and_web_process(tmp_path):
     panels = json.loads(RULES.with_name("dashboard.json").read_text())["panels"]
     memory, cpu = (
         [

@@ -25,7 +25,7 @@ del signal.SIGHUP, signal.SIGKILL, socket.AF_UNIX
 
 
 @pytest.mark.full
-def test_processes_share_node_in_long_data_directory_without_proc(tmp_path):
+def test_shell_reaches_node_with_long_data_directory_path_without_proc_filesystem(tmp_path):
     system.program("unshare")
     probe = subprocess.run([*WITHOUT_PROC, "true"], capture_output=True, check=False)
     system.needs("permission to create a mount namespace", probe.returncode == 0)

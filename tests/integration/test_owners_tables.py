@@ -106,7 +106,7 @@ def test_check_w011_warns_when_project_and_node_share_database(tmp_path, kind, s
     assert ("gossip.W011" in output) == (SEPARATE.splitlines()[-1] in output) == warns
 
 
-def test_deleting_data_directory_keeps_project_rows_and_users_when_separated(tmp_path, database):
+def test_separate_project_database_survives_deletion_of_node_data_directory(tmp_path, database):
     shop = filled(Shop(tmp_path, SEPARATE, **database))
     assert "in these databases: default" in type_in(shop, BACK_UP)
     shutil.rmtree(shop.data_dir)

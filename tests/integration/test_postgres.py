@@ -102,7 +102,7 @@ def test_second_process_on_same_database_takes_over_and_first_exits(
     other.client.set("after", 3)
 
 
-def test_import_into_same_database_from_other_data_directory_stops_running_node(
+def test_running_node_exits_when_another_process_imports_into_its_database(
     node: NodeProcess, other: NodeProcess
 ) -> None:
     node.bring_up()

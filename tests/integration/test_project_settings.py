@@ -42,7 +42,7 @@ def run_in(checkout, *words):
     )
 
 
-def test_following_system_check_hints_clears_warnings_caused_by_adding_an_app(tmp_path):
+def test_applying_system_check_hints_clears_warnings_caused_by_adding_an_app(tmp_path):
     checkout = Checkout(tmp_path)
     assert "no issues" in checkout.manage("check")
     checkout.add(APP)

@@ -304,7 +304,7 @@ def test_proxy_retries_write_after_lost_response_only_if_unconditional(
     ("method", "query", "status"),
     [("PUT", "", 200), ("PUT", "?cas=0", 502), ("DELETE", "?dc=dc1&cas=5", 502)],
 )
-def test_proxy_retries_consul_write_after_lost_response_only_without_cas(
+def test_proxy_retries_consul_write_after_lost_response_unless_write_is_check_and_set(
     node: NodeProcess, method: str, query: str, status: int
 ) -> None:
     with forgetful(node.port) as ports, nginx(ports) as proxy:

@@ -77,7 +77,7 @@ began.wait(30)
 """
 
 
-def test_read_after_watch_event_returns_at_least_that_version(
+def test_read_after_watch_event_is_never_older_than_the_event(
     node: NodeProcess, reader: Shell, tmp_path: Path
 ) -> None:
     settings = {**SETTINGS, "GOSSIP_BOOTSTRAP_PEERS": node.url}
@@ -155,7 +155,7 @@ child, location.pid, location.descriptor, location.name, location.now
 """
 
 
-def test_cache_invalidation_counters_become_invalid_when_node_dies_but_its_child_survives(
+def test_change_counters_become_invalid_when_node_dies_even_if_child_process_survives(
     node: NodeProcess,
 ) -> None:
     with shell(node) as engine, shell(node) as reader:
@@ -246,7 +246,7 @@ READS = "value('k'), list(services.get_many(['k', 'absent'])), len(list(services
 
 
 @pytest.mark.parametrize("green", [False, True], ids=["threads", "gevent"])
-def test_database_fallback_warns_once_per_minute_if_node_is_long_gone(
+def test_database_fallback_warns_once_per_minute_during_long_node_outage(
     node: NodeProcess, green: bool
 ) -> None:
     node.bring_up()

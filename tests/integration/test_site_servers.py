@@ -307,7 +307,7 @@ def test_node_starting_during_server_shutdown_still_leaves_cluster(tmp_path: Pat
             site.kill()
 
 
-def test_node_announces_leave_even_if_process_relaying_its_only_connection_also_stops(
+def test_peer_receives_leave_even_if_relaying_web_process_stops_together_with_node(
     tmp_path: Path,
 ) -> None:
     site = Site("uvicorn", "--workers 1", tmp_path)

@@ -153,7 +153,9 @@ def usual_gap(milliseconds: list[int]) -> float:
 # The specification's five message types
 
 
-def test_join_announces_new_peer_and_is_answered_with_join(first: Client) -> None:
+def test_join_announces_new_peer_and_node_replies_with_own_join_message(
+    first: Client,
+) -> None:
     with specified(first, "joiner") as peer:
         record = listed(first)["joiner"]
         assert (record["publicKey"], record["region"]) == ("0xkey", "eu")
@@ -255,7 +257,7 @@ def test_gossip_round_runs_every_interval_with_fanout_peers(first: Client) -> No
 
 
 @with_short_intervals
-def test_push_stops_at_max_ttl_and_anti_entropy_replicates_further(
+def test_gossip_stops_at_hop_limit_and_anti_entropy_reaches_remaining_nodes(
     first: Client, second: Client
 ) -> None:
     with native(first, "far") as far:

@@ -282,7 +282,7 @@ def test_web_process_with_redis_and_no_worker_suggests_rungossip_no_web(clone, s
     assert "`manage.py rungossip --no-web`" in web.lines("worker_missing")[0]
 
 
-def test_runserver_with_address_accepts_user_from_createsuperuser(clone):
+def test_superuser_can_log_in_to_admin_under_runserver_on_custom_port(clone):
     assert "`manage.py migrate`" in clone.run("python manage.py createsuperuser", status=1)
     clone.make_user()
     port = free_port()

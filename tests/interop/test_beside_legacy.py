@@ -50,7 +50,7 @@ def has(legacy: Double, keys: dict[str, int]) -> bool:
     return data(legacy) == keys
 
 
-async def test_native_node_lists_legacy_peer_details_before_and_after_restart(
+async def test_gossipnode_lists_legacy_peer_details_before_and_after_restart(
     tmp_path: Path,
 ) -> None:
     ours = make_ours(tmp_path, **BY_DEFAULT)
@@ -89,7 +89,7 @@ async def test_legacy_node_receives_all_data_after_each_quick_restart(
                 await soon(partial(has, legacy, keys), within=8)
 
 
-async def test_native_node_distinguishes_legacy_nodes_sharing_unknown_node_id(
+async def test_gossipnode_distinguishes_legacy_nodes_with_same_placeholder_id(
     tmp_path: Path,
 ) -> None:
     ours = make_ours(tmp_path)
@@ -131,7 +131,7 @@ async def test_health_and_log_report_failed_download_from_legacy_node(tmp_path: 
 
 
 @pytest.mark.full
-async def test_native_node_downloads_large_legacy_state_and_skips_invalid_unicode(
+async def test_gossipnode_downloads_large_legacy_state_and_skips_invalid_unicode(
     tmp_path: Path,
 ) -> None:
     ours = make_ours(tmp_path, **BY_DEFAULT)

@@ -71,7 +71,7 @@ async def test_cosign_and_leave_messages_from_legacy_1_13_nodes_are_not_counted_
 
 
 @pytest.mark.parametrize("seed", [0, 1], ids=["one seed", "two seeds"])
-async def test_native_nodes_relay_signed_heartbeats_between_legacy_nodes(
+async def test_gossipnode_relays_signed_heartbeats_between_legacy_nodes(
     ours: Pair, seed: int
 ) -> None:
     a, b = f"a{seed}", f"b{seed}"
@@ -80,7 +80,9 @@ async def test_native_nodes_relay_signed_heartbeats_between_legacy_nodes(
         assert (one.node.auth[b]["by"], other.node.auth[a]["by"]) == (b, a)
 
 
-async def test_write_reaches_legacy_1_13_node_through_another_native_node(ours: Pair) -> None:
+async def test_write_is_relayed_to_legacy_1_13_node_that_is_not_connected_to_writer(
+    ours: Pair,
+) -> None:
     async with walled("far", ours[0]) as far:
         await soon(lambda: "far" in active(ours[0].client))
         await asyncio.to_thread(ours[1].client.set, "far", 1)

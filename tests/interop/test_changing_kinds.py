@@ -18,7 +18,7 @@ ID = "changing"
 
 
 @pytest.mark.parametrize("crashes", [False, True], ids=["leaves", "crashes"])
-async def test_peers_list_current_capabilities_when_node_switches_between_native_and_legacy(
+async def test_peers_see_new_capabilities_when_member_switches_between_gossipnode_and_legacy(
     tmp_path: Path, crashes: bool
 ) -> None:
     others = Cluster(tmp_path, 2, settings=SETTINGS)

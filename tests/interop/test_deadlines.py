@@ -29,7 +29,9 @@ def listening(node: NodeProcess) -> Iterator[Iterator[Any]]:
         yield (each for each in data if "topic" in each)
 
 
-def test_release_0_2_forwards_query_deadlines_but_sends_queries_without_one(tmp_path: Path) -> None:
+def test_release_0_2_preserves_deadline_of_relayed_query_but_sets_none_on_own_queries(
+    tmp_path: Path,
+) -> None:
     old, left, right = nodes = [NodeProcess(port, tmp_path / str(port)) for port in free_ports(3)]
     run_from(old, checkout(tmp_path / "code", RELEASE_0_2))
     for node in left, right:

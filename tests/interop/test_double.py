@@ -179,7 +179,7 @@ async def test_legacy_server_sends_nothing_before_receiving_join() -> None:
         assert (await raw.came(), peer.node.stats.sent.total()) == ([], 1)
 
 
-async def test_legacy_node_sends_sync_only_to_unknown_ids() -> None:
+async def test_legacy_node_sends_no_sync_when_known_peer_joins_again() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         await raw.join()
         await raw.send("join", about("0xraw"))
@@ -242,7 +242,7 @@ async def test_legacy_node_sends_one_random_key_per_connection_per_round() -> No
         assert len({frame["data"]["key"] for frame in frames}) > 1
 
 
-async def test_legacy_round_reaches_at_most_fanout_connections() -> None:
+async def test_legacy_gossip_round_is_limited_by_fanout() -> None:
     async with Double(settings()) as peer, dialed(peer) as raw:
         for index in range(5):
             await raw.send("join", about("0xraw", f"ws://127.0.0.1:9/{index}"))

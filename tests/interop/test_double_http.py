@@ -78,7 +78,7 @@ async def test_legacy_health_reports_isolated_healthy_or_degraded(
     assert json_body(await client.get("/gossip/health"))["health"]["status"] == "degraded"
 
 
-async def test_legacy_node_runs_no_rounds_before_first_peer(
+async def test_legacy_node_counts_no_gossip_rounds_until_it_has_a_peer(
     peer: Double, client: httpx.AsyncClient
 ) -> None:
     peer.outgoing.round(1)

@@ -159,7 +159,7 @@ def test_merge_never_replaces_entry_with_infinite_version() -> None:
     assert not merged(state, float("inf"))
 
 
-def test_local_write_replaces_entry_with_greater_version() -> None:
+def test_legacy_local_write_wins_even_if_stored_entry_has_greater_version() -> None:
     state = State()
     merged(state, 9_999)
     state.write("k", "mine", now=5)

@@ -18,7 +18,7 @@ RELEASES = ["FORMAT_2", *(f"RELEASE_0_{minor}" for minor in range(2, 9))]
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_earlier_release_relays_descriptor_and_leave_of_current_node(
+def test_earlier_release_relays_member_details_and_leave_between_upgraded_nodes(
     tmp_path: Path, release: str
 ) -> None:
     ports = free_ports(3)

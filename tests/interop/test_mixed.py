@@ -86,7 +86,7 @@ async def mixed(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Mixed
         yield whole
 
 
-async def test_native_nodes_resolve_equal_version_conflicts_for_whole_cluster(
+async def test_mixed_cluster_converges_when_different_values_have_same_version(
     mixed: Mixed,
 ) -> None:
     peer, client = mixed.legacy[0], mixed.ours[1]
@@ -108,7 +108,7 @@ def _push(port: int, entries: list[dict[str, object]]) -> None:
         eventually(lambda: {entry["key"] for entry in entries} <= Client(port).data().keys())
 
 
-async def test_write_at_any_node_reaches_native_and_legacy_nodes(mixed: Mixed) -> None:
+async def test_write_at_any_node_reaches_gossipnodes_and_legacy_nodes(mixed: Mixed) -> None:
     written = {}
     for number, client in enumerate(mixed.ours):
         written[f"ours/{number}"] = number
@@ -119,7 +119,7 @@ async def test_write_at_any_node_reaches_native_and_legacy_nodes(mixed: Mixed) -
     await soon(lambda: written.items() <= agree(mixed.everybody).items(), within=40)
 
 
-async def test_key_deleted_at_native_node_disappears_from_legacy_nodes(mixed: Mixed) -> None:
+async def test_key_deleted_at_gossipnode_disappears_from_legacy_nodes(mixed: Mixed) -> None:
     await asyncio.to_thread(mixed.ours[1].set, "gone", 1)
     await soon(lambda: "gone" in agree(mixed.everybody))
     deleted = await asyncio.to_thread(mixed.ours[0].delete, "gone")
@@ -130,7 +130,7 @@ async def test_key_deleted_at_native_node_disappears_from_legacy_nodes(mixed: Mi
         assert answer.json == {"success": False, "message": "Key 'gone' not found"}
 
 
-async def test_1_000_keys_written_at_native_node_reach_legacy_nodes(mixed: Mixed) -> None:
+async def test_1_000_keys_written_at_gossipnode_reach_legacy_nodes(mixed: Mixed) -> None:
     written = {f"thousand/{number:03}": number for number in range(1_000)}
 
     def write() -> None:

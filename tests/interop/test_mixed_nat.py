@@ -36,7 +36,7 @@ LISTS = {
 }
 
 
-async def test_native_nodes_behind_nat_stay_active_without_reconnecting(tmp_path: Path) -> None:
+async def test_gossipnodes_behind_nat_stay_active_without_reconnecting(tmp_path: Path) -> None:
     own, *others = free_ports(3)
     public = _node(tmp_path, own, "public")
     nated = [

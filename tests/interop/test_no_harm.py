@@ -46,7 +46,7 @@ async def test_address_that_would_crash_legacy_node_is_not_forwarded(tmp_path: P
         assert (signer.died, signer.node.peers.get("odd")) == (None, None)
 
 
-async def test_legacy_node_receives_only_updates_to_known_keys_when_data_exceeds_limit(
+async def test_legacy_node_receives_updates_but_no_new_keys_when_data_exceeds_size_limit(
     tmp_path: Path,
 ) -> None:
     node = native(tmp_path, GOSSIP_LEGACY_MAX_STATE_BYTES="10000")

@@ -48,7 +48,7 @@ def international(text: str) -> str:
     return f"xn--{text.encode('punycode').decode()}"
 
 
-def test_validation_of_names_and_numeric_hosts_matches_node_js() -> None:
+def test_validation_of_host_names_and_ip_addresses_matches_node_js() -> None:
     short = (each for count in (1, 2, 3) for each in product(LABELS, repeat=count))
     long = (each for count in (4, 5) for each in product(("", "a", "1", "256"), repeat=count))
     verdicts = judged(".".join(labels) + ":3001" for labels in (*short, *long))

@@ -190,7 +190,7 @@ def assert_named(node: NodeProcess, keys: Values) -> None:
 
 
 @pytest.mark.parametrize("first", [True, False], ids=["first", "last"])
-def test_keys_that_release_0_3_stopped_replicating_after_long_absence_replicate_on_upgrade(
+def test_upgrade_replicates_keys_that_release_0_3_withheld_after_a_week_offline(
     site: Site, first: bool
 ) -> None:
     hub, edge, _ = site.nodes
@@ -220,7 +220,7 @@ def test_upgrading_long_offline_node_replicates_its_keys_without_reviving_delete
     assert_named(hub, READINGS)
 
 
-def test_long_offline_current_node_replicates_all_its_keys_to_release_0_3_cluster(
+def test_upgraded_node_replicates_all_keys_to_release_0_3_peers_after_a_week_offline(
     site: Site,
 ) -> None:
     return_after_a_week(site, stayed="0.3.0", away="present")

@@ -31,7 +31,7 @@ def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]
         yield cluster
 
 
-def test_nodes_of_different_releases_detect_when_the_other_stops_restarts_or_crashes(
+def test_stop_restart_and_crash_of_peer_are_detected_across_releases(
     cluster: Cluster,
 ) -> None:
     old, new, _ = cluster.nodes

@@ -229,7 +229,7 @@ async def test_view_that_waits_for_change_is_not_logged_as_stalled(monkeypatch):
     assert logs == []
 
 
-async def test_view_still_running_after_its_request_ends_does_not_count_toward_concurrency_limit():
+async def test_view_that_outlives_its_request_does_not_count_toward_concurrency_limit():
     turn = turns.Turn(lane := turns.Lane("clients", 1))
     await turn.begin()
 

@@ -31,7 +31,7 @@ def views(status: str | None) -> dict[str, MemberView]:
         ("inactive", "lost", None),
     ],
 )
-def test_member_status_change_produces_same_notice_as_real_node(
+def test_diff_members_returns_matching_event_for_each_status_change(
     was: str | None, is_now: str | None, expected: NoticeKind | None
 ) -> None:
     assert [notice.kind for notice in diff_members(views(was), views(is_now))] == [expected] * bool(

@@ -35,7 +35,7 @@ def test_examples_in_testing_guide_pass(tmp_path: Path, options: str, count: int
     assert f"{count} passed" in run.stdout, run.stdout + run.stderr
 
 
-def test_pycon_examples_of_state_page_match_output() -> None:
+def test_console_examples_in_state_guide_print_documented_output() -> None:
     page = (ROOT / "docs/django/state.md").read_text()
     session = "".join(re.findall(r"^```pycon\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
     # Versions are timestamps, so they differ in each run.

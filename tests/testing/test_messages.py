@@ -33,7 +33,9 @@ async def test_areply_sends_reply_to_query_sender(node: MemoryNode) -> None:
     assert node.sent[-1] == Message(ME, "answers", b"2", "b")
 
 
-def test_sync_listener_receives_matching_topics_and_gaps_and_can_reply(node: MemoryNode) -> None:
+def test_synchronous_listener_receives_messages_and_loss_notices_and_can_reply(
+    node: MemoryNode,
+) -> None:
     with services.listen("sign", wait=20) as messages:
         node.deliver("b", "other", 0)
         services.send("sign/own", [1])
@@ -61,7 +63,7 @@ def test_sync_listener_receives_matching_topics_and_gaps_and_can_reply(node: Mem
         (lambda: services.ask("_reply/1", None), "for replies"),
     ],
 )
-def test_invalid_filter_limit_or_reserved_topic_raises_entry_fault(
+def test_invalid_arguments_raise_entry_fault_that_explains_cause(
     call: Callable[[], object], cause: str
 ) -> None:
     with pytest.raises(EntryFault, match=cause):
@@ -110,7 +112,7 @@ def test_closing_listener_unblocks_waiting_thread() -> None:
         assert reading.result(20) == []
 
 
-def test_ask_yields_replies_from_addressed_active_members_until_timeout(node: MemoryNode) -> None:
+def test_ask_yields_replies_from_active_recipients_until_timeout(node: MemoryNode) -> None:
     for name in "bcd":
         node.answer(name, "double", lambda query: query.data * 2)
     node.set_member("d", "suspected")
@@ -202,7 +204,9 @@ async def test_listener_over_limit_raises_watch_refused(monkeypatch: pytest.Monk
             await asyncio.to_thread(services.ask, "a", 1)
 
 
-def test_nested_memory_node_undoes_tags_fake_answers_and_sent_messages(node: MemoryNode) -> None:
+def test_exiting_nested_memory_node_discards_its_tags_and_fake_replies_and_messages(
+    node: MemoryNode,
+) -> None:
     services.tag("role", "signer", ttl=600)
     with memory_node():
         services.tag("role", "other")

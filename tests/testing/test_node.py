@@ -56,7 +56,7 @@ def test_nested_memory_node_reuses_outer_node_and_restores_state_on_exit(
     assert listed() == {"b": "active"}
 
 
-def test_key_stays_writable_after_nested_memory_node_wrote_it_with_future_clock(
+def test_key_stays_writable_after_future_dated_write_in_nested_memory_node(
     gossip: MemoryNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = time.time_ns
@@ -102,7 +102,7 @@ async def test_watch_ends_when_memory_node_exits() -> None:
     await watching.__aexit__(None, None, None)
 
 
-def test_health_and_member_lists_reflect_set_member(gossip: MemoryNode) -> None:
+def test_set_member_updates_health_status_and_member_list(gossip: MemoryNode) -> None:
     assert services.health().status == "isolated"
     gossip.set_member("b", api_endpoint="http://b.example")
     assert services.health().status == "healthy"

@@ -88,10 +88,10 @@ class WithADatabase(TestCase):
         self.found = held()
         services.set("from set-up", 1)
 
-    def test_one(self) -> None:
+    def test_sync_method_starts_with_class_level_entries(self) -> None:
         assert self.found == {"a": b"1", "b": b"true"}
 
-    async def test_another(self) -> None:
+    async def test_async_method_starts_with_class_level_entries(self) -> None:
         """This test must not see the changes that the other tests in this class make."""
         assert self.found == {"a": b"1", "b": b"true"}
         await services.aset("a", 2)
@@ -110,10 +110,12 @@ class OfASubclass(WithADatabase):
     def setUpTestData(cls) -> None:
         services.set("b", held() == {"a": b"2", "c": b"2"})
 
-    def test_one(self) -> None:
+    def test_sync_method_starts_with_class_level_entries(self) -> None:
         assert self.found == {"a": b"2", "b": b"true", "c": b"2"}
 
-    test_another = test_one
+    test_async_method_starts_with_class_level_entries = (
+        test_sync_method_starts_with_class_level_entries
+    )
 
 
 @override_entries({"a": 1})
@@ -127,5 +129,7 @@ class OfTheStandardLibrary(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self) -> None:
         await services.aset("b", 1)
 
-    async def test_overridden_entries_are_combined_with_async_setup_writes(self) -> None:
+    async def test_overridden_entries_and_entries_written_in_async_setup_are_both_visible(
+        self,
+    ) -> None:
         assert held() == {"a": b"1", "b": b"1"}

@@ -100,7 +100,7 @@ async def test_standby_acquires_expired_lease_immediately(
     assert not await active.renew(b"", 1)
 
 
-async def test_standby_that_never_saw_holder_acquires_lease_immediately(
+async def test_standby_acquires_free_lease_immediately_if_it_never_saw_lease_held(
     redis: Redis, standby: Lease
 ) -> None:
     await redis.set(EPOCH, 7)
@@ -143,7 +143,7 @@ async def test_late_renewal_does_not_reacquire_released_lease(
     assert await standby.acquire()
 
 
-async def test_worker_regains_lease_after_redis_restores_snapshot_from_before_it_was_acquired(
+async def test_worker_can_renew_lease_after_redis_restores_outdated_snapshot(
     redis: Redis, active: Lease
 ) -> None:
     await active.acquire()

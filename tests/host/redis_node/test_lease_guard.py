@@ -91,7 +91,7 @@ async def test_worker_confirms_through_database_that_it_is_still_active_while_re
             assert not world.guard.late
 
 
-async def test_concurrent_checks_share_one_database_query(world: World) -> None:
+async def test_concurrent_lease_checks_share_one_database_query(world: World) -> None:
     world.now += TERM
     await asyncio.gather(*(world.guard.check() for _ in range(5)))
     assert world.asked == 1
@@ -106,7 +106,7 @@ async def test_cancelling_one_check_does_not_cancel_concurrent_check(world: Worl
     assert impatient.cancelled()
 
 
-async def test_check_after_process_pause_does_not_wait_for_database_query_from_before_pause(
+async def test_lease_check_does_not_wait_for_query_started_before_process_was_paused(
     world: World,
 ) -> None:
     world.database.clear()

@@ -118,7 +118,7 @@ async def test_call_to_hanging_server_times_out(server: Valkey) -> None:
             assert await redis.ping()
 
 
-async def test_redis_timeout_limits_whole_block_to_two_seconds() -> None:
+async def test_redis_timeout_context_manager_raises_after_two_seconds() -> None:
     with pytest.raises(RedisUnavailable, match="did not answer within 2 seconds"):
         async with asyncio.timeout(GENEROUS), redis_timeout():
             await asyncio.Event().wait()

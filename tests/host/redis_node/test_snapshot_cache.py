@@ -101,7 +101,7 @@ async def test_worker_that_may_have_been_replaced_writes_no_snapshot(engine: Eng
     assert caches["node"].get("view") is None
 
 
-async def test_node_without_redis_checks_for_changes_less_often_after_first_snapshot(
+async def test_snapshot_publisher_uses_local_poll_interval_without_redis(
     engine, monkeypatch
 ) -> None:
     monkeypatch.setattr(snapshot_cache, "LOCAL_POLL_INTERVAL", 600.0)

@@ -186,7 +186,7 @@ def repair_database(alias, tmp_path, monkeypatch):
     return lambda: intact.replace(file)
 
 
-async def test_web_process_disconnects_from_wrong_worker_once_it_can_compare_databases(
+async def test_web_process_disconnects_when_delayed_check_finds_worker_uses_other_database(
     redis, ours, store, web_server, repair_database
 ):
     with capture_logs() as logs:

@@ -42,7 +42,8 @@ class Election(Protocol):
     def last_epoch(self) -> int:
         """The latest epoch (the count of engine starts) that the node's processes have seen.
 
-        A new worker needs a greater epoch, because those processes ignore outdated workers.
+        A new worker needs a greater epoch, because those processes ignore outdated workers. Without
+        Redis, the election doesn't track epochs, so this is 0.
         """
 
     @property

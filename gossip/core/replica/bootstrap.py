@@ -118,9 +118,8 @@ class Bootstrap:
         joining = any(link.dialed is not None and not link.joined for link in links)
         if joining and waited < LONGEST_SEARCH:
             return Trigger.UNDECIDED
-        # A bootstrap peer that redirected us is running, and may have the data. Until the
-        # connection to its public URL succeeds or fails, don't start a cluster or report keys as
-        # missing.
+        # A node that redirected us is running, and may have the data. Until we connect to it or the
+        # redirect expires, don't start a cluster or report keys as missing.
         if self._dials.redirects.unresolved():
             return Trigger.UNDECIDED
         if waited >= self._context.config.found_after:

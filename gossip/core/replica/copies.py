@@ -118,6 +118,7 @@ class CopyRequests:
         `committed` or `failed` when the commit ends.
 
         Raises `WriteRefused` if too few peers can confirm the batch, or too much data is waiting.
+        With `copies="all"`, the batch is also refused if our member list may be incomplete.
         """
         wanted = self._require_all() if event.copies == "all" else self._require_count(event.copies)
         copied = (*written, *self._unchanged(event, written))

@@ -99,7 +99,8 @@ class Handover:
         if self._received or self._may_be_cut_off():
             self._give_up()
         else:
-            # All other members have left gracefully, so finish without a warning.
+            # Finish without a warning, because no handover is expected. Any other members are
+            # legacy nodes, or have announced their own shutdown.
             self._end()
 
     def _may_be_cut_off(self) -> bool:

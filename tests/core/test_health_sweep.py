@@ -14,7 +14,9 @@ def with_silent_peer(timeout: float) -> Subject:
 
 
 @pytest.mark.parametrize("timeout", [0.03, 0.5, 1.5])
-def test_short_timeout_pings_silent_peer_before_closing_link(timeout: float) -> None:
+def test_silent_peer_is_pinged_before_link_closes_even_if_suspicion_timeout_is_short(
+    timeout: float,
+) -> None:
     subject = with_silent_peer(timeout)
     effects = subject.wait(1.99)
     assert "ping" in kinds(effects, 1)
@@ -23,7 +25,7 @@ def test_short_timeout_pings_silent_peer_before_closing_link(timeout: float) -> 
 
 
 @pytest.mark.parametrize("timeout", [0.03, 0.5, 1.5])
-def test_short_timeout_keeps_link_to_peer_that_only_responds_to_pings(timeout: float) -> None:
+def test_answering_pings_keeps_link_open_even_if_suspicion_timeout_is_short(timeout: float) -> None:
     subject = with_silent_peer(timeout)
     for _ in range(100):
         effects = subject.wait(0.1)

@@ -73,7 +73,7 @@ def test_blocked_link_receives_no_heartbeats() -> None:
     [(0, 1), (20_000, 1), (10_000, 0), (5_000, 0)],
     ids=["earlier release", "longer interval", "same interval", "shorter interval"],
 )
-def test_only_peers_with_longer_or_unknown_heartbeat_interval_are_pinged(
+def test_peer_is_pinged_only_if_its_heartbeat_interval_is_unknown_or_longer_than_ours(
     announced: int, pings: int
 ) -> None:
     subject = Subject(**PATIENT)

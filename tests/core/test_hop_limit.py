@@ -27,7 +27,7 @@ def test_forwarded_membership_entry_hops_are_capped_at_max_ttl_minus_two(
     assert [frame["hops"] for frame in sent(effects, 2) if "hops" in frame] == left
 
 
-def test_own_writes_and_leave_are_sent_with_max_ttl_minus_one() -> None:
+def test_local_writes_and_leave_messages_start_with_hop_count_of_max_ttl_minus_one() -> None:
     subject = mesh(max_ttl=2, max_ttl_is_set=True)
     subject.legacy(3, "legacy")
     subject.receive(1, rows(row("far")))

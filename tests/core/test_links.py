@@ -55,7 +55,7 @@ def test_peer_is_not_linked_when_all_links_are_closing_or_closed() -> None:
     assert links.to("b") == []
 
 
-def test_duplicate_resolution_chooses_nothing_with_fewer_than_two_non_legacy_links() -> None:
+def test_links_are_not_duplicates_unless_peer_has_at_least_two_non_legacy_links() -> None:
     links = Links()
     joined(links, 1)
     assert survivor(links) is None
@@ -64,7 +64,7 @@ def test_duplicate_resolution_chooses_nothing_with_fewer_than_two_non_legacy_lin
     assert survivor(Links()) is None
 
 
-def test_duplicate_resolution_ignores_link_on_which_node_has_not_sent_join_yet() -> None:
+def test_link_does_not_count_as_duplicate_before_own_join_is_sent() -> None:
     links = Links()
     joined(links, 1)
     joined(links, 2, anew=True).introduced = False

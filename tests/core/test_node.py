@@ -161,7 +161,7 @@ def test_overview_counts_entries_links_and_writes() -> None:
         (MemberFilter(tags=(("role", "web"),), statuses=("active",)), ["a"]),
     ],
 )
-def test_find_members_matches_filtering_full_member_list(
+def test_find_members_returns_same_result_as_filtering_full_member_list(
     wanted: MemberFilter, ids: list[str]
 ) -> None:
     subject = listening()

@@ -85,7 +85,7 @@ def test_own_frame_echoed_by_peer_counts_as_duplicate() -> None:
     ],
     ids=["join", "legacy join", "stranger", "heartbeat", "leave", "relayed leave"],
 )
-def test_native_peer_cannot_join_or_leave_on_behalf_of_another_node(frame: Frame) -> None:
+def test_non_legacy_peer_cannot_join_or_leave_on_behalf_of_another_node(frame: Frame) -> None:
     """A native peer can report on other members only through entries that those members signed."""
     subject = mesh()
     subject.receive(1, frame)
@@ -121,7 +121,7 @@ def test_too_many_invalid_frames_close_a_link() -> None:
     assert subject.refused["json"] == 3
 
 
-def test_invalid_envelopes_close_only_links_to_native_peers() -> None:
+def test_invalid_envelopes_close_only_links_to_non_legacy_peers() -> None:
     subject = mesh(limits=Limits(faults=3))
     subject.legacy(3, "p")
     subject.accept(4)

@@ -136,7 +136,9 @@ def test_query_from_earlier_release_has_no_deadline() -> None:
     assert time_left(subject, subject.receive(1, framed(old))) is None
 
 
-def test_out_of_order_first_frames_are_delivered_in_order() -> None:
+def test_first_two_messages_from_sender_are_delivered_in_order_even_if_they_arrive_swapped() -> (
+    None
+):
     subject = linked()
     assert heard(subject.receive(1, framed(post(2)))) == []
     assert heard(subject.receive(1, framed(post(1))) + subject.wait(5)) == [1, 2]
@@ -215,7 +217,7 @@ def test_replayed_frame_is_not_delivered_after_sender_was_forgotten() -> None:
     assert heard(subject.receive(1, frame) + subject.wait(3)) == ["gap"]
 
 
-def test_admission_require_prevents_takeover_of_key_derived_node_id() -> None:
+def test_required_authentication_prevents_takeover_of_key_derived_node_id() -> None:
     met = meeting.Meeting(meeting.rules(), meeting.rules())
     subject, victim = met.acceptor, bound_id(bytes.fromhex(key_of("b").public))
     real = record(victim, node_key=key_of("b").public, gossip_endpoint=None, **ABLE)
@@ -242,7 +244,9 @@ def test_message_with_forged_id_of_unknown_node_is_dropped_if_authentication_is_
 
 
 @pytest.mark.parametrize("listed", [False, True])
-def test_admission_require_protects_custom_node_id_only_with_members_file(listed: bool) -> None:
+def test_custom_node_id_can_be_impersonated_despite_authentication_without_members_file(
+    listed: bool,
+) -> None:
     members = {(name, meeting.key_of(name).public) for name in (meeting.DIALER, meeting.ACCEPTOR)}
     rules = meeting.rules(members=frozenset({*members, ("b", key_of("b").public)}))
     subject = meeting.Meeting(*[rules if listed else meeting.rules()] * 2).acceptor
@@ -254,7 +258,7 @@ def test_admission_require_protects_custom_node_id_only_with_members_file(listed
     assert heard(subject.receive(1, lie)) == ([] if listed else [1])
 
 
-def test_node_whose_id_belongs_to_another_key_cannot_send_if_authentication_is_required() -> None:
+def test_required_authentication_blocks_sending_if_node_id_does_not_match_own_public_key() -> None:
     bound = bound_id(bytes.fromhex(key_of("b").public))
     assert meeting.node(bound, meeting.rules()).node.unreachable("") == "unproven"
     assert meeting.node(bound, meeting.rules(Admission.ACCEPT)).node.unreachable("") is None
@@ -349,7 +353,9 @@ def test_congested_link_drops_forwarded_messages_but_passes_on_last_sequence_num
     assert (subject.refused["post-blocked"], closed(effects)) == (3, {})
 
 
-def test_new_link_receives_last_sequence_number_long_after_last_message() -> None:
+def test_reconnected_peer_is_told_latest_sequence_number_even_if_sender_has_long_been_idle() -> (
+    None
+):
     subject = linked()
     send(subject, to="a")
     subject.wait(60)

@@ -46,7 +46,7 @@ def test_heartbeat_with_invalid_endpoint_is_not_forwarded(url: str, forwarded: b
     assert (url in text(effects, 1)) == forwarded
 
 
-def test_heartbeat_is_forwarded_without_announcing_invalid_sender_endpoint() -> None:
+def test_forwarding_heartbeat_does_not_pass_on_invalid_endpoint_of_its_sender() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     subject.joined(2, "a")

@@ -47,7 +47,7 @@ def test_legacy_data_is_refetched_only_after_change_and_at_most_once_per_poll_in
     assert fetches(alive(subject, 5, 3)) == [STATE]
 
 
-def test_update_counter_of_another_legacy_node_does_not_trigger_fetch() -> None:
+def test_legacy_peer_is_not_fetched_when_it_relays_update_count_of_another_node() -> None:
     subject = known(count=1)
     subject.receive(1, counting(9, "q"))
     assert fetches(alive(subject, 60, 1)) == []
@@ -64,7 +64,7 @@ def test_inbound_peer_without_usable_endpoint_is_not_fetched(
     assert fetches(alive(subject, 60, 1)) == []
 
 
-def test_native_peers_are_not_fetched_over_http() -> None:
+def test_non_legacy_peers_are_not_fetched_over_http() -> None:
     subject = Subject()
     subject.joined(1, "a")
     assert fetches(subject.hear(60, a=1)) == []
@@ -90,7 +90,7 @@ def test_fetch_response_is_ignored_if_connection_has_closed() -> None:
     assert fetches(subject.wait(3.0)) == [STATE]
 
 
-def test_a_failed_request_is_reported_once_although_the_peer_opens_another_link() -> None:
+def test_repeated_fetch_failure_is_reported_once_even_after_peer_opens_second_connection() -> None:
     subject, failure = Subject(), Fetched(STATE, None, "connection refused")
     subject.legacy(1, "p")
     subject.wait(1.0)
@@ -113,7 +113,7 @@ def test_no_new_fetch_while_previous_response_is_being_merged() -> None:
     assert 0 < len(list(subject.node.entries())) < 1_000
 
 
-def test_fetch_is_not_starved_by_continuous_expiries() -> None:
+def test_legacy_data_is_still_fetched_while_keys_expire_continuously() -> None:
     subject = known(count=1, limits=Limits(slice_entries=10))
     moments = range(subject.wall, subject.wall + 60_000, 50)
     subject.hold(*(Entry(str(moment), 1, b"1", moment, origin=ME) for moment in moments))
@@ -149,12 +149,12 @@ def test_fetched_data_is_merged_and_pushed_to_other_peers() -> None:
 # Native nodes take turns
 
 
-def test_native_node_polls_shared_legacy_peer_when_it_is_its_turn() -> None:
+def test_node_fetches_legacy_data_promptly_during_its_own_polling_turn() -> None:
     subject = with_native_peer(turn=ME)
     assert fetches(_both(subject, 5)) == [STATE]
 
 
-def test_native_node_does_not_poll_shared_legacy_peer_when_it_is_another_nodes_turn() -> None:
+def test_node_postpones_legacy_data_fetch_during_polling_turn_of_another_node() -> None:
     subject = with_native_peer(turn=NEIGHBOUR)
     assert fetches(_both(subject, TURN - 5)) == []
     assert fetches(_both(subject, 10)) == [STATE]

@@ -73,20 +73,20 @@ def test_node_advertises_at_most_64_legacy_peers() -> None:
         pytest.param({AFTER: "pq"}, None, [P, Q], id="a legacy node wrote it"),
     ],
 )
-def test_exactly_one_native_node_sends_write_to_each_legacy_node(
+def test_exactly_one_non_legacy_node_sends_write_to_each_legacy_node(
     natives: dict[str, str], origin: str | None, gets: list[int]
 ) -> None:
     write = sync(next(iter(natives)), entry(origin=origin), hops=0)
     assert links(bridge(natives).receive(FIRST_NATIVE, write)) == gets
 
 
-def test_update_from_legacy_node_is_forwarded_to_all_native_peers() -> None:
+def test_update_from_legacy_node_is_forwarded_to_all_non_legacy_peers() -> None:
     subject = bridge({BEFORE: "q"} | dict.fromkeys("stuvwxy", ""))
     assert links(subject.receive(P, sync("p", entry()))) == list(range(3, 11))
 
 
 @pytest.mark.parametrize("failure", ["crash", "link"])
-def test_node_resends_recent_updates_to_legacy_peer_when_its_usual_forwarder_fails(
+def test_node_resends_recent_updates_to_legacy_peer_if_node_responsible_for_them_fails(
     failure: str,
 ) -> None:
     subject = bridge({"w": "", BEFORE: "p"})
@@ -122,7 +122,7 @@ SIGNED = (
 )
 
 
-def test_a_heartbeat_is_forwarded_once_and_unchanged_but_for_its_ttl() -> None:
+def test_heartbeat_is_forwarded_once_with_only_ttl_changed() -> None:
     subject = bridge({AFTER: ""})
     assert subject.receive(P, SIGNED % 1) == [Send((LinkId(Q),), SIGNED % 0)]
     assert subject.receive(P, SIGNED % 1) == subject.receive(Q, SIGNED % 1) == []
@@ -139,28 +139,28 @@ def test_forwarded_heartbeat_ttl_is_capped_at_hop_limit() -> None:
     assert frame["ttl"] == 4
 
 
-def test_heartbeat_for_unconnected_legacy_node_is_relayed_through_one_native_peer() -> None:
+def test_heartbeat_for_unconnected_legacy_node_is_relayed_through_one_non_legacy_peer() -> None:
     effects = bridge({BEFORE: "r", AFTER: "r"}).receive(P, SIGNED % 1)
     assert effects == [Send((LinkId(FIRST_NATIVE),), SIGNED % 1), Send((LinkId(Q),), SIGNED % 0)]
     other_end = bridge({BEFORE: "", AFTER: "r"})
     assert other_end.receive(FIRST_NATIVE, SIGNED % 1) == [Send((LinkId(Q),), SIGNED % 0)]
 
 
-def test_legacy_peer_is_told_about_a_node_before_receiving_its_relayed_heartbeat() -> None:
+def test_heartbeat_sender_is_announced_to_legacy_peer_before_heartbeat_is_relayed() -> None:
     subject = bridge({AFTER: "r"})
     subject.receive(FIRST_NATIVE, names(AFTER, ["r"]))
     name, beat = sent(subject.receive(FIRST_NATIVE, heartbeat("r", ttl=1)), P)
     assert name["data"]["peers"][0]["id"] == beat["from"] == "r"
 
 
-def test_legacy_heartbeat_is_relayed_to_native_peer_only_if_sender_cannot_reach_it() -> None:
+def test_legacy_heartbeat_is_relayed_to_non_legacy_peer_only_if_peer_has_no_address() -> None:
     assert links(bridge({AFTER: "pr"}).receive(P, SIGNED % 1)) == [Q]
     hidden = bridge({AFTER: "pr"}, gossip_endpoint=None)
     assert links(hidden.receive(P, SIGNED % 1)) == [Q, FIRST_NATIVE]
 
 
 @pytest.mark.parametrize(("third", "gets"), [("pq", []), ("p", [Q]), ("q", [Q])])
-def test_at_most_three_native_nodes_relay_a_heartbeat_between_two_legacy_nodes(
+def test_at_most_three_non_legacy_nodes_relay_a_heartbeat_between_two_legacy_nodes(
     third: str, gets: list[int]
 ) -> None:
     subject = bridge({"0xa": "pq", "0xb": "pq", "0xc": third})
@@ -215,7 +215,7 @@ def test_heartbeat_is_not_forwarded_from_unjoined_peer_or_to_blocked_connection(
     ],
     ids=lambda frame: frame["type"],
 )
-def test_cosign_relayed_leave_and_empty_sync_frames_are_ignored_without_error(frame: Frame) -> None:
+def test_legacy_frames_that_need_no_action_are_ignored_without_error(frame: Frame) -> None:
     subject = bridge()
     assert subject.receive(P, frame) == []
     assert subject.refused == {}

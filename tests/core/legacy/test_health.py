@@ -47,7 +47,7 @@ def test_legacy_node_reconnecting_during_transfer_receives_all_data_once() -> No
     assert pushed(effects, 2) == [entry.key for entry in keys(10)]
 
 
-def test_gossip_round_does_not_resend_all_data_to_legacy_node_that_just_received_it() -> None:
+def test_gossip_round_sends_legacy_node_no_entries_right_after_full_transfer() -> None:
     subject = half_sent()
     assert len(pushed(subject.step(Resumed()), 1)) == 5
     timer = subject.timers["round"]
@@ -55,7 +55,7 @@ def test_gossip_round_does_not_resend_all_data_to_legacy_node_that_just_received
     assert pushed(subject.step(Resumed()), 1) == []
 
 
-def test_a_legacy_node_does_not_get_the_state_again_on_a_second_link() -> None:
+def test_data_is_not_resent_when_legacy_node_opens_second_connection() -> None:
     subject = Subject()
     subject.hold(*keys(3))
     subject.legacy(1, "p")
@@ -77,7 +77,7 @@ def _reasons(subject: Subject) -> list[str]:
     return [reason for reason in reasons if reason.startswith("fetch")]
 
 
-def test_a_failed_fetch_is_logged_once_per_cause_and_named_in_health() -> None:
+def test_failed_fetch_is_logged_once_per_cause_and_reported_by_health_check() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     subject.wait(2.0)
@@ -98,7 +98,7 @@ def test_a_failed_fetch_is_logged_once_per_cause_and_named_in_health() -> None:
     assert _reasons(subject) == []
 
 
-def test_health_drops_a_failed_fetch_when_the_peer_is_gone() -> None:
+def test_health_warning_about_failed_fetch_clears_when_peer_disconnects() -> None:
     subject = known()
     subject.lose(1)
     subject.legacy(2, "p")
@@ -133,7 +133,7 @@ def nameless() -> Subject:
     return subject
 
 
-def test_legacy_node_that_gains_id_is_listed_and_fetched_under_new_id() -> None:
+def test_legacy_node_with_default_id_is_listed_and_fetched_under_real_id_once_known() -> None:
     subject = nameless()
     subject.receive(1, heartbeat("p", ttl=1))
     assert subject.statuses() == {}
@@ -146,7 +146,7 @@ def test_legacy_node_that_gains_id_is_listed_and_fetched_under_new_id() -> None:
 
 
 @pytest.mark.parametrize("join", [Subject.legacy, Subject.joined])
-def test_node_that_joins_replaces_legacy_member_that_had_its_address_but_no_id(
+def test_joining_node_replaces_unidentified_legacy_member_at_same_address(
     join: Callable[[Subject, int, str], object],
 ) -> None:
     subject = nameless()

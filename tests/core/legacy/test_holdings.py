@@ -43,7 +43,7 @@ def test_data_exactly_at_size_limit_is_sent_to_legacy_node() -> None:
         assert pushed(subject.legacy(1, "p"), 1) == expected
 
 
-def test_only_changes_to_keys_legacy_node_has_are_forwarded_when_data_is_too_large() -> None:
+def test_legacy_node_receives_updates_but_no_new_keys_when_data_is_too_large() -> None:
     changes = Entry("k0", 2, b"2"), Entry("k1", 2, None), Entry("new", 1, b"1")
     assert passed_on(outgrown(), *changes) == ["k0", "k1"]
 
@@ -74,7 +74,7 @@ def test_health_warning_about_withheld_keys_lists_only_connected_legacy_nodes() 
     assert named(subject) == []
 
 
-def test_new_legacy_node_does_not_inherit_keys_held_by_other_legacy_nodes() -> None:
+def test_keys_stored_by_each_legacy_node_are_tracked_separately() -> None:
     subject = outgrown()
     subject.legacy(2, "q")
     subject.receive(2, sync("q", Entry("of q", 1, b"1")))
@@ -85,7 +85,7 @@ def test_new_legacy_node_does_not_inherit_keys_held_by_other_legacy_nodes() -> N
     assert passed_on(subject, *changes, link=3) == ["of r"]
 
 
-def test_restarted_legacy_node_is_not_sent_its_old_keys_when_data_is_too_large() -> None:
+def test_restarted_legacy_node_is_sent_no_keys_when_data_is_too_large() -> None:
     subject = outgrown()
     subject.accept(2)
     assert pushed(subject.receive(2, legacy_join("p") | {"version": 0}), 2) == []
@@ -120,7 +120,7 @@ def test_node_sends_no_new_keys_to_legacy_peer_while_catching_up() -> None:
     assert (subject.node.catching_up, subject.value("k1")) == (True, b"1")
 
 
-def test_reconnected_legacy_node_still_receives_updates_for_held_keys() -> None:
+def test_reconnected_legacy_node_still_receives_updates_to_keys_it_already_stores() -> None:
     subject = outgrown()
     subject.lose(1)
     subject.accept(2)
@@ -158,7 +158,7 @@ def test_joining_legacy_node_receives_values_despite_many_tombstones() -> None:
     assert pushed(subject.wait(3.0), 1) == []
 
 
-def test_withheld_tombstone_is_sent_when_legacy_node_turns_out_to_have_key() -> None:
+def test_unsent_tombstone_is_sent_once_legacy_node_is_found_to_store_deleted_key() -> None:
     subject = linked()
     assert "t0099" not in passed_on(subject, *tombstones(100))
     effects = subject.receive(1, sync("p", Entry("t0099", 1, b"1"))) + subject.wait(0.1)
@@ -175,14 +175,16 @@ def set_and_delete(subject: Subject, count: int) -> list[str]:
     return received
 
 
-def test_deleted_keys_that_legacy_node_stores_count_against_limit() -> None:
+def test_tombstones_on_legacy_node_count_towards_its_data_size_limit() -> None:
     subject = linked()
     assert len(set_and_delete(subject, 40)) == int(1.25 * BOUND / 505)
     assert passed_on(subject, Entry("new", 1, b"1")) == []
 
 
 @pytest.mark.parametrize("other_peer", [False, True])
-def test_deleted_keys_stop_counting_when_legacy_node_restarts(other_peer: bool) -> None:
+def test_tombstones_stop_counting_towards_size_limit_after_legacy_node_restarts(
+    other_peer: bool,
+) -> None:
     subject = linked()
     set_and_delete(subject, 40)
     assert passed_on(subject, Entry("new", 1, b"1")) == []

@@ -42,7 +42,7 @@ def named(effects: list[Effect], link: int) -> list[str]:
 # Listing and announcing
 
 
-def test_a_node_lists_the_legacy_nodes_that_it_is_linked_to() -> None:
+def test_connected_legacy_node_is_listed_as_member() -> None:
     subject = with_legacy_peer()
     assert subject.statuses() == {"p": "active", "teller": "active"}
     assert not subject.record("p").native
@@ -50,7 +50,7 @@ def test_a_node_lists_the_legacy_nodes_that_it_is_linked_to() -> None:
     assert "p" not in table(subject)
 
 
-def test_native_nodes_announce_legacy_nodes_to_each_other() -> None:
+def test_non_legacy_nodes_announce_legacy_nodes_to_each_other() -> None:
     subject = listening()
     effects = subject.legacy(2, "p")
     assert named(effects, SENDER_LINK) == ["p"]
@@ -64,7 +64,7 @@ def test_legacy_node_is_sent_join_reply_and_peer_list_before_any_data() -> None:
     assert kinds(subject.legacy(2, "p"), 2)[:2] == ["join", "peer_discovery"]
 
 
-def test_a_native_node_dials_an_announced_legacy_node() -> None:
+def test_non_legacy_node_dials_an_announced_legacy_node() -> None:
     subject = listening()
     announced = {"type": "peer_announcement", "peer": {"id": "p", "gossipEndpoint": endpoint("p")}}
     effects = subject.receive(SENDER_LINK, message("join", "teller", announced))
@@ -72,7 +72,7 @@ def test_a_native_node_dials_an_announced_legacy_node() -> None:
     assert "p" not in subject.statuses()
 
 
-def test_native_nodes_are_announced_to_a_legacy_node() -> None:
+def test_non_legacy_nodes_are_announced_to_a_legacy_node() -> None:
     subject = with_legacy_peer()
     assert named(subject.joined(3, "newcomer"), 2) == ["newcomer"]
     assert sorted(named(subject.legacy(4, "q"), 4)) == ["newcomer", "p", "teller"]
@@ -88,7 +88,7 @@ def test_join_with_native_capability_but_no_membership_entry_is_rejected() -> No
 # Silence
 
 
-def test_a_silent_legacy_node_is_suspected_then_lost_and_may_return() -> None:
+def test_silent_legacy_node_is_suspected_then_lost_then_active_after_rejoining() -> None:
     subject = Subject()
     subject.legacy(1, "p")
     subject.hear(25, p=1)
@@ -124,7 +124,7 @@ def test_a_legacy_node_that_sends_a_leave_is_inactive_for_a_minute() -> None:
     assert subject.statuses() == {}
 
 
-def test_all_links_to_a_legacy_node_close_at_its_leave() -> None:
+def test_leave_message_from_legacy_node_closes_all_its_connections() -> None:
     """A legacy node's process doesn't exit while any connection to it is open."""
     subject = Subject()
     for link, peer in enumerate("ppq", 1):
@@ -142,7 +142,7 @@ def test_reconnect_to_legacy_node_is_delayed_after_leave() -> None:
     assert dials(subject.wait(2.0)) == [endpoint("p")]
 
 
-def test_a_legacy_node_cannot_send_a_leave_for_another() -> None:
+def test_legacy_node_cannot_send_leave_on_behalf_of_another_node() -> None:
     subject = Subject()
     subject.legacy(2, "p")
     subject.legacy(3, "q")
@@ -150,7 +150,7 @@ def test_a_legacy_node_cannot_send_a_leave_for_another() -> None:
     assert subject.statuses()["p"] == "active"
 
 
-def test_a_legacy_node_cannot_send_a_heartbeat_for_another() -> None:
+def test_legacy_node_cannot_send_heartbeat_on_behalf_of_another_node() -> None:
     subject = Subject()
     subject.legacy(2, "p")
     subject.legacy(3, "q")
@@ -213,7 +213,7 @@ def fail(subject: Subject, link: int) -> None:
     subject.handle(DialFailed(endpoint("x"), refused=True))
 
 
-def test_a_native_node_that_returns_as_a_legacy_node_is_listed_as_one() -> None:
+def test_member_that_rejoins_after_downgrade_is_listed_as_legacy() -> None:
     subject = listening()
     subject.joined(2, "x")
     fail(subject, 2)
@@ -224,7 +224,7 @@ def test_a_native_node_that_returns_as_a_legacy_node_is_listed_as_one() -> None:
     assert verdict(pushed_rows(effects, SENDER_LINK)["x"]) == (WALL, FORGOTTEN)
 
 
-def test_outdated_membership_entries_do_not_make_legacy_node_native() -> None:
+def test_legacy_node_stays_listed_as_legacy_despite_old_membership_entries_for_its_id() -> None:
     subject = listening()
     subject.legacy(2, "x")
     for old in (row("x"), suspicion("x"), death("x")):
@@ -233,7 +233,7 @@ def test_outdated_membership_entries_do_not_make_legacy_node_native() -> None:
         assert not subject.record("x").native
 
 
-def test_a_legacy_node_that_returns_as_a_native_node_is_listed_as_one() -> None:
+def test_legacy_node_that_rejoins_after_upgrade_is_no_longer_listed_as_legacy() -> None:
     subject = with_legacy_peer()
     subject.lose(2)
     effects = subject.joined(3, "p") + subject.wait(0.1)
@@ -243,7 +243,9 @@ def test_a_legacy_node_that_returns_as_a_native_node_is_listed_as_one() -> None:
 
 
 @pytest.mark.parametrize("linked", [True, False])
-def test_an_id_may_alternate_between_legacy_and_native(linked: bool) -> None:
+def test_node_can_be_upgraded_from_legacy_and_downgraded_repeatedly_under_same_id(
+    linked: bool,
+) -> None:
     """This happens when a node is upgraded and the upgrade is then rolled back."""
     subject = quiet()
     incarnation = WALL
@@ -270,7 +272,7 @@ def test_membership_entry_is_marked_forgotten_after_downgrade_to_legacy() -> Non
     assert subject.statuses()["x"] == "active"
 
 
-def test_heartbeat_ttl_is_one_for_legacy_peers_and_zero_for_native_peers() -> None:
+def test_heartbeat_ttl_is_one_for_legacy_peers_and_zero_for_non_legacy_peers() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.legacy(2, "p")
@@ -281,7 +283,7 @@ def test_heartbeat_ttl_is_one_for_legacy_peers_and_zero_for_native_peers() -> No
     assert subject.receive(1, join("a")) == []
 
 
-def test_restarted_node_deletes_expired_keys_when_all_peers_sign_heartbeats() -> None:
+def test_signed_heartbeats_from_legacy_peer_do_not_prevent_key_expiry_after_restart() -> None:
     first = Subject()
     stored = [it.peer for it in first.legacy(1, "p") if isinstance(it, StorePeer)]
     subject = Subject(started=False)

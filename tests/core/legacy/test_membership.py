@@ -30,7 +30,7 @@ def linked() -> Subject:
 
 
 @pytest.mark.parametrize("address", [endpoint("x"), MOVED])
-def test_legacy_join_with_id_of_responsive_native_member_is_rejected(address: str) -> None:
+def test_legacy_join_with_id_of_responsive_non_legacy_member_is_rejected(address: str) -> None:
     subject = linked()
     effects = subject.legacy(CLAIMANT, "x", gossipEndpoint=address)
     assert kinds(effects, MEMBER) == ["ping"]
@@ -43,7 +43,7 @@ def test_legacy_join_with_id_of_responsive_native_member_is_rejected(address: st
     assert subject.record("x").native
 
 
-def test_legacy_join_with_id_of_unconnected_member_is_rejected_once_that_member_answers() -> None:
+def test_legacy_node_claiming_member_id_is_rejected_after_real_member_answers_dial() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     assert dials(subject.legacy(CLAIMANT, "x")) == [endpoint("x")]
@@ -53,14 +53,14 @@ def test_legacy_join_with_id_of_unconnected_member_is_rejected_once_that_member_
     assert closed(subject.wait(1.0)) == REFUSED
 
 
-def test_legacy_join_with_id_of_native_member_times_out_if_that_member_stays_active() -> None:
+def test_legacy_join_with_id_of_non_legacy_member_times_out_if_that_member_stays_active() -> None:
     subject = linked()
     subject.legacy(CLAIMANT, "x")
     assert closed(subject.wait(14.0)) == {}
     assert closed(subject.wait(2.0)) == REFUSED
 
 
-def test_legacy_join_with_id_of_native_member_is_accepted_once_that_member_fails() -> None:
+def test_legacy_join_with_id_of_non_legacy_member_is_accepted_once_that_member_fails() -> None:
     subject = linked()
     subject.legacy(CLAIMANT, "x", gossipEndpoint=MOVED)
     subject.lose(MEMBER)
@@ -70,13 +70,13 @@ def test_legacy_join_with_id_of_native_member_is_accepted_once_that_member_fails
     assert (subject.statuses()["x"], subject.record("x").gossip_endpoint) == ("active", MOVED)
 
 
-def test_legacy_node_immediately_gets_id_of_member_that_left() -> None:
+def test_legacy_node_can_join_immediately_using_id_of_departed_member() -> None:
     subject = linked()
     deliver_rows(subject, row(later("x", left=WALL + GONE)))
     assert "join" in kinds(subject.legacy(CLAIMANT, "x"), CLAIMANT)
 
 
-def test_legacy_node_at_native_member_address_replaces_member() -> None:
+def test_legacy_node_at_non_legacy_member_address_replaces_member() -> None:
     subject = linked()
     subject.lose(MEMBER)
     subject.wait(0.1)
@@ -87,7 +87,7 @@ def test_legacy_node_at_native_member_address_replaces_member() -> None:
     assert not subject.record("x").native
 
 
-def test_suspected_native_member_reclaims_id_from_legacy_node_by_refuting() -> None:
+def test_suspected_non_legacy_member_reclaims_id_from_legacy_node_by_refuting() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x"))
     subject.legacy(CLAIMANT, "x", gossipEndpoint=MOVED)

@@ -59,7 +59,7 @@ def test_a_fetch_may_use_loopback_only_for_a_loopback_peer(loopback: bool) -> No
     ],
     ids=["none", "empty", "binary", "array", "data", "deep", "other", "no id", "long id"],
 )
-def test_invalid_response_is_counted_and_fetch_is_retried_next_turn(
+def test_invalid_fetch_response_is_counted_and_fetch_is_retried_after_poll_interval(
     body: bytes | None, reason: str
 ) -> None:
     subject = Subject()
@@ -102,7 +102,7 @@ def test_blocked_full_transfer_continues_on_second_connection() -> None:
     assert pushed(subject.legacy(2, "p"), 2) == ["k0", "k1", "k2"]
 
 
-def test_a_restarted_legacy_node_gets_the_state_and_its_own_is_fetched() -> None:
+def test_data_is_synced_in_both_directions_after_legacy_node_restarts() -> None:
     subject = Subject()
     subject.hold(*keys(3))
     subject.legacy(1, "p")
@@ -184,7 +184,7 @@ def test_http_lookup_of_peer_id_counts_as_error_if_response_has_no_valid_id(
     assert subject.refused[reason] == 1
 
 
-def test_empty_http_peer_list_from_native_node_that_joins_late_is_not_an_error() -> None:
+def test_empty_http_peer_list_received_before_join_message_is_not_an_error() -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     subject.wait(2.0)
@@ -202,7 +202,7 @@ def test_a_peer_that_answers_with_our_own_id_is_not_listed() -> None:
     assert subject.statuses() == {}
 
 
-def test_a_native_node_that_joins_late_is_not_taken_for_a_legacy_one() -> None:
+def test_peer_whose_join_message_is_delayed_is_not_mistaken_for_legacy_node() -> None:
     """On a slow network, a native node's HTTP peer list may arrive before its `join`."""
     subject = bootstrapped()
     subject.joined(9, "a")
@@ -218,7 +218,7 @@ def test_a_native_node_that_joins_late_is_not_taken_for_a_legacy_one() -> None:
     assert pushed(subject.write("k", b"1"), 1) == ["k"]
 
 
-def test_peer_announcement_is_not_mistaken_for_a_join_by_its_sender() -> None:
+def test_peer_announcement_does_not_make_its_sender_a_member() -> None:
     subject = bootstrapped()
     subject.reach(1, BOOTSTRAP)
     peer = {"id": "x", "gossipEndpoint": "ws://x.example:3001/ws"}

@@ -43,7 +43,7 @@ def test_winner_of_two_values_with_same_version_is_republished_one_version_highe
     assert subject.node.get("k") == WINNER.raised_to(8)
 
 
-def test_peers_receive_only_the_raised_version_when_two_values_have_same_version() -> None:
+def test_winner_of_version_tie_is_forwarded_only_with_incremented_version() -> None:
     subject = linked()
     subject.joined(3, "b")
     subject.receive(1, sync("a", LOSER))
@@ -78,7 +78,7 @@ def test_entries_with_same_version_and_same_value_are_not_republished(other: Ent
     assert repaired(subject.receive(2, sync("p", other))) == []
 
 
-def test_later_write_survives_expiry_of_value_whose_version_was_raised_by_a_conflict() -> None:
+def test_later_write_is_not_deleted_when_winner_of_version_tie_expires() -> None:
     """Resolving the tie and expiring the entry each add one to the version that the writer saw."""
     version, ends = WALL + 9_000, WALL + 2_000
     one, other = Entry("k", version, b"1", ends, WALL), Entry("k", version, b"2", ends, WALL)

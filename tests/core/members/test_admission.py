@@ -196,7 +196,7 @@ def test_node_refuses_its_own_authentication_proof_when_peer_echoes_it() -> None
     assert closed(subject.receive(LINK, proof)) == {LINK: CloseCode.NOT_ADMITTED}
 
 
-def test_node_does_not_authenticate_to_peer_reached_at_url_other_than_its_public_one() -> None:
+def test_node_redials_peer_at_its_public_url_instead_of_authenticating_at_alias_url() -> None:
     """An attacker at that URL could relay a member's challenge, and pass our proof back to it."""
     meeting = Meeting(rules(), rules(), url="ws://old.example:3001/ws")
     assert not any(b'"proof"' in frame for _, frame in meeting.frames)
@@ -336,7 +336,7 @@ def test_unauthenticated_connections_cannot_evict_member_at_connection_limit() -
 # Addresses
 
 
-def test_node_with_optional_authentication_joins_via_alias_and_also_dials_public_url() -> None:
+def test_node_joins_via_alias_url_and_also_dials_public_url_if_authentication_is_optional() -> None:
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT), url="ws://service.example:3001/ws")
     assert meeting.together
     assert "ws://acceptor.example:3001/ws" in dials(meeting.effects[DIALER])
@@ -369,7 +369,7 @@ def test_member_is_suspected_if_another_node_answers_at_same_address() -> None:
     assert subject.statuses() == {"x": "suspected"}
 
 
-def test_member_that_refuses_admission_is_redialed_with_backoff() -> None:
+def test_member_that_refuses_to_admit_local_node_is_redialed_with_backoff() -> None:
     subject = node(DIALER, rules(ACCEPT))
     subject.joined(1, "x")
     subject.lose(1, CloseCode.NOT_ADMITTED)

@@ -151,13 +151,13 @@ def test_clock_of_disconnected_member_is_ignored() -> None:
     assert not refused(subject)
 
 
-def test_node_with_slow_clock_timestamps_writes_with_majority_time() -> None:
+def test_node_with_slow_clock_timestamps_writes_using_clocks_of_its_peers() -> None:
     subject = with_skews(180_000, 180_000)
     [entry] = commits(subject.begin("k", b"1", lifetime=60_000)[1])
     assert (entry.version, entry.expires_at) == (subject.wall + 180_000, subject.wall + 240_000)
 
 
-def test_node_with_fast_clock_checks_key_expiry_in_conditions_by_majority_time() -> None:
+def test_node_with_fast_clock_uses_peer_clocks_to_check_expiry_in_conditional_write() -> None:
     subject = with_skews(-180_000, -180_000)
     subject.hold(Entry("leader", 1, b"1", subject.wall - 120_000))
     [reply] = replies(subject.begin("leader", b"2", Absent())[1])
@@ -169,7 +169,7 @@ def test_health_reports_size_of_local_clock_error() -> None:
     assert reason.startswith("clock: +400.0 s off")
 
 
-def test_node_keeps_limited_number_of_clock_readings_when_peer_floods_it() -> None:
+def test_number_of_stored_clock_samples_per_peer_is_limited() -> None:
     subject = with_skews(0)
     for _ in range(100):
         subject.wait(0.01)
@@ -177,7 +177,7 @@ def test_node_keeps_limited_number_of_clock_readings_when_peer_floods_it() -> No
     assert len(subject.node._context.links.get(1).timing.clocks) < 20
 
 
-def test_old_clock_reading_stays_valid_while_connection_is_saturated() -> None:
+def test_timestamps_delayed_by_long_lasting_congestion_cause_no_clock_skew_warning() -> None:
     subject = quiet(probe_interval=1.0)
     subject.joined(1, "a")
     for _ in range(30):
@@ -186,7 +186,7 @@ def test_old_clock_reading_stays_valid_while_connection_is_saturated() -> None:
     assert reasons(subject) == []
 
 
-def test_suspicion_has_valid_expiry_when_peer_reports_largest_timestamp() -> None:
+def test_suspicion_expiry_does_not_overflow_when_peer_sends_maximum_timestamp() -> None:
     largest = 2**53 - 1
     subject = with_skews(0, 0)
     subject.receive(1, heartbeat("m1", timestamp=largest))

@@ -123,9 +123,7 @@ def test_eager_link_is_added_for_two_slow_peers_but_not_for_one(meshed):
 
 
 @pytest.mark.parametrize(("silent", "late", "count"), [(1, False, 4), (2, False, 12), (2, True, 4)])
-def test_node_adds_eager_links_when_two_peers_go_silent_unless_it_stalled_itself(
-    silent, late, count
-):
+def test_two_silent_peers_cause_more_eager_links_unless_local_node_stalled(silent, late, count):
     subject = linked(meshed=False)
     links = sorted(forwarded_on(subject) - {17, 18})[:silent]
     others = go_silent(subject, *(f"p{link:02}" for link in links))
@@ -174,7 +172,7 @@ def test_high_latency_is_not_treated_as_packet_loss_once_round_trip_is_known():
     assert len(forwarded_on(subject)) == 4
 
 
-def test_older_peer_behind_nat_receives_forwarded_entries_among_upgraded_peers():
+def test_entries_are_forwarded_to_peer_behind_nat_that_runs_older_release():
     subject = linked(meshed=False)
     subject.joined(40, "old", capabilities=(NATIVE, MESH), gossip_endpoint=None)
     assert 40 in forwarded_on(subject)
@@ -207,7 +205,7 @@ def test_link_becomes_eager_if_it_is_the_only_route_to_several_members():
 
 
 @pytest.mark.parametrize(("far", "always"), [(3, False), (4, True)])
-def test_link_to_bootstrap_peer_is_eager_if_node_has_no_link_to_four_members(far, always):
+def test_link_to_bootstrap_peer_is_eager_if_at_least_four_members_are_unconnected(far, always):
     """After a restart, the peer that reported the members may have no path to them itself."""
     chosen = (
         link in forwarded_on(lacking(far, bootstrap=(endpoint(f"p{link}"),)))

@@ -146,7 +146,7 @@ def test_closed_connection_counts_as_neither_successful_nor_failed_probe() -> No
 # Indirect probes
 
 
-def test_indirect_ack_from_one_helper_keeps_member_active() -> None:
+def test_single_ack_relayed_by_another_peer_keeps_probed_member_active() -> None:
     subject = helped()
     subject.receive(2, exchange("b", "ack", target="a"))
     subject.wait(0.6)
@@ -172,7 +172,7 @@ def test_local_health_worsens_if_peers_asked_for_indirect_probe_stay_silent() ->
     assert doubt(subject) >= 2
 
 
-def test_helper_forwards_indirect_ping_and_ack() -> None:
+def test_node_relays_indirect_ping_to_target_and_ack_back_to_requester() -> None:
     subject = idle("a", "b")
     subject.wait(0.6)
     effects = subject.receive(1, exchange("a", "ping", target="b"))
@@ -182,7 +182,7 @@ def test_helper_forwards_indirect_ping_and_ack() -> None:
     assert [frame["data"] for frame in sent(effects)] == [{"x": "ack", "target": "b"}]
 
 
-def test_ack_to_indirect_ping_includes_id_of_node_that_requested_it() -> None:
+def test_ack_to_indirect_ping_includes_requester_id() -> None:
     subject = idle("a")
     [answer] = sent(subject.receive(1, exchange("a", "ping", asker="c")))
     assert answer["data"] == {"x": "ack", "asker": "c"}
@@ -219,7 +219,7 @@ def test_peer_that_acks_stays_active_despite_received_suspicion() -> None:
 
 
 @pytest.mark.parametrize(("answers", "status"), [(False, "suspected"), (True, "active")])
-def test_helper_confirms_suspicion_immediately_if_relayed_ping_was_unanswered(
+def test_received_suspicion_applies_immediately_if_member_already_missed_relayed_ping(
     answers: bool, status: str
 ) -> None:
     subject = idle("a", "b")
@@ -300,7 +300,7 @@ def test_links_request_returns_connected_peer_ids() -> None:
     assert answer["data"] == {"x": "links", "links": ["a", "b"]}
 
 
-def test_node_relaying_indirect_pings_measures_silence_of_target_from_first_ping() -> None:
+def test_relaying_second_indirect_ping_keeps_send_time_of_first_unanswered_ping() -> None:
     subject = idle("a", "b")
     first = subject.monotonic
     for _ in range(2):

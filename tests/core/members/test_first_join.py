@@ -40,7 +40,7 @@ OLD = "old"
 
 @pytest.mark.parametrize("dialing", [ACCEPT, REQUIRE])
 @pytest.mark.parametrize("accepting", [ACCEPT, REQUIRE])
-def test_connecting_node_becomes_member_only_after_repeating_join_encrypted(
+def test_connecting_node_becomes_member_only_after_resending_join_over_encrypted_link(
     dialing: Admission, accepting: Admission
 ) -> None:
     until_then = Meeting(
@@ -50,7 +50,7 @@ def test_connecting_node_becomes_member_only_after_repeating_join_encrypted(
     assert Meeting(rules(dialing), rules(accepting)).together
 
 
-def test_stripping_nonce_prefix_to_imitate_older_release_fails_handshake() -> None:
+def test_handshake_fails_if_attacker_alters_nonce_to_imitate_older_release() -> None:
     def between(_: int, frame: bytes) -> list[bytes]:
         return [frame.replace(b'"nonce":"again-', b'"nonce":"')]
 
@@ -67,7 +67,7 @@ def test_unauthenticated_frame_cannot_mark_message_id_as_seen() -> None:
     assert subject.value("k") == b"1"
 
 
-def test_refusal_log_uses_signed_address_not_forged_one_from_first_join() -> None:
+def test_refusal_log_ignores_forged_address_in_unauthenticated_join_message() -> None:
     def between(number: int, frame: bytes) -> list[bytes]:
         return [frame if number else frame.replace(b"dialer.example", b"forged.example")]
 
@@ -95,7 +95,7 @@ def test_dialer_logs_that_bootstrap_peer_failed_authentication() -> None:
 # In `accept` mode, a dialer of release 0.3.0 or earlier sends only the first `join`.
 
 
-def test_only_signed_details_are_trusted_when_older_release_joins() -> None:
+def test_unsigned_fields_in_join_message_from_older_release_are_not_trusted() -> None:
     subject = node(ACCEPTOR, rules())
     hello = join(OLD)
     hello["data"] |= {"gossipEndpoint": MOVED, "capabilities": ["gx2", "mesh64"]}
@@ -106,7 +106,7 @@ def test_only_signed_details_are_trusted_when_older_release_joins() -> None:
     assert asked == [{"x": "sketch-req"}, {"set": "members", "x": "sketch-req"}]
 
 
-def test_new_node_waits_for_root_hash_of_older_release_before_bootstrapping_cluster() -> None:
+def test_new_node_keeps_catching_up_until_peer_on_older_release_sends_root_hash() -> None:
     subject = node(ACCEPTOR, rules(), bootstrap=(endpoint(OLD),), started=False)
     subject.handle(Started(WALL, sync_status=NEW))
     EarlierDialer(subject, LINK, join(OLD))

@@ -88,7 +88,7 @@ def test_connections_awaiting_join_do_not_trigger_additional_dials(others: int) 
     assert min(others, SPARSE_DEGREE - 1) <= len(urls) <= SPARSE_DEGREE + seconds
 
 
-def test_indirect_probe_uses_at_most_max_helpers() -> None:
+def test_indirect_probe_asks_limited_number_of_peers() -> None:
     subject = linked(FULL_MESH_DEGREE, quiet(probe_interval=1.0))
     pings = [frame["data"] for frame in sent(subject.wait(2.9)) if frame["data"].get("target")]
     assert sum(ping["target"] == pings[0]["target"] for ping in pings) == MAX_HELPERS
@@ -169,7 +169,7 @@ def calls(action: Callable[[], object]) -> int:
     return count
 
 
-def test_cost_of_tick_member_change_and_health_check_is_independent_of_cluster_size() -> None:
+def test_cpu_cost_of_routine_membership_work_is_independent_of_cluster_size() -> None:
     def work(count: int) -> int:
         subject = among(count)
         for first in range(0, count // 2, 100):
@@ -288,7 +288,7 @@ def test_node_with_too_many_connections_pushes_new_member_to_only_twelve_peers()
     assert len(told) == SPARSE_DEGREE
 
 
-def test_liveness_check_of_members_behind_nat_costs_under_one_function_call_each() -> None:
+def test_liveness_check_makes_no_function_call_per_member_behind_nat() -> None:
     def work(count: int) -> int:
         subject = listening()
         hidden = (record(f"m{at}", gossip_endpoint=None, witness="teller") for at in range(count))

@@ -70,7 +70,7 @@ def test_recently_stalled_node_does_not_dial_new_members_when_peers_go_silent() 
 
 
 @pytest.mark.parametrize(("capabilities", "busy"), [((NATIVE,), True), ((NATIVE, MESH), False)])
-def test_slow_reply_counts_as_congestion_only_if_peer_cannot_announce_large_frames(
+def test_waiting_for_large_reply_counts_as_congestion_only_if_peer_runs_older_release(
     capabilities: tuple[str, ...], busy: bool
 ) -> None:
     subject = probing()
@@ -90,14 +90,14 @@ def test_silent_peer_is_pinged_only_twice_before_connection_closes() -> None:
     assert closed(effects) == {1: CloseCode.SILENT}
 
 
-def test_helper_does_not_relay_ping_to_member_already_found_unresponsive() -> None:
+def test_indirect_ping_is_not_relayed_to_member_known_to_be_unresponsive() -> None:
     subject = helped()
     spoken(subject, 1, **OTHERS)
     effects = subject.receive(2, exchange("b", "ping", target="a"))
     assert (len(sent(effects, 2)), sent(effects, 1)) == (1, [])
 
 
-def test_late_probe_timer_is_enough_to_detect_local_stall() -> None:
+def test_node_detects_own_stall_when_probe_timer_fires_late() -> None:
     subject = probing("a")
     del subject.timers["tick"]
     late_by(subject, 5)

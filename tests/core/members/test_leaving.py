@@ -39,7 +39,7 @@ def test_departed_member_is_inactive_for_one_minute_and_not_redialed() -> None:
     assert forgotten(effects) == ["x"]
 
 
-def test_departed_member_can_rejoin_within_one_minute() -> None:
+def test_member_that_rejoins_right_after_leaving_stays_active() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", left=WALL + GONE)))
     subject.joined(2, "x", incarnation=WALL + 1)
@@ -64,7 +64,7 @@ def test_outdated_gossip_does_not_restore_departed_member(known: bool) -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_node_removed_by_operator_is_told_so_on_rejoin_and_can_become_active_again() -> None:
+def test_member_removed_by_operator_learns_of_removal_on_rejoin_and_can_become_active() -> None:
     subject = listening()
     deliver_rows(subject, death("x", WALL + 3 * DAY))
     subject.handle(ForgetRequested("x"))
@@ -143,7 +143,7 @@ def test_connected_member_cannot_be_forgotten() -> None:
     assert subject.statuses() == {"teller": "active"}
 
 
-def test_forgotten_member_returns_with_newer_record() -> None:
+def test_forgotten_member_becomes_active_after_announcing_higher_incarnation() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     subject.handle(ForgetRequested("x"))

@@ -135,7 +135,7 @@ def test_refutation_makes_suspected_member_active() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_member_that_refuted_suspicion_is_not_suspected_again_until_it_has_reconnected() -> None:
+def test_failed_dials_cause_no_new_suspicion_between_refutation_and_reconnection() -> None:
     """Two nodes that cannot reach each other would otherwise suspect each other for ever."""
     subject = broken()
     deliver_rows(subject, row(later("x")))
@@ -151,7 +151,7 @@ def test_member_that_refuted_suspicion_is_not_suspected_again_until_it_has_recon
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_unreachable_member_that_stops_publishing_records_is_eventually_lost() -> None:
+def test_unreachable_member_that_stops_announcing_itself_is_eventually_marked_lost() -> None:
     """All the nodes that could reach the member may have failed together with it."""
     subject = broken()
     deliver_rows(subject, row(later("x")))
@@ -208,7 +208,7 @@ def test_lost_member_is_forgotten_after_configured_retention_time() -> None:
     assert table(subject).keys() == {"teller", "0xme"}
 
 
-def test_lost_member_returns_with_newer_record() -> None:
+def test_lost_member_becomes_active_after_announcing_higher_incarnation() -> None:
     subject = listening()
     deliver_rows(subject, death("x"))
     assert subject.statuses()["x"] == "lost"
@@ -247,7 +247,7 @@ def test_health_lists_three_lost_members_and_counts_remainder() -> None:
     assert reason.count("since") == 3
 
 
-def test_health_shows_current_time_if_member_was_reported_lost_at_future_time() -> None:
+def test_health_caps_lost_since_timestamp_of_member_at_current_time() -> None:
     subject, said = listening(), death("x")
     ahead = Entry("x", said.version, said.value, said.expires_at, 2**53 - 1)
     deliver_rows(subject, ahead)
@@ -288,7 +288,7 @@ def test_node_without_endpoint_republishes_record_every_ten_minutes() -> None:
     assert subject.node.stats.refutations == 0
 
 
-def test_member_without_endpoint_is_suspected_after_thirty_minutes_without_new_record() -> None:
+def test_member_without_endpoint_is_suspected_thirty_minutes_after_last_announcing_itself() -> None:
     subject = listening()
     deliver_rows(subject, row(record("x", gossip_endpoint=None)))
     for number in (1, 2, 3):
@@ -301,7 +301,7 @@ def test_member_without_endpoint_is_suspected_after_thirty_minutes_without_new_r
     assert subject.statuses()["x"] == "suspected"
 
 
-def test_member_with_endpoint_or_connection_stays_active_without_new_record() -> None:
+def test_member_with_endpoint_or_connection_stays_active_without_reannouncing_itself() -> None:
     subject = listening(interval=1e6, heartbeat_interval=1e5)
     subject.joined(2, "linked", gossip_endpoint=None)
     deliver_rows(subject, row("x"))
@@ -310,7 +310,7 @@ def test_member_with_endpoint_or_connection_stays_active_without_new_record() ->
     assert set(subject.statuses().values()) == {"active"}
 
 
-def test_connected_member_is_not_removed_when_dead_verdict_expires() -> None:
+def test_connected_member_stays_active_when_report_of_its_death_expires() -> None:
     subject = listening()
     subject.joined(2, "x")
     deliver_rows(subject, death("x", until=WALL + 12_000))
@@ -331,7 +331,7 @@ def test_old_membership_entry_still_expires_after_legacy_node_takes_over_its_id(
 # Clocks
 
 
-def test_far_future_suspicion_expiry_is_shortened_when_node_suspects_member_itself() -> None:
+def test_refused_dial_shortens_far_future_expiry_of_received_suspicion() -> None:
     """A node that also fails to reach the member sets the expiry by its own clock."""
     subject = listening()
     subject.joined(2, "x")

@@ -40,7 +40,7 @@ def test_own_address_suggested_by_peer_is_not_dialed() -> None:
     assert dials(subject.wait(2)) == [endpoint("other")]
 
 
-def test_newer_record_updates_and_stores_member_address() -> None:
+def test_address_change_announced_by_member_is_applied_and_stored() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     effects = deliver_rows(subject, row(later("x", gossip_endpoint=MOVED)))
@@ -60,7 +60,7 @@ def test_clock_jump_does_not_expire_member_without_endpoint() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_suspicion_gets_earlier_timestamp_if_disconnected_member_has_no_address() -> None:
+def test_suspicion_is_backdated_if_disconnected_member_has_no_address() -> None:
     subject = listening()
     subject.joined(2, "x", gossip_endpoint=None)
     subject.wait(1)
@@ -76,7 +76,7 @@ def test_received_suspicion_takes_effect_when_connection_to_member_closes() -> N
     assert (NoticeKind.PEER_SUSPECTED, "x") in notices(subject.lose(2))
 
 
-def test_member_that_republished_record_is_still_suspected_after_refused_dial() -> None:
+def test_refused_dial_causes_suspicion_even_if_member_recently_raised_its_incarnation() -> None:
     subject = listening()
     deliver_rows(subject, row("x"), row(later("x")))
     subject.handle(DialFailed(endpoint("x"), refused=True))
@@ -90,7 +90,7 @@ def test_failed_dial_does_not_cause_suspicion_of_connected_member() -> None:
     assert subject.statuses()["x"] == "active"
 
 
-def test_newer_record_is_stored_with_current_last_seen_time() -> None:
+def test_stored_last_seen_time_is_updated_when_member_announces_higher_incarnation() -> None:
     subject = listening()
     deliver_rows(subject, row("x"))
     subject.wait(5)
@@ -126,7 +126,7 @@ def test_silent_peer_is_suspected_after_timeout_even_if_others_suspected_it_firs
     assert (NoticeKind.PEER_SUSPECTED, "x") in notices(effects)
 
 
-def test_removal_of_member_is_not_gossiped_if_connected_legacy_node_has_its_id() -> None:
+def test_member_removal_is_not_gossiped_if_connected_legacy_node_uses_same_id() -> None:
     subject = listening()
     subject.legacy(2, "x")
     subject.wait(5)

@@ -65,7 +65,7 @@ def test_questions_to_peers_about_missing_members_are_limited_in_rate_and_size()
     assert asked == [MOST_MISSED] * 2
 
 
-def test_node_asked_about_members_replies_which_it_also_misses_and_which_it_does_not_know() -> None:
+def test_reply_to_missing_members_request_lists_missing_and_unknown_ids_separately() -> None:
     subject, _ = restarted(record("x"))
     subject.joined(1, "a")
     [answer] = sent(subject.receive(1, exchange("a", "missing-req", ids=["a", "x", "y"])), 1)
@@ -78,7 +78,7 @@ def test_node_asked_about_members_replies_which_it_also_misses_and_which_it_does
     ("peer", "answer", "dropped"),
     [("former", "unknown", True), ("former", "missed", False), ("new", "unknown", False)],
 )
-def test_missing_member_is_forgotten_only_if_former_peer_reports_it_unknown(
+def test_missing_member_is_forgotten_only_if_unknown_to_peer_from_before_restart(
     peer: str, answer: str, dropped: bool
 ) -> None:
     stored = [

@@ -51,14 +51,14 @@ def taken(*members: Entry) -> tuple[object, object]:
     ],
     ids=["suspected", "dead", "forgotten", "refuted", "left", "left after all", "back"],
 )
-def test_higher_incarnation_wins_then_more_severe_member_status(
+def test_membership_conflict_is_decided_by_incarnation_and_then_by_status_severity(
     lesser: Entry, greater: Entry, status: str
 ) -> None:
     assert taken(lesser, greater) == taken(greater, lesser) == taken(greater)
     assert taken(greater)[1] == status
 
 
-def test_suspicion_with_earlier_expiry_wins() -> None:
+def test_merging_two_suspicions_of_same_member_keeps_earlier_expiry() -> None:
     sooner, longer = suspicion("x"), suspicion("x", WALL + 2 * MINUTE)
     for order in permutations([sooner, longer]):
         held, _ = taken(*order)

@@ -119,7 +119,7 @@ def test_clock_jump_does_not_make_lone_node_forget_lost_member_early() -> None:
     [(row("x"), YEAR), (row("x"), -YEAR), (death("x"), -YEAR)],
     ids=["healthy-long-ago", "healthy-by-a-later-clock", "lost-by-a-later-clock"],
 )
-def test_member_is_forgotten_three_days_after_first_restart_that_finds_it_missing(
+def test_further_restarts_do_not_extend_three_day_retention_of_missing_member(
     member: Entry, start: int
 ) -> None:
     subject, _ = restarted([kept(member)], start)

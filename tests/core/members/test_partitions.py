@@ -59,7 +59,9 @@ def test_late_arriving_suspicion_is_not_reported_if_refuted_within_grace_period(
 
 
 @pytest.mark.parametrize(("age", "wait"), [(3, 3), (100, 15)])
-def test_grace_period_equals_age_of_suspicion_up_to_fifteen_seconds(age: int, wait: int) -> None:
+def test_reporting_of_received_suspicion_is_delayed_by_its_age_up_to_fifteen_seconds(
+    age: int, wait: int
+) -> None:
     subject = knowing_x()
     deliver_rows(subject, aged(suspicion("x"), age))
     assert notices(subject.wait(wait - 0.1)) == []
@@ -67,7 +69,7 @@ def test_grace_period_equals_age_of_suspicion_up_to_fifteen_seconds(age: int, wa
 
 
 @pytest.mark.parametrize("refutations", [0, 1])
-def test_forwarded_suspicion_keeps_age_and_grace_period(refutations: int) -> None:
+def test_forwarding_suspicion_does_not_reset_its_age(refutations: int) -> None:
     forwarder, subject = knowing_x(), knowing_x()
     forwarder.joined(2, "next")
     said = aged(suspicion(later("x", refutations)), 3)
@@ -91,7 +93,7 @@ def test_late_report_of_death_marks_already_suspected_member_as_lost_immediately
 
 
 @pytest.mark.parametrize(("silent", "late"), [("", False), ("e", True)])
-def test_suspicion_gets_earlier_timestamp_if_peer_ignores_indirect_probe_request(
+def test_suspicion_is_backdated_if_any_peer_ignores_indirect_probe_request(
     silent: str, late: bool
 ) -> None:
     subject = helped()
@@ -104,7 +106,7 @@ def test_suspicion_gets_earlier_timestamp_if_peer_ignores_indirect_probe_request
 @pytest.mark.parametrize(
     ("refused", "others", "age"), [(True, [], 0), (False, FAR, 3_000), (False, [], 10_000)]
 )
-def test_suspicion_gets_earlier_timestamp_if_dials_time_out_instead_of_being_refused(
+def test_suspicion_is_backdated_after_dial_timeouts_but_not_after_refused_dials(
     refused: bool, others: list[str], age: int
 ) -> None:
     subject = knowing_x()
@@ -114,7 +116,7 @@ def test_suspicion_gets_earlier_timestamp_if_dials_time_out_instead_of_being_ref
     assert table(subject)["x"]["timestamp"] == WALL - age
 
 
-def test_suspicion_gets_earlier_timestamp_if_caused_by_configured_timeout() -> None:
+def test_suspicion_is_backdated_if_caused_by_configured_suspicion_timeout() -> None:
     subject = listening(suspicion_timeout=5.0, suspicion_timeout_is_set=True)
     deliver_rows(subject, row("x"))
     for _ in range(2):
@@ -123,7 +125,7 @@ def test_suspicion_gets_earlier_timestamp_if_caused_by_configured_timeout() -> N
     assert subject.wall - said["timestamp"] >= 3_000
 
 
-def test_suspicion_gets_earlier_timestamp_if_not_all_peers_were_asked_to_probe() -> None:
+def test_suspicion_is_backdated_if_indirect_probe_used_only_some_peers() -> None:
     names = "abcdefghijklmnopqrstuvwxyz"
     others = {name: link for link, name in enumerate(names, 1) if name != "a"}
     subject = probing(*names)
@@ -143,7 +145,7 @@ def test_returning_lost_member_is_not_reported_as_unreachable() -> None:
     assert subject.reasons() == ()
 
 
-def test_unreachable_member_is_redialed_even_after_connection_closed_as_surplus() -> None:
+def test_unreachable_member_is_redialed_even_if_it_closed_last_connection_as_unneeded() -> None:
     subject = helped()
     # Give the node enough connections, so that it rarely dials a random member.
     peers = OTHERS | {f"peer{link}": link for link in range(20, 32)}
@@ -201,7 +203,7 @@ def test_isolation_ends_once_six_members_respond() -> None:
     assert {(NoticeKind.PEER_REFUTED, name) for name in FAR} <= set(notices(effects))
 
 
-def test_members_with_new_record_or_no_address_become_active_after_isolation() -> None:
+def test_member_becomes_active_after_isolation_if_it_raised_incarnation_or_has_no_address() -> None:
     subject = cut_off()
     deliver_rows(subject, row(record("hidden", gossip_endpoint=None)))
     subject.wait(8)
@@ -219,7 +221,7 @@ def test_end_of_isolation_also_reactivates_peers_that_have_not_responded() -> No
     assert {subject.statuses()[name] for name in unheard & set("abcde")} == {"active"}
 
 
-def test_unreachable_member_becomes_active_when_any_peer_responds_after_isolation() -> None:
+def test_isolated_node_stops_suspecting_undialable_member_once_any_peer_responds() -> None:
     subject = cut_off()
     subject.handle(DialFailed(endpoint("far1"), refused=True))
     deliver_rows(subject, row(later("far1")))
@@ -388,7 +390,7 @@ def test_node_in_partial_mesh_sends_no_gossip_rounds_to_suspected_peer() -> None
     assert ["round" in kinds(effects, link) for link in (1, 2)] == [False, True]
 
 
-def test_ack_for_different_target_does_not_count_as_helper_acknowledgement() -> None:
+def test_ack_about_another_member_does_not_count_as_reply_to_indirect_probe_request() -> None:
     subject = helped()
     for link in OTHERS.values():
         subject.receive(link, exchange("", "ack", target="other"))

@@ -115,7 +115,7 @@ def test_new_node_reconnects_if_its_only_peer_closes_the_connection_as_unneeded(
     ("code", "status"),
     [(CloseCode.ENOUGH, "active"), (CloseCode.TOO_MANY, "active"), (None, "suspected")],
 )
-def test_member_that_refuses_connection_because_it_has_too_many_is_not_suspected(code, status):
+def test_member_at_connection_limit_is_not_suspected_for_refusing_connection(code, status):
     subject = listening()
     subject.joined(2, "x")
     assert endpoint("x") in dials(subject.lose(2) + subject.wait(1.0))
@@ -355,7 +355,7 @@ def test_fixed_suspicion_timeout_suspects_silent_legacy_node_without_waiting_for
 
 
 @pytest.mark.parametrize(("own", "prunes"), [(endpoint("me"), False), (None, True)])
-def test_node_closes_surplus_connections_to_nat_peers_only_if_it_is_behind_nat_too(
+def test_surplus_connections_to_nat_peers_are_closed_only_if_local_node_is_behind_nat(
     own, prunes
 ) -> None:
     subject = quiet(gossip_endpoint=own)
@@ -405,7 +405,7 @@ def test_unidentified_incoming_connection_does_not_delay_dialing_new_member() ->
     assert dials(deliver_rows(subject, row("x")) + subject.wait(1.0)) == [endpoint("x")]
 
 
-def test_member_that_refused_second_connection_is_still_suspected_after_failing() -> None:
+def test_failed_member_is_suspected_even_if_it_earlier_refused_duplicate_connection() -> None:
     subject = listening()
     subject.joined(2, "x")
     subject.reach(3, endpoint("x"))

@@ -101,7 +101,7 @@ def test_node_refutes_at_most_once_per_second() -> None:
     assert subject.own().incarnation == WALL + 2
 
 
-def test_repeated_leaves_by_node_with_duplicate_id_do_not_bypass_refutation_rate_limit() -> None:
+def test_refutation_rate_limit_applies_to_leave_announcements_from_node_with_duplicate_id() -> None:
     subject = listening()
     for _ in range(100):
         deliver_rows(subject, twin(subject, left=subject.wall + 60_000))
@@ -114,7 +114,7 @@ def test_stopping_node_does_not_refute_suspicion() -> None:
     assert deliver_rows(subject, suspicion(record(ME, incarnation=WALL + 9))) == []
 
 
-def test_suspected_member_is_sent_suspicion_on_join() -> None:
+def test_joining_member_is_told_that_it_is_suspected() -> None:
     subject = listening()
     deliver_rows(subject, suspicion("x"))
     effects = subject.joined(2, "x") + subject.wait(0.1)
@@ -125,7 +125,7 @@ def test_suspected_member_is_sent_suspicion_on_join() -> None:
 # Restarts
 
 
-def test_node_that_lost_database_continues_above_old_incarnation() -> None:
+def test_node_that_lost_its_database_raises_incarnation_above_value_known_to_peers() -> None:
     """The old row has this node's address, and no duplicate ID is reported."""
     subject = listening()
     effects = deliver_rows(
@@ -136,7 +136,7 @@ def test_node_that_lost_database_continues_above_old_incarnation() -> None:
     assert reasons(subject) == []
 
 
-def test_node_announces_the_incarnation_number_that_it_was_started_with() -> None:
+def test_node_announces_incarnation_passed_at_startup() -> None:
     subject = Subject(started=False)
     subject.handle(Started(incarnation=7))
     subject.joined(SENDER_LINK, "a")

@@ -27,7 +27,7 @@ def until_pinged(subject: Subject, link: int) -> None:
 
 
 @pytest.mark.parametrize(("follows", "waits"), [(40_000, 10), (2**50, 64)])
-def test_announced_large_frame_postpones_suspicion_for_bounded_time(
+def test_peer_that_announces_large_frame_gets_limited_extra_time_before_being_suspected(
     follows: int, waits: int
 ) -> None:
     subject = linked("a")
@@ -38,7 +38,7 @@ def test_announced_large_frame_postpones_suspicion_for_bounded_time(
     assert closed(effects) or subject.statuses() == {"a": "suspected"}
 
 
-def test_extra_time_for_announced_frame_ends_when_next_frame_arrives() -> None:
+def test_probe_timeout_extension_for_large_frame_ends_when_any_frame_arrives() -> None:
     subject = linked("a")
     subject.receive(1, exchange("a", "ack", follows=200_000))
     subject.receive(1, exchange("a", "ping"))
@@ -74,7 +74,7 @@ def test_node_reports_congestion_to_peers_only_if_incoming_traffic_delays_a_ping
     assert any(frame["data"].get("busy") for frame in sent(effects, 2)) is full
 
 
-def test_probe_does_not_fail_while_all_helpers_are_sending_large_frames() -> None:
+def test_silent_member_is_not_suspected_while_all_other_peers_are_sending_large_frames() -> None:
     subject = linked("a", "b")
     subject.receive(1, exchange("a", "ack", follows=200_000))
     subject.wait(20.0)
@@ -117,7 +117,7 @@ def test_idle_connection_carries_no_unsolicited_acks() -> None:
         assert sent(subject.receive(1, exchange("a", "ack"))) == []
 
 
-def test_only_large_frames_are_announced_and_only_to_native_peers() -> None:
+def test_only_large_frames_are_announced_and_only_to_non_legacy_peers() -> None:
     subject = linked("a")
     subject.legacy(2, "p")
     assert "ack" not in kinds(subject.write("short", to_json("x" * 3_000)))
@@ -138,7 +138,7 @@ def test_blocked_connection_stays_open_while_peer_sends_acks(kind: str, slow: bo
 
 
 @pytest.mark.parametrize(("capabilities", "waits"), [((NATIVE,), True), ((NATIVE, MESH), False)])
-def test_node_waits_for_unannounced_large_sync_response_only_from_older_release(
+def test_node_reports_waiting_for_sync_response_only_if_peer_runs_older_release(
     capabilities, waits
 ) -> None:
     subject = linked()

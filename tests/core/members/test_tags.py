@@ -64,7 +64,7 @@ def test_peer_receives_configured_tags_and_runtime_changes() -> None:
     assert pair.ours.record("0xpeer").tags == {"role": "signer", "zone": "a"}
 
 
-def test_tag_named_incarnation_survives_delta_encoded_refutation() -> None:
+def test_refutation_does_not_corrupt_tag_whose_name_is_incarnation() -> None:
     tags = {"incarnation": "5", "text": '{"incarnation":7}\\"\n'}
     pair = Pair(tags=tags)
     before = pair.ours.record("0xpeer").incarnation

@@ -1,4 +1,7 @@
-"""A member that we can't reach is suspected if its witness, the node in contact with it, fails."""
+"""Tests of suspecting a member behind NAT when its contact peer fails.
+
+The contact peer (`witness`) is a node that the member advertises as being in contact with it.
+"""
 
 import pytest
 
@@ -25,7 +28,7 @@ def without_witness(named: str = "w") -> Subject:
     return subject
 
 
-def test_member_behind_nat_is_suspected_after_the_peer_in_contact_with_it_fails() -> None:
+def test_member_behind_nat_is_suspected_after_its_contact_peer_fails() -> None:
     subject = without_witness()
     assert "x" not in pushed_rows(subject.wait(10))
     effects = subject.wait(6)
@@ -34,7 +37,9 @@ def test_member_behind_nat_is_suspected_after_the_peer_in_contact_with_it_fails(
     assert notices(subject.wait(3)) == [(NoticeKind.PEER_SUSPECTED, "x")]
 
 
-def test_member_behind_nat_is_not_reported_as_suspected_if_it_finds_another_peer() -> None:
+def test_member_behind_nat_is_not_reported_as_suspected_after_replacing_failed_contact_peer() -> (
+    None
+):
     subject = without_witness()
     effects = subject.wait(20)
     deliver_rows(subject, row(later("x", gossip_endpoint=None, witness="teller")))
@@ -42,14 +47,14 @@ def test_member_behind_nat_is_not_reported_as_suspected_if_it_finds_another_peer
     assert (notices(effects + afterwards), pushed_rows(afterwards)) == ([], {})
 
 
-def test_member_behind_nat_is_not_suspected_if_its_failed_peer_returns_quickly() -> None:
+def test_member_behind_nat_is_not_suspected_if_its_contact_peer_recovers_quickly() -> None:
     subject = without_witness()
     subject.wait(10)
     deliver_rows(subject, row(later("w")))
     assert "x" not in pushed_rows(subject.wait(60))
 
 
-def test_member_behind_nat_is_not_suspected_if_it_names_no_peer_in_contact_with_it() -> None:
+def test_member_behind_nat_that_advertises_no_contact_peer_is_not_suspected() -> None:
     assert "x" not in pushed_rows(without_witness(named="").wait(60))
 
 
@@ -60,7 +65,7 @@ def test_pause_of_local_node_does_not_hasten_suspicion_of_member_behind_nat() ->
 
 
 @pytest.mark.parametrize("refused", [False, True])
-def test_failed_dial_to_unreachable_member_does_not_end_grace_period(
+def test_failed_dial_does_not_confirm_suspicion_of_member_that_was_already_unreachable(
     refused: bool,
 ) -> None:
     subject = listening()

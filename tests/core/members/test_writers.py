@@ -169,7 +169,7 @@ def test_failure_report_about_previously_unknown_node_is_accepted() -> None:
     assert subject.statuses() == expected
 
 
-def test_membership_entry_must_have_expiry_exactly_when_member_is_not_alive() -> None:
+def test_expiry_in_membership_entry_is_forbidden_for_live_member_and_required_otherwise() -> None:
     subject, member = listening(), row("x")
     refused(subject, Entry("x", member.version, member.value, WALL + MINUTE, WALL))
     for verdict in (1, 2, 3):
@@ -197,14 +197,14 @@ def with_key(node_id: str, key: NodeKey, by: int = 0) -> PeerRecord:
     return later(node_id, by, node_key=key.public, gossip_endpoint=MOVED)
 
 
-def test_manually_chosen_id_can_return_with_different_key() -> None:
+def test_member_with_manually_chosen_id_can_rejoin_with_new_key_pair() -> None:
     """This happens when a node loses its disk, and its old key with it."""
     subject = listening()
     deliver_rows(subject, row("x"), row(with_key("x", OTHER_KEY, by=1), key=OTHER_KEY))
     assert subject.record("x").gossip_endpoint == MOVED
 
 
-def test_key_derived_id_of_active_member_rejects_different_key() -> None:
+def test_another_key_pair_cannot_take_over_key_derived_id_of_active_member() -> None:
     owner = key_of("owner")
     bound = bound_id(bytes.fromhex(owner.public))
     subject = listening()
@@ -213,7 +213,9 @@ def test_key_derived_id_of_active_member_rejects_different_key() -> None:
 
 
 @pytest.mark.parametrize("ended", ["suspected", "lost", "inactive"])
-def test_key_derived_id_of_failed_or_departed_member_accepts_different_key(ended: str) -> None:
+def test_another_key_pair_can_take_over_key_derived_id_of_failed_or_departed_member(
+    ended: str,
+) -> None:
     owner = key_of("owner")
     bound = bound_id(bytes.fromhex(owner.public))
     said = record(bound, node_key=owner.public)
@@ -232,7 +234,7 @@ def test_key_derived_id_of_failed_or_departed_member_accepts_different_key(ended
     assert subject.record(bound).gossip_endpoint == MOVED
 
 
-def test_attacker_can_take_id_by_suspecting_owner_first_if_authentication_is_off() -> None:
+def test_attacker_can_steal_node_id_using_false_suspicion_if_authentication_is_off() -> None:
     subject, said = listening(), record(BOUND, node_key=OWNER.public)
     deliver_rows(subject, row(said, key=OWNER))
     forged = row(with_key(BOUND, OTHER_KEY, by=9), key=OTHER_KEY)
@@ -262,7 +264,7 @@ def knowing_a_stopped_owner(ended: str = "left") -> Subject:
 
 
 @pytest.mark.parametrize("ended", ["suspected", "lost", "left", "off the lists"])
-def test_id_of_stopped_member_stays_reserved_for_its_key_if_authentication_is_required(
+def test_id_of_stopped_member_cannot_be_taken_over_if_authentication_is_required(
     ended: str,
 ) -> None:
     subject = knowing_a_stopped_owner(ended)
@@ -360,7 +362,7 @@ def test_owner_of_reserved_id_can_return_after_its_membership_entry_expires() ->
 
 
 @pytest.mark.parametrize("left", [GONE, DAY], ids=["listed", "off the lists"])
-def test_id_known_before_authentication_became_required_is_reserved_for_its_key(left: int) -> None:
+def test_requiring_authentication_protects_already_known_node_ids_from_takeover(left: int) -> None:
     subject = meeting.Meeting(meeting.rules(), meeting.rules(Admission.ACCEPT)).acceptor
     said = record(BOUND, node_key=OWNER.public, left=WALL + left)
     subject.receive(1, rows(row(said, key=OWNER)))

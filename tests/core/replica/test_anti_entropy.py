@@ -142,7 +142,7 @@ def test_node_with_more_entries_asks_peer_to_pull_first() -> None:
     assert answer["data"] == {"x": "root", "root": root_of(*ENTRIES), "answer": True}
 
 
-def test_node_with_more_entries_pulls_when_peer_asks_for_pull() -> None:
+def test_node_pulls_at_request_of_peer_even_if_peer_has_fewer_entries() -> None:
     subject = Subject()
     subject.hold(*ENTRIES)
     subject.joined(1, "a")
@@ -182,7 +182,7 @@ def test_only_differing_entries_are_transferred_once_each() -> None:
     assert sorted(pair.travelled) == sorted((e.key, e.version) for e in [*ours, *theirs])
 
 
-def test_single_page_request_lists_all_local_entries_when_all_keys_differ() -> None:
+def test_one_page_request_lists_hashes_of_all_local_entries_when_all_keys_differ() -> None:
     pair = Pair(*COMMON)
     pair.differ(entries(range(1_500), version=2), entries(range(1_500, 3_000), version=2))
     pair.round()
@@ -234,14 +234,14 @@ def test_pages_are_pulled_one_after_another() -> None:
     assert set(subject.node.entries()) == set(ENTRIES)
 
 
-def test_page_spanning_several_time_slices_is_stored_and_next_page_requested() -> None:
+def test_page_merged_in_several_chunks_is_fully_stored_and_next_page_is_requested() -> None:
     subject = paging(limits=Limits(slice_entries=2))
     effects = subject.receive(1, page("a", *ENTRIES, next=LAST))
     assert requests(effects) == [LAST]
     assert len(stored(effects)) == 5
 
 
-def test_page_within_one_time_slice_is_merged_without_deferred_work() -> None:
+def test_small_page_is_merged_immediately_without_deferring_work() -> None:
     """Deferred work would stop the driver from reading the next page until all work is done."""
     subject = paging(limits=Limits(slice_entries=len(ENTRIES)))
     frame = to_json(page("a", *ENTRIES, next=LAST))
@@ -318,9 +318,10 @@ def test_unrequested_page_or_digest_is_dropped() -> None:
 @pytest.mark.parametrize(
     ("count", "more", "passed_on"), [(50, {}, 50), (51, {}, 0), (1, {"next": packed([1])}, 0)]
 )
-def test_small_pull_is_forwarded_to_peers_but_large_pull_sends_them_only_root_hash(
+def test_pulled_entries_are_forwarded_to_other_peers_only_if_pull_is_small(
     count: int, more: Frame, passed_on: int
 ) -> None:
+    """After a large pull, the other peers receive the new root hash instead."""
     subject = paging()
     subject.joined(2, "b")
     effects = subject.receive(1, page("a", *COMMON[:count], **more)) + subject.wait(1.0)
@@ -329,7 +330,7 @@ def test_small_pull_is_forwarded_to_peers_but_large_pull_sends_them_only_root_ha
 
 
 @pytest.mark.parametrize(("meshed", "expected"), [(False, (200, False)), (True, (0, True))])
-def test_large_pulled_page_is_forwarded_while_writes_arrive_except_in_full_mesh(
+def test_large_pulled_page_is_forwarded_during_ongoing_writes_only_in_partial_mesh(
     meshed, expected
 ) -> None:
     subject = paging()
@@ -354,7 +355,7 @@ def test_late_sync_page_is_stored_and_increases_next_timeout() -> None:
 
 
 @pytest.mark.parametrize(("room", "count"), [(1, 1), (2_500, 3), (0, 112), (2**50, 112)])
-def test_page_ends_with_entry_that_reaches_requested_size(room: int, count: int) -> None:
+def test_entries_are_added_to_page_until_requested_size_is_reached(room: int, count: int) -> None:
     subject = Subject()
     subject.hold(*(Entry(f"key {number:03}", 1, to_json("x" * 1_000)) for number in range(300)))
     subject.joined(1, "a")

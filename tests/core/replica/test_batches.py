@@ -66,7 +66,7 @@ def test_delete_of_missing_key_still_checks_condition() -> None:
     assert refusal(Subject(), delete("k")) == (None, None)
 
 
-def test_conditions_see_pending_batch_until_commit_fails() -> None:
+def test_write_conditions_take_pending_batch_into_account_but_not_failed_batch() -> None:
     subject = Subject()
     request, _ = subject.begin_batch(*sets("a", "b"))
     again = [KeyWrite(key, b"2", Absent()) for key in "cb"]

@@ -18,7 +18,7 @@ def linked_to(peers: list[str], me: str = "m") -> Subject:
     return subject
 
 
-def test_time_slice_merges_fewer_large_entries_than_small_entries() -> None:
+def test_fewer_entries_are_merged_per_time_slice_if_entries_are_large() -> None:
     def merged_at_once(size: int) -> int:
         entries = [entry(f"k{number}", value=to_json("v" * size)) for number in range(50)]
         return len(stored(mesh().step(FrameReceived(LinkId(1), to_json(sync("a", *entries))))))
@@ -35,7 +35,7 @@ def test_entry_is_forwarded_to_older_release_peers_and_counted_in_stats() -> Non
     assert subject.node.stats.forwarded == before + 7
 
 
-def test_entry_from_legacy_node_is_forwarded_despite_zero_hops() -> None:
+def test_entry_from_legacy_node_is_forwarded_even_with_no_hops_left() -> None:
     subject = mesh()
     subject.legacy(3, "p")
     assert hops(subject.receive(3, sync("p", entry(), hops=0)) + subject.wait(0.1), 1)
@@ -108,7 +108,7 @@ def test_queue_is_flushed_early_when_frame_is_full() -> None:
     assert len(pushed(effects, 1)) == count
 
 
-def test_forwarded_entries_are_not_delayed_like_local_writes_in_large_mesh() -> None:
+def test_entries_from_peers_are_forwarded_without_batching_delay_in_large_mesh() -> None:
     subject = linked_to([f"p{number}" for number in range(34)])
     subject.wait(2)
     for number in range(15):

@@ -57,7 +57,7 @@ def test_integer_is_formatted_like_javascript(vector: dict[str, str]) -> None:
         (b'["1e18",1e21,1.5,1e-7,"v1.0"]', b'["1e18",1e21,1.5,1e-7,"v1.0"]'),
     ],
 )
-def test_numbers_stored_by_an_earlier_version_are_rewritten_with_the_same_hash(
+def test_reformatting_numbers_stored_by_older_release_does_not_change_entry_hash(
     stored: bytes, today: bytes
 ) -> None:
     assert respelled(stored) == today

@@ -84,7 +84,7 @@ def refusal(subject: Subject, copies: Copies, *writes: KeyWrite | Entry) -> tupl
 # The node that accepts the write
 
 
-def test_write_is_acknowledged_once_after_enough_peers_confirm() -> None:
+def test_write_gets_exactly_one_reply_when_enough_peers_have_confirmed() -> None:
     subject = cluster(3)
     asked = write(subject, 3)
     assert subject.value("k") == b"1"
@@ -97,7 +97,7 @@ def test_write_is_acknowledged_once_after_enough_peers_confirm() -> None:
     assert not replies(subject.wait(6.0))
 
 
-def test_each_peer_receives_entry_once_either_as_copy_request_or_as_normal_push() -> None:
+def test_write_requiring_copies_is_sent_to_each_peer_only_once() -> None:
     subject = cluster(1)
     subject.joined(2, "older")
     subject.legacy(3, "legacy")
@@ -153,7 +153,7 @@ def test_write_returns_immediately_when_no_remaining_peer_can_confirm() -> None:
     assert "a.example:3001 could not store it" in reply.detail
 
 
-def test_shutdown_replies_to_waiting_writes_and_writes_committed_later() -> None:
+def test_writes_requiring_copies_return_unconfirmed_during_shutdown() -> None:
     subject = cluster()
     write(subject, 2)
     [late] = requests(ask(subject, 2))
@@ -184,7 +184,7 @@ def test_copy_request_is_sent_when_blocked_connection_becomes_writable() -> None
     assert outcome(answer(subject, 1, asked)) == (2, True)
 
 
-def test_blocked_peer_receives_normal_push_after_write_is_acknowledged() -> None:
+def test_peer_with_blocked_connection_later_receives_write_that_other_peer_confirmed() -> None:
     subject = cluster(2)
     subject.handle(LinkBlocked(LinkId(1)))
     assert outcome(answer(subject, 2, write(subject, 2))) == (2, True)
@@ -205,7 +205,7 @@ def test_confirmation_from_peer_that_was_not_asked_is_ignored() -> None:
     assert not replies(subject.receive(2, exchange("", "kept", n=keep["n"], stored=True)))
 
 
-def test_writes_waiting_for_copies_are_limited_and_free_space_when_finished() -> None:
+def test_memory_for_writes_awaiting_copies_is_limited_and_released_when_writes_finish() -> None:
     subject = cluster(1, limits=Limits(copies_bytes=2_500))
     [failing] = requests(ask(subject, 2))
     asked = write(subject, 2)
@@ -224,7 +224,7 @@ def test_writes_waiting_for_copies_are_limited_and_free_space_when_finished() ->
     ("held", "unchanged"),
     [(entry("k", 5), entry("k", 4)), (entry("k", 5, None), KeyWrite("k", None, skip_absent=True))],
 )
-def test_noop_write_with_copies_replicates_existing_entry(
+def test_write_that_changes_nothing_still_makes_requested_copies_of_existing_entry(
     held: Entry, unchanged: Entry | KeyWrite
 ) -> None:
     subject = cluster(1)
@@ -237,7 +237,7 @@ def test_noop_write_with_copies_replicates_existing_entry(
     assert (reply.entries, reply.copies, reply.confirmed) == ((), 2, True)
 
 
-def test_delete_of_unknown_key_with_copies_is_confirmed() -> None:
+def test_delete_requiring_copies_is_confirmed_even_if_key_does_not_exist() -> None:
     subject = cluster(1)
     asked = write(subject, 2, KeyWrite("k", None, skip_absent=True))
     assert outcome(answer(subject, 1, asked)) == (2, True)
@@ -246,7 +246,7 @@ def test_delete_of_unknown_key_with_copies_is_confirmed() -> None:
 # Writes with `copies="all"`
 
 
-def test_copies_all_waits_for_every_native_member() -> None:
+def test_copies_all_waits_for_every_non_legacy_member() -> None:
     subject = cluster(2)
     subject.legacy(3, "legacy")
     asked = write(subject, "all")
@@ -273,7 +273,7 @@ def test_copies_all_is_rejected_if_node_is_stale_or_member_cannot_confirm() -> N
 
 
 @pytest.mark.parametrize("in_order", [True, False])
-def test_write_to_all_members_succeeds_without_disconnected_one_only_if_it_left_cleanly(
+def test_write_to_all_members_is_confirmed_if_member_leaves_but_not_if_connection_drops(
     in_order: bool,
 ) -> None:
     subject = cluster(2)
@@ -303,7 +303,7 @@ def test_peer_serves_entry_immediately_but_confirms_only_after_commit() -> None:
     assert (kept(done), replies(done)) == ([(7, True)], [])
 
 
-def test_peer_commits_own_newer_entry_instead_of_requested_entry() -> None:
+def test_peer_asked_to_copy_outdated_entry_commits_its_own_newer_version() -> None:
     subject = cluster(1)
     subject.receive(1, sync("a", entry(version=9)))
     assert commits(subject.receive(1, keep(entry()))) == [entry(version=9)]

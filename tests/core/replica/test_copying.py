@@ -55,7 +55,7 @@ def test_node_with_half_of_data_receives_only_missing_entries() -> None:
     assert sorted(keys_travelled(pair)) == KEYS[1::2]
 
 
-def test_pull_after_key_order_copy_fetches_concurrent_writes() -> None:
+def test_writes_made_on_peer_during_bulk_copy_are_fetched_afterwards() -> None:
     pair = far_behind()
     effects = pair.ours.receive(LINK, answer(pair, begin(pair)))
     pair.theirs.hold(Entry("a key before all others", 1, b"1"), Entry(KEYS[0], 2, b"2"))
@@ -63,7 +63,7 @@ def test_pull_after_key_order_copy_fetches_concurrent_writes() -> None:
     assert pair.equal
 
 
-def test_next_pull_resumes_key_order_copy_after_timeout() -> None:
+def test_bulk_copy_resumes_after_last_received_key_following_timeout() -> None:
     pair = far_behind()
     request = begin(pair)
     for _ in range(3):
@@ -84,7 +84,7 @@ def test_older_peer_without_key_order_support_sends_each_entry_once() -> None:
     assert sorted(keys_travelled(pair)) == KEYS
 
 
-def test_page_of_rejected_entries_ends_key_order_copy_but_pull_continues() -> None:
+def test_valid_entries_are_still_pulled_after_whole_page_of_bulk_copy_is_rejected() -> None:
     refused = [Entry(f"ahead {number}", WALL + 2 * MOST_AHEAD, b"1") for number in range(20)]
     pair = far_behind(theirs=refused + STATE)
     pair.round()

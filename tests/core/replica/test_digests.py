@@ -70,7 +70,7 @@ def test_changing_an_entry_alters_exactly_one_hash_range_within_its_bucket() -> 
     assert element_of(changed) in dict(counted.elements(differing))
 
 
-def test_entry_hashes_are_listed_in_order_from_any_start() -> None:
+def test_entry_hashes_are_listed_in_sorted_order_starting_at_given_hash() -> None:
     counted = summary(*ENTRIES)
     everything = [element for element, _ in counted.elements(ALL)]
     assert everything == sorted(map(element_of, ENTRIES))

@@ -32,7 +32,7 @@ def test_the_hash_of_an_entry_matches_the_shared_vectors(vector: dict[str, Any])
     assert f"{made.hash:016x}" == vector["hash"]
 
 
-def test_timestamp_and_origin_do_not_count_in_a_comparison() -> None:
+def test_entry_comparison_ignores_timestamp_and_origin() -> None:
     stamped = entry(timestamp=7, origin="0xa")
     assert stamped == entry()
     assert hash(stamped) == hash(entry())
@@ -57,7 +57,7 @@ def test_json_object_key_order_does_not_affect_equality() -> None:
     assert not theirs.supersedes(ours)
 
 
-def test_version_then_tombstone_then_hash_then_expiry_decide_which_entry_wins() -> None:
+def test_conflicting_entries_are_ranked_by_version_then_deletion_then_hash_then_expiry() -> None:
     lesser, greater = sorted((b"1", b"2"), key=lambda value: entry(value=value).value_hash)
     ascending = [
         entry(4, None),
@@ -86,7 +86,7 @@ def test_not_equal_operator_compares_contents() -> None:
     assert [one != other for one, other in pairs] == [False, True]
 
 
-def test_replace_after_hashing_value_yields_correct_entry_hash() -> None:
+def test_modified_copy_of_already_hashed_entry_has_correct_hash() -> None:
     first = entry()
     assert first.tag
     assert replace(first, key="other", version=6).hash == Entry("other", 6, b"1").hash

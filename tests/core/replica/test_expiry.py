@@ -27,7 +27,7 @@ def held(subject: Subject, key: str = "k") -> Entry:
     return entry
 
 
-def test_an_entry_lasts_until_its_expiry() -> None:
+def test_entry_is_live_only_before_its_expiry_time() -> None:
     entry = expiring(after=2_000)
     assert entry.lasts(WALL + 1_999)
     assert not entry.lasts(WALL + 2_000)
@@ -97,7 +97,7 @@ def test_entry_expired_during_downtime_is_deleted_one_hour_after_restart() -> No
     assert held(subject) == Entry("k", WALL + 1, None)
 
 
-def test_entry_expired_by_wall_clock_is_deleted_after_one_minute_with_legacy_peer() -> None:
+def test_node_with_legacy_peer_deletes_entry_one_minute_after_clock_jumps_past_expiry() -> None:
     subject = Subject()
     subject.hold(expiring(after=30 * DAY))
     subject.skew = 31 * DAY
@@ -130,7 +130,7 @@ def test_entry_written_with_fast_clock_is_deleted_after_its_lifetime() -> None:
     assert held(subject).deleted
 
 
-def test_wrong_future_timestamp_does_not_delete_entry_early() -> None:
+def test_entry_with_timestamp_later_than_its_expiry_is_not_deleted_early() -> None:
     subject = Subject()
     subject.hold(Entry("k", WALL, b"1", WALL + HOUR, WALL + 2 * HOUR, ME))
     assert stored(subject.wait(120.0)) == []

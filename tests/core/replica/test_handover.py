@@ -58,11 +58,11 @@ def test_shutdown_handover_ends_as_soon_as_one_peer_confirms_it_stored_the_data(
     assert end(subject.receive(1, STORED) + subject.wait(HANDOVER_TIMEOUT)) is None
 
 
-def test_handover_to_older_peer_with_equal_data_ends_immediately_as_unconfirmed() -> None:
+def test_shutdown_handover_does_not_wait_for_older_release_peer_that_has_same_data() -> None:
     assert end(node(OLDER).handle(HandOverRequested())) == [UNCONFIRMED]
 
 
-def test_shutdown_handover_ends_unconfirmed_when_peer_on_older_release_responds() -> None:
+def test_reply_from_older_release_ends_shutdown_handover_without_confirming_storage() -> None:
     subject = node(OLDER, OLDER, peer_root=root(0, 0))
     subject.handle(HandOverRequested())
     assert end(subject.receive(1, RECEIVED)) == [UNCONFIRMED]
@@ -86,7 +86,9 @@ def test_handover_asks_another_peer_when_one_leaves_or_disconnects() -> None:
 
 
 @pytest.mark.parametrize("in_order", [True, False])
-def test_simultaneous_shutdown_warns_only_if_peer_drops_without_leave(in_order: bool) -> None:
+def test_cluster_wide_shutdown_warns_only_if_peer_disconnects_without_announcing_leave(
+    in_order: bool,
+) -> None:
     subject = node(CURRENT, CURRENT)
     subject.handle(HandOverRequested())
     if in_order:
@@ -116,7 +118,7 @@ def test_peer_with_equal_data_confirms_only_after_database_flush() -> None:
     assert confirmations(subject.handle(flushed)) == [STORED]
 
 
-def test_earlier_database_flush_does_not_confirm_later_handover() -> None:
+def test_handover_is_not_confirmed_by_database_flush_that_began_before_handover_request() -> None:
     subject = node(CURRENT, CURRENT)
     [earlier], [later] = (flushes(subject.receive(link, LEAVING)) for link in (1, 2))
     assert earlier == later

@@ -52,7 +52,7 @@ def test_delete_of_missing_key_beats_earlier_write_that_arrives_later(held) -> N
     [KeyWrite.delete("k", Absent()), KeyWrite("k", None, skip_absent=True)],
     ids=["conditional", "cache"],
 )
-def test_conditional_and_cache_deletes_of_missing_key_write_nothing(delete) -> None:
+def test_delete_of_missing_key_writes_no_tombstone_if_conditional_or_made_by_cache(delete) -> None:
     effects = written(Subject(), delete)
     assert [(reply.refused, reply.entries) for reply in replies(effects)] == [(None, ())]
     assert commits(effects) == []
@@ -92,7 +92,7 @@ def test_deletes_of_missing_keys_do_not_reduce_quota_available_for_values() -> N
     assert len(committed_keys(written(subject, *values))) == 20
 
 
-def test_pending_tombstones_count_against_limit_until_commit_fails() -> None:
+def test_uncommitted_tombstones_reserve_quota_and_failed_commit_releases_it() -> None:
     subject = Subject(max_state_bytes=QUOTA)
     request, _ = subject.begin_batch(*deletes("abcdefg"))
     assert committed_keys(written(subject, *deletes("xy"))) == "x"
@@ -128,7 +128,7 @@ def test_delete_of_missing_key_is_copied_to_peer_but_reports_nothing_deleted() -
 
 
 @pytest.mark.parametrize("copies", [2, "all"])
-def test_batch_with_copies_is_refused_if_tombstone_does_not_fit(copies) -> None:
+def test_batch_requiring_copies_is_refused_if_quota_has_no_room_for_its_tombstone(copies) -> None:
     subject = cluster(1, max_state_bytes=QUOTA)
     written(subject, *deletes("abcdefgh"))
     effects = ask(subject, copies, KeyWrite("v", b"1"), KeyWrite.delete("x"))
@@ -137,7 +137,7 @@ def test_batch_with_copies_is_refused_if_tombstone_does_not_fit(copies) -> None:
     assert warnings(effects) == []
 
 
-def test_delete_of_missing_key_of_another_node_writes_nothing() -> None:
+def test_delete_of_missing_key_owned_by_another_node_writes_no_tombstone() -> None:
     effects = written(Meeting(rules(), rules()).acceptor, KeyWrite.delete(KEY))
     assert [(reply.refused, reply.entries) for reply in replies(effects)] == [(None, ())]
     assert commits(effects) == []

@@ -46,7 +46,7 @@ def test_a_node_can_write_and_delete_its_own_key(meeting: Meeting) -> None:
     assert meeting.acceptor.node.get(KEY) == meeting.dialer.node.get(KEY)
 
 
-def test_a_node_cannot_write_the_key_of_another(meeting: Meeting) -> None:
+def test_node_cannot_write_key_owned_by_another_node(meeting: Meeting) -> None:
     assert refusal(meeting.acceptor, KEY) == "owner"
     assert refusal(meeting.dialer, KEY) is None
     assert refusal(meeting.acceptor, KEY[1:]) is None
@@ -117,7 +117,7 @@ def test_key_ownership_is_not_enforced_unless_authentication_is_required() -> No
     assert meeting.acceptor.value(KEY) == b"2"
 
 
-def test_time_slice_merges_fewer_entries_if_signed() -> None:
+def test_fewer_entries_are_merged_per_time_slice_if_entries_are_signed() -> None:
     meeting = Meeting(rules(), rules())
     keys = [f"{KEY}{number}" for number in range(100)]
     for key in keys:

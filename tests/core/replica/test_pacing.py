@@ -29,7 +29,9 @@ def frames(effects: list[Effect]) -> int:
 
 
 @pytest.mark.parametrize("commits", [[0.1] * 60, [0.1, 0.1, 0.002] * 20])
-def test_slow_commits_batch_even_infrequent_writes_in_large_cluster(commits: list[float]) -> None:
+def test_infrequent_writes_are_batched_in_large_cluster_if_commits_are_slow(
+    commits: list[float],
+) -> None:
     subject = linked(LARGE)
     effects = stream(subject, commits, pause=0.2) + subject.wait(2.0)
     assert len(pushed(effects, 1)) == 60
@@ -46,7 +48,9 @@ def test_short_burst_is_not_delayed_even_with_slow_commits() -> None:
 
 
 @pytest.mark.parametrize(("commit", "longest"), [(0.005, 0.2), (0.05, 1.0), (0.5, 2.0)])
-def test_push_delay_stays_bounded_after_early_flushes(commit: float, longest: float) -> None:
+def test_flushing_push_queue_early_many_times_does_not_build_up_delay_for_next_write(
+    commit: float, longest: float
+) -> None:
     subject = linked(LARGE)
     for number in range(20):
         write(subject, f"k{number}", commit)

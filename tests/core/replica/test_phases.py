@@ -76,9 +76,10 @@ def announced(effects: list[Effect], link: int = 1) -> list[tuple[str, str]]:
 @pytest.mark.parametrize(
     ("status", "members", "founds"), [(PARTIAL, "a", False), (PARTIAL, "", True), (NEW, "a", True)]
 )
-def test_node_without_bootstrap_peers_waits_for_stored_members_only_if_partly_synced(
+def test_only_partly_synced_node_waits_for_known_members_before_bootstrapping_cluster(
     status: SyncStatus, members: str, founds: bool
 ) -> None:
+    """In each case, the node has no bootstrap peers configured."""
     subject = started(status, *members, bootstrap=())
     subject.wait(30.0)
     assert (subject.node.caught_up, subject.node.catching_up) == (founds, not founds)
@@ -98,7 +99,7 @@ def test_node_does_not_bootstrap_until_membership_is_synced_with_peers() -> None
     assert not subject.node.caught_up
 
 
-def test_one_complete_membership_pull_allows_bootstrap_despite_later_timeout() -> None:
+def test_membership_pull_timeout_does_not_block_bootstrap_if_earlier_pull_succeeded() -> None:
     subject = started(bootstrap=(endpoint("a"), endpoint("b")))
     meet(subject, 1, "a", SEARCHING)
     differs = {"set": "members", "root": root(2)}
@@ -139,7 +140,7 @@ def test_new_node_that_reaches_no_peer_bootstraps_a_cluster_after_one_minute() -
 
 
 @pytest.mark.parametrize("dialed", [True, False])
-def test_new_node_keeps_catching_up_longer_while_a_peer_it_dialed_has_not_answered(
+def test_new_node_extends_search_for_cluster_while_awaiting_reply_from_dialed_peer(
     dialed: bool,
 ) -> None:
     subject = started(heartbeat_interval=100.0)
@@ -210,7 +211,9 @@ def test_saving_incomplete_sync_status_does_not_finish_catch_up() -> None:
 
 
 @pytest.mark.parametrize(("entries", "pulled"), [(0, []), (5, [2])])
-def test_second_peer_is_pulled_only_if_it_has_more_entries(entries: int, pulled: list) -> None:
+def test_catching_up_node_pulls_from_second_peer_only_if_that_peer_has_more_entries(
+    entries: int, pulled: list
+) -> None:
     subject = fetching()
     meet(subject, 2, "b", root(entries, entries))
     end_pull(subject, 1, root(9))
@@ -218,7 +221,7 @@ def test_second_peer_is_pulled_only_if_it_has_more_entries(entries: int, pulled:
     assert subject.node.caught_up == (not pulled)
 
 
-def test_catch_up_finishes_without_second_peer_that_fails_twice() -> None:
+def test_catch_up_gives_up_on_second_peer_after_two_failed_pulls_and_finishes() -> None:
     subject = fetching()
     meet(subject, 2, "b", root(5))
     end_pull(subject, 1, root(9))
@@ -237,7 +240,7 @@ def test_node_does_not_download_from_peer_that_is_itself_still_looking_for_data(
     assert (pulls(effects), fetches(effects)) == ([], [])
 
 
-def test_stalled_download_is_announced_after_one_minute_and_resumes_on_progress() -> None:
+def test_node_tells_peers_when_download_has_stalled_for_one_minute_and_when_it_resumes() -> None:
     subject = fetching()
     assert announced(stay(subject, CATCH_UP_TIMEOUT + 2, 1)) == [("searching", "silent")]
     stay(subject, 100, 1)
@@ -322,7 +325,7 @@ def test_recently_joined_node_stays_unready_if_peer_with_more_data_disconnects()
     assert subject.node.unready == "behind"
 
 
-def test_health_reports_when_provisional_node_will_bootstrap() -> None:
+def test_health_of_node_that_found_no_cluster_shows_bootstrap_timeout() -> None:
     soon, never = started(), started(found_after=inf)
     for subject, end in (soon, "after 60 s of silence"), (never, "GOSSIP_FOUND_AFTER is never"):
         subject.wait(5.0)
@@ -357,7 +360,7 @@ def test_time_spent_in_cluster_is_counted_only_while_a_synced_or_legacy_peer_is_
     assert stored == ([600] if ages else [])
 
 
-def test_node_reports_behind_until_entry_rejected_by_quota_is_replaced() -> None:
+def test_node_is_stale_after_quota_rejects_entry_until_smaller_version_arrives() -> None:
     subject = started(SyncStatus(contact=WALL), bootstrap=(), **SMALL)
     meet(subject, 1, "a", root(0, 0))
     subject.receive(1, sync("a", LARGE))
@@ -391,7 +394,9 @@ def test_restarted_node_stops_catch_up_timers_once_ready() -> None:
 
 
 @pytest.mark.parametrize("status", [YOUNG, NEW])
-def test_shutdown_saves_contact_time_only_if_node_has_found_cluster(status: SyncStatus) -> None:
+def test_shutdown_saves_time_of_last_cluster_contact_unless_node_never_found_cluster(
+    status: SyncStatus,
+) -> None:
     subject = started(status)
     effects = subject.wait(5.0) + subject.handle(StopRequested())
     *_, last = [status, *(it.sync_status for it in effects if isinstance(it, StoreSyncStatus))]

@@ -58,7 +58,7 @@ def test_node_over_quota_accepts_only_updates_that_add_no_bytes(context: Context
 @pytest.mark.parametrize(
     ("values", "cut_off", "kept"), [(999, False, False), (999, True, True), (1000, False, True)]
 )
-def test_node_forgets_that_quota_rejected_an_entry_unless_it_is_full_or_isolated(
+def test_missing_entries_flag_clears_after_two_minutes_unless_node_is_full_or_isolated(
     context: Context, values: int, cut_off: bool, kept: bool
 ) -> None:
     quota = filled(context, values)
@@ -87,7 +87,9 @@ def test_health_warns_at_80_percent_of_quota(
     assert "80%" in next(filled(context, values, tombstones).reasons())
 
 
-def test_peer_with_equal_data_clears_restored_missing_entries_flag(context: Context) -> None:
+def test_missing_entries_flag_from_before_restart_clears_when_peer_has_same_data(
+    context: Context,
+) -> None:
     context.remember(shortfall=True, complete=True)
     quota = filled(context, 0)
     quota.start()
@@ -95,7 +97,7 @@ def test_peer_with_equal_data_clears_restored_missing_entries_flag(context: Cont
     assert not quota.has_shortfall
 
 
-def test_full_node_forgets_quota_rejection_after_two_minutes_if_a_peer_has_same_data(
+def test_node_over_quota_clears_missing_entries_flag_after_two_minutes_if_peer_has_same_data(
     context: Context,
 ) -> None:
     quota = filled(context, 1500)
@@ -111,7 +113,7 @@ def test_old_tombstones_may_use_quarter_of_quota(context: Context) -> None:
     assert filled(context, 0).for_old_tombstones == 250
 
 
-def test_default_quota_is_raised_only_once_for_data_from_older_release() -> None:
+def test_default_quota_grows_to_fit_existing_data_only_on_first_start_after_upgrade() -> None:
     context = Context(config(max_state_is_default=True), Random(0))
     for values in (2000, 2900):
         quota = filled(context, values)

@@ -113,7 +113,7 @@ def test_a_write_replaces_a_damaged_key(value: bytes | None) -> None:
     assert (subject.node.unsure("k"), subject.reasons()) == (None, ())
 
 
-def test_the_entry_of_a_peer_replaces_a_damaged_key() -> None:
+def test_damaged_key_is_repaired_by_entry_received_from_peer() -> None:
     subject = damaged()
     subject.joined(1, "a")
     assert stored(subject.receive(1, sync("a", entry("k")))) == [entry("k")]
@@ -165,7 +165,7 @@ def test_peers_are_asked_to_forward_a_write_while_some_member_is_not_connected()
     assert hops(subject.write("l", b"1"), 1) == [0]
 
 
-def test_peers_are_not_asked_to_forward_a_write_for_a_member_that_has_left() -> None:
+def test_departed_member_does_not_cause_writes_to_be_forwarded_in_full_mesh() -> None:
     subject = mesh(2)
     deliver_rows(subject, row(later("b", left=WALL + GONE)), link=2)
     subject.lose(2)
@@ -247,7 +247,7 @@ def test_a_link_that_stays_blocked_is_closed() -> None:
 # Legacy nodes
 
 
-def test_single_write_is_pushed_as_gossip_to_native_and_as_sync_to_legacy_peer() -> None:
+def test_single_write_is_pushed_as_gossip_to_non_legacy_and_as_sync_to_legacy_peer() -> None:
     subject = Subject()
     subject.joined(1, "a")
     subject.legacy(2, "p")
@@ -281,7 +281,9 @@ def test_successive_gossip_rounds_resend_every_entry_to_legacy_node() -> None:
 
 
 @pytest.mark.parametrize(("size", "sent_each"), [(8_000, 3), (9_000, 2), (100_000, 1)])
-def test_a_round_sends_a_legacy_node_a_limited_number_of_bytes(size: int, sent_each: int) -> None:
+def test_gossip_round_sends_limited_number_of_bytes_to_legacy_node(
+    size: int, sent_each: int
+) -> None:
     subject = Subject()
     value = b'"' + b"x" * size + b'"'
     subject.hold(*(Entry(f"{number}", 1, value) for number in range(5)))

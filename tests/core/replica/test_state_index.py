@@ -19,14 +19,14 @@ def holding(keys: list[str]) -> KeyIndex:
 
 
 @given(st.lists(texts.filter(bool), unique=True), texts, texts)
-def test_prefix_and_after_filters_match_linear_scan(
+def test_filtering_keys_by_prefix_and_cursor_gives_same_result_as_linear_scan(
     keys: list[str], prefix: str, after: str
 ) -> None:
     wanted = [key for key in sorted(keys) if key.startswith(prefix) and key > after]
     assert list(holding(keys).keys(prefix, after)) == wanted
 
 
-def test_iterator_survives_changes_and_ends_despite_appended_keys() -> None:
+def test_iterator_yields_only_original_keys_while_keys_are_removed_and_appended() -> None:
     keys = [f"k{number:05}" for number in range(5 * PAGE)]
     index = holding([*keys, "z"])
     seen = []

@@ -18,9 +18,7 @@ VERSIONS = st.integers(1, 5) | st.just(2**53 - 1)
     most=st.integers(0, 8),
     offered=st.builds(Entry, KEYS, VERSIONS, st.just(b"1")),
 )
-def test_hashes_of_discarded_tombstones_reject_same_values_as_the_tombstones_did(
-    dropped, most, offered
-):
+def test_stored_hash_of_discarded_tombstone_still_rejects_outdated_values(dropped, most, offered):
     added, restored = TombstoneHashes(most), TombstoneHashes(most)
     for tombstone in dropped:
         added.add(tombstone)
@@ -31,7 +29,7 @@ def test_hashes_of_discarded_tombstones_reject_same_values_as_the_tombstones_did
     assert added.covering(offered) == restored.covering(offered) == expected
 
 
-def test_hash_bytes_spanning_two_records_do_not_match() -> None:
+def test_hash_lookup_ignores_matching_bytes_that_are_not_aligned_to_a_record() -> None:
     wanted = sha256(b"innocent").digest()[:12]
     hashes = TombstoneHashes(10)
     hashes.restore(wanted[:2] + wanted + bytes(6) + wanted[:2] + b"\xff" * 18, ())

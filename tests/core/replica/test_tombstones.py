@@ -53,7 +53,7 @@ def test_oldest_tombstones_over_limit_are_removed_from_memory_and_database() -> 
     assert subject.node.stats.tombstones_dropped == 4
 
 
-def test_up_to_the_limit_all_tombstones_are_kept() -> None:
+def test_all_tombstones_are_kept_while_their_count_is_within_limit() -> None:
     subject = holding(*map(deleted, range(10)))
     assert dropped(subject.wait(2.0)) == set()
 
@@ -73,7 +73,7 @@ def test_tombstone_with_low_version_and_recent_timestamp_is_kept() -> None:
     assert "young" in held(subject)
 
 
-def test_root_hash_omits_discarded_tombstones_and_includes_watermark() -> None:
+def test_root_hash_omits_discarded_tombstones_and_reports_highest_discarded_version() -> None:
     subject = holding(*map(deleted, range(13)))
     subject.wait(2.0)
     [answer] = [
@@ -104,7 +104,7 @@ def agreeing(*entries: Entry) -> Subject:
     return subject
 
 
-def test_node_adopts_higher_watermark_from_peer() -> None:
+def test_node_discards_tombstones_up_to_garbage_collection_cutoff_of_peer() -> None:
     subject = agreeing(*map(deleted, range(8)))
     theirs = root(0) | {"floor": deleted(2).version}
     subject.receive(1, exchange("a", "round", root=theirs))
@@ -112,7 +112,7 @@ def test_node_adopts_higher_watermark_from_peer() -> None:
     assert held(subject) == [f"key {number:03}" for number in range(3, 8)]
 
 
-def test_watermark_from_peer_that_is_catching_up_is_ignored() -> None:
+def test_garbage_collection_cutoff_is_ignored_from_peer_that_is_catching_up() -> None:
     subject = agreeing(*map(deleted, range(8)))
     theirs = root(0) | {"floor": deleted(2).version, "stage": "fetching"}
     subject.receive(1, exchange("a", "round", root=theirs))
@@ -121,14 +121,16 @@ def test_watermark_from_peer_that_is_catching_up_is_ignored() -> None:
 
 
 @pytest.mark.parametrize("floor", [WALL, WALL - DAY // 2, 2**53 - 1, -1, True, "9", None])
-def test_watermark_is_ignored_if_invalid_or_within_grace_period(floor: object) -> None:
+def test_garbage_collection_cutoff_from_peer_is_ignored_if_invalid_or_too_recent(
+    floor: object,
+) -> None:
     subject = agreeing(*map(deleted, range(8)))
     subject.receive(1, exchange("a", "round", root=root(0) | {"floor": floor}))
     subject.wait(2.0)
     assert len(held(subject)) == 8
 
 
-def test_peer_watermark_does_not_discard_tombstones_within_grace_period() -> None:
+def test_garbage_collection_cutoff_from_peer_spares_tombstones_within_grace_period() -> None:
     subject = agreeing(*(deleted(number, days=0.9) for number in range(8)))
     subject.receive(1, exchange("a", "round", root=root(0) | {"floor": WALL - DAY - 3_600_000}))
     subject.wait(2.0)
@@ -145,7 +147,7 @@ def test_a_dropped_tombstone_is_not_accepted_again() -> None:
     assert subject.refused["floor"] == 1
 
 
-def test_tombstone_older_than_watermark_still_deletes_value() -> None:
+def test_tombstone_older_than_garbage_collection_cutoff_still_deletes_value() -> None:
     subject = holding(*map(deleted, range(13)))
     subject.wait(2.0)
     old = deleted(0)
@@ -164,7 +166,7 @@ def test_a_key_can_be_written_again_after_its_tombstone_was_dropped() -> None:
     assert subject.value("key 000") == subject.value("key 012") == b"1"
 
 
-def test_a_key_written_while_its_tombstone_is_being_dropped_stays() -> None:
+def test_key_rewritten_during_tombstone_garbage_collection_keeps_new_value() -> None:
     # Use more tombstones than fit in one time slice, so that the write happens between slices.
     subject = holding(*map(deleted, range(1_500)))
     subject.monotonic += 1.0
@@ -202,7 +204,7 @@ def test_node_that_has_not_caught_up_discards_no_tombstones() -> None:
     assert dropped(subject.wait(2.0)) == set()
 
 
-def test_watermark_is_saved_and_applied_after_restart() -> None:
+def test_garbage_collection_cutoff_is_saved_and_applied_after_restart() -> None:
     subject = holding(*map(deleted, range(13)))
     [status] = [it.sync_status for it in subject.wait(2.0) if isinstance(it, StoreSyncStatus)]
     assert status.contact > status.floor == deleted(3).version
@@ -240,7 +242,9 @@ def warnings(effects: Iterable[Effect]) -> list[str]:
 
 
 @pytest.mark.parametrize("later", [-1_000, 0])
-def test_value_matching_tombstone_hash_republishes_tombstone_to_all_peers(later: int) -> None:
+def test_discarded_tombstone_is_republished_to_all_peers_when_deleted_value_reappears(
+    later: int,
+) -> None:
     subject = after_dropping()
     effects = offered(subject, value_of(1, later))
     assert (subject.value("key 001"), stored(effects)) == (None, [deleted(1)])
@@ -254,7 +258,7 @@ def test_value_newer_than_discarded_tombstone_is_accepted_and_logged() -> None:
     assert subject.value("key 001") == b"1"
 
 
-def test_tombstone_hash_does_not_delete_value_already_stored() -> None:
+def test_hash_of_discarded_tombstone_does_not_delete_value_already_stored() -> None:
     subject = after_dropping()
     subject.hold(value_of(1))
     assert pushed(offered(subject, value_of(1), value_of(1, -5))) == []
@@ -274,14 +278,15 @@ def test_republished_tombstone_for_expired_value_is_discarded_within_seconds() -
     assert dropped(subject.wait(7.0)) == {"key 001"}
 
 
-def test_tombstone_that_deletes_value_is_renewed_only_if_past_grace_period() -> None:
+def test_tombstone_past_grace_period_gets_new_timestamp_when_it_deletes_value() -> None:
+    """A tombstone that is still within its grace period keeps its timestamp."""
     subject, timely = after_dropping(), deleted(21, days=0.5)
     subject.hold(value_of(20), value_of(21))
     late, same = stored(offered(subject, deleted(20), timely))
     assert (late.timestamp >= WALL, same.timestamp) == (True, timely.timestamp)
 
 
-def test_rejected_tombstone_older_than_watermark_is_hashed_once() -> None:
+def test_received_tombstone_too_old_to_keep_has_its_hash_stored_only_once() -> None:
     subject = after_dropping()
     assert dropped(offered(subject, deleted(-5))) == {deleted(-5).key}
     assert dropped(offered(subject, deleted(-5))) == set()
@@ -318,13 +323,15 @@ def test_republished_tombstones_stay_within_quota() -> None:
     assert (overview.live, 0 < overview.state_bytes <= 17_500) == (0, True)
 
 
-def test_an_import_of_a_deleted_value_or_a_dropped_tombstone_changes_nothing() -> None:
+def test_import_skips_already_deleted_values_and_already_discarded_tombstones() -> None:
     subject = after_dropping()
     _, effects = subject.begin_batch(value_of(0), deleted(1), value_of(2, +1))
     assert commits(effects) == [value_of(2, +1)]
 
 
-def test_unsigned_tombstone_hash_does_not_block_signed_value_of_owned_key(monkeypatch) -> None:
+def test_value_signed_by_key_owner_is_accepted_despite_discarded_unsigned_tombstone(
+    monkeypatch,
+) -> None:
     key = f"@0x{'a' * 64}/status"
     subject = Subject(limits=Limits(tombstones=0), admission=rules(Admission.REQUIRE, KEY))
     subject.hold(Entry(key, WALL - 2 * DAY, None))
@@ -334,7 +341,7 @@ def test_unsigned_tombstone_hash_does_not_block_signed_value_of_owned_key(monkey
     assert commits(subject.begin_batch(Entry(key, 1, b"1"))[1])
 
 
-def test_resurrection_warning_lists_only_old_unexpired_keys_that_node_did_not_have() -> None:
+def test_warning_about_possibly_resurrected_keys_omits_known_recent_and_expired_keys() -> None:
     subject = after_dropping()
     subject.hold(Entry("held", 1, b"1"))
     quiet = Entry("held", 2, b"2"), Entry("young", WALL, b"1"), Entry("expired", 1, b"1", 2)
@@ -362,7 +369,7 @@ def test_keys_that_older_release_marked_as_withheld_are_kept_and_logged_after_up
     assert [it.sync_status for it in effects if isinstance(it, StoreSyncStatus)][-1].withheld == ()
 
 
-def test_tombstone_rejected_for_future_version_leaves_no_hash() -> None:
+def test_no_hash_is_stored_for_tombstone_with_version_too_far_in_future() -> None:
     assert dropped(offered(after_dropping(), Entry("far", WALL + 2 * MOST_AHEAD, None))) == set()
 
 

@@ -148,7 +148,7 @@ def test_trailing_dot_is_removed_only_from_host(url: str, without: str) -> None:
         *("xn--bcher-kva.example", "xn--fa-hia.example", "a.xn--4dbrk0ce", "xn--fiqs8s"),
     ],
 )
-def test_node_js_url_check_accepts_valid_hosts(host: str) -> None:
+def test_nodejs_compatibility_check_accepts_urls_with_valid_hosts(host: str) -> None:
     assert node_js_takes(f"ws://{host}:3001/ws")
 
 
@@ -156,6 +156,6 @@ def test_node_js_url_check_accepts_valid_hosts(host: str) -> None:
     "host",
     ["127.0.0.1.1", "10.0.0.256", "10.0.0.08", "node.1", "a.0x", "a%2f", "[::1%eth0]", "xn--a"],
 )
-def test_node_js_url_check_rejects_some_valid_gossip_urls(host: str) -> None:
+def test_nodejs_compatibility_check_is_stricter_than_gossip_url_validation(host: str) -> None:
     url = f"ws://{host}:3001/ws"
     assert (gossip_url(url, LIMITS), node_js_takes(url)) == (url, False)

@@ -149,7 +149,7 @@ RECORD = PeerRecord(
 )
 
 
-def test_native_join_includes_membership_entry_and_root_hashes() -> None:
+def test_non_legacy_join_includes_membership_entry_and_root_hashes() -> None:
     frame = join("a")
     frame["data"] |= {"root": root(3, 255), "mroot": root(2)}
     record = msgspec.structs.replace(RECORD, capabilities=("gx2",))
@@ -278,7 +278,7 @@ def test_control_messages_decode_to_matching_classes() -> None:
     assert body(message("sync", "a", {})) == Unknown()
 
 
-def test_anti_entropy_message_refers_to_data_unless_marked_as_about_members() -> None:
+def test_anti_entropy_message_applies_to_data_unless_it_specifies_member_table() -> None:
     for said, about in ({}, "data"), ({"set": "members"}, "members"), ({"set": "later"}, "data"):
         assert read(exchange("a", "root", root=root(1), **said)).about == about
 

@@ -145,7 +145,7 @@ def test_encoded_ping_omits_sender_and_message_id() -> None:
     assert frame["data"] == {"x": "ping"}
 
 
-def test_anti_entropy_message_about_member_table_is_marked_as_such() -> None:
+def test_encoded_page_request_for_member_table_includes_members_marker() -> None:
     frame = framed(PageRequest(b"\x03\x00"), "members")
     assert strict_json(frame)["data"] == {"set": "members", "x": "page-req", "ranges": "AwA="}
     assert decode(frame, LIMITS).about == "members"

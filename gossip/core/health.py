@@ -13,7 +13,7 @@ class Problem(StrEnum):
     """A kind of health problem. `docs/operating/troubleshooting.md` says how to fix each one."""
 
     ADMISSION = "admission"
-    """Some peers haven't authenticated, and could join because `GOSSIP_ADMISSION` is `accept`."""
+    """Some peers joined without authenticating, which `GOSSIP_ADMISSION=accept` allows."""
     ADMISSION_FILES = "admission-files"
     """There is a problem with the cluster key file or the members file."""
     BEHIND = "behind"
@@ -29,7 +29,7 @@ class Problem(StrEnum):
     DAMAGED = "damaged"
     """Some stored entries failed their checksums at startup, and haven't been replaced yet."""
     DIFFERS = "differs"
-    """The node's data has differed from a peer's data for more than two minutes."""
+    """The node's data differs from a peer's, and syncing has been stuck for two minutes or more."""
     FETCH = "fetch"
     """The node can't download a legacy node's data over HTTP."""
     FUTURE = "future"
@@ -68,7 +68,7 @@ class Problem(StrEnum):
     UNENCRYPTED = "unencrypted"
     """Some of the node's connections are unencrypted, although others are encrypted."""
     UNREACHABLE = "unreachable"
-    """This node can't connect to a member that other nodes are connected to."""
+    """This node can't connect to a member that appears to be alive."""
     WORKER = "worker"
     """The web process can't reach the worker process."""
 
@@ -101,6 +101,8 @@ class Mark(StrEnum):
     BEHIND = "behind"
     """The node hasn't finished downloading the data, or its quota is too small for all of it."""
     MINORITY = "minority"
-    """The node has lost contact with at least half of the cluster, or with all of its peers."""
+    """The node appears to be on the minority side of a network partition, for example because it
+    recently lost contact with at least half of the cluster.
+    """
     PARTIAL = "partial"
     """A listing may be missing keys whose stored entries are corrupt."""

@@ -28,7 +28,9 @@ class ClockReading(msgspec.Struct):
     offset: int
     """`sent` minus the time on our monotonic clock when the frame arrived."""
     followed_at: float = inf
-    """When the next sample arrived, on our monotonic clock."""
+    """When the next sample of the peer's clock arrived, on our monotonic clock. The expiry of this
+    sample is counted from that time.
+    """
 
 
 class Throughput(msgspec.Struct):
@@ -80,18 +82,18 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     fastest one on this link.
     """
     relayed_at: float = -inf
-    """When we pinged the peer on behalf of another member (an indirect probe).
+    """When we started waiting for the peer to answer a ping sent on behalf of another member.
 
-    If several such pings go unanswered, this keeps the time of the first. Once the peer sends a
-    frame or this node stalls, the next ping sets the time again.
+    Further pings of this kind (indirect probes) don't change the time, unless the peer has sent a
+    frame or this node has stalled in the meantime.
     """
     announces: bool = False
     """Whether the peer sends a warning before each large frame. Earlier releases don't."""
     announced: int = 0
     """The size of the peer's next frame in bytes, if the peer has announced it."""
     response_deadline: dict[str, float] = {}
-    """Until when a response to our anti-entropy request may still be in transit. The key is the
-    name of the replicated set, `"data"` or `"members"`.
+    """The deadline for the peer's response to our anti-entropy request, for each of the sets
+    `"data"` and `"members"`. Until then, a large response may explain why the peer is silent.
     """
     waited_at: float = -inf
     """When we last had to wait for a large frame or a backlog of frames from the peer."""
@@ -108,8 +110,10 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     ping_open: bool = False
     """Whether we are still waiting for the ack to the ping that was sent at `pinged_at`."""
     clear_at: float = -inf
-    """When the link last showed spare capacity, because the peer promptly acked our test ping. This
-    is recorded only in a cluster of 32 nodes or more.
+    """When a prompt response to our ping last showed that this link isn't saturated.
+
+    The checks for saturation then pause for a while. This is recorded only in a cluster of 32 nodes
+    or more.
     """
     kept_alive_at: float = -inf
     """When we last sent a keep-alive ping because the link was approaching its idle timeout."""

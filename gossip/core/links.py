@@ -44,26 +44,30 @@ class SyncState(msgspec.Struct, kw_only=True):
     compared: tuple[str, str] = "", ""
     """The peer's root hash and ours at the last comparison."""
     still_since: float | None = None
-    """Since when both our root hash and the peer's have stayed unchanged, although they differ from
-    each other. None if they match.
+    """When a comparison last found that our root hash or the peer's had changed, or None if the two
+    hashes match. An old value means that the sync is making no progress.
     """
     failing_since: float | None = None
-    """When our pulls from the peer began to fail, or None if they aren't failing.
+    """When our downloads (pulls) from the peer began to fail, or None if they aren't failing.
 
-    A pull fails if we reject some of its entries. An interrupted pull also fails if it brought us
-    no entries.
+    A pull counts as failed if we rejected some of its entries, or if it was interrupted before we
+    had accepted any.
     """
     was_complete: bool = False
     """Whether the peer has ever reported on this link that its data is complete."""
     gained_at: float = -inf
-    """When we last accepted entries from a page that the peer sent, even if they weren't new."""
+    """When we last accepted entries from this peer during anti-entropy. Entries that we already had
+    count too.
+    """
     pull_due: float = -inf
     """The earliest time at which a differing root hash may start another pull from the peer."""
     pulled: bool = False
     """Whether a pull from the peer has ever run to completion on this link."""
     unanswered: dict[type, tuple[float, int]] = {}
-    """The send time and size of our last unanswered request of each type. It is kept after the pull
-    has ended, because the response may still arrive."""
+    """The send time and size of our last unanswered anti-entropy request of each type.
+
+    A request stays here even if we abandon the download, because its response may still arrive.
+    """
 
 
 class Link(msgspec.Struct, kw_only=True):
@@ -89,9 +93,12 @@ class Link(msgspec.Struct, kw_only=True):
     """Decrypts every frame that the peer sends after its authentication proof."""
     tls: bool = False
     join_id: str = ""
-    """The message ID of the initiator's `join`, which both ends use to choose between duplicate
-    links. It is empty if that `join` was sent only before authentication, and so can't be
-    trusted."""
+    """The message ID of the `join` from the node that opened this link.
+
+    Both ends use this ID to choose between duplicate links. On an incoming link, it stays empty if
+    the peer didn't repeat its `join` after authenticating, because the ID of the first `join` can't
+    be trusted.
+    """
     introduced: bool = False
     """Whether we have sent our `join`. No data may be sent before it."""
     anew: bool = False
@@ -118,8 +125,11 @@ class Link(msgspec.Struct, kw_only=True):
     application messages exceeded `user_messages.router.SLACK` bytes.
     """
     slow_until: float = -inf
-    """The monotonic time until which the link counts as slow. Application messages that also have
-    other recipients don't wait for a slow link."""
+    """The monotonic time until which the link counts as slow.
+
+    Senders of application messages normally wait for a congested link. They don't wait for a slow
+    link, unless all the working links that the message would use are slow.
+    """
     sole_way_at: float = -inf
     """The monotonic time at which this link was last the only route for an application message. The
     node avoids closing such links."""

@@ -6,10 +6,10 @@ are the keys that were sent to it earlier, and the keys that it sent to us.
 
 A tombstone counts towards that size only if a legacy node holds its key. Clients can delete any
 number of keys that never existed, and those tombstones must not keep new values from legacy nodes.
-So tombstones have an allowance in addition to the limit. Once it is used up, a legacy node receives
-a tombstone only for a key that at least one legacy node is known to hold. If a legacy node turns
-out to have a value for another deleted key, `state_sync` sends it the tombstone after reading its
-state.
+So tombstones may use an extra quarter of `legacy_state_bytes`. Once that room is used up, a legacy
+node receives a tombstone only for a key that at least one legacy node is known to hold. If a legacy
+node turns out to have a value for another deleted key, `state_sync` sends it the tombstone after
+reading its state.
 
 Each legacy member is assigned one bit, and each of our keys has at most one mask of those bits.
 Memory use therefore grows with our own data, which has a quota, and not with what legacy nodes
@@ -29,9 +29,9 @@ _TOMBSTONE_ALLOWANCE = 0.25
 The fraction is small because it adds to the memory that a legacy node needs.
 """
 _CLEARED = 10_000
-"""How many keys to process before yielding, when forgetting which keys a legacy peer holds.
+"""The number of keys that `_clear` processes before it yields to other work.
 
-This many take a few milliseconds.
+One such chunk takes a few milliseconds.
 """
 
 
@@ -69,8 +69,8 @@ class Holdings:
     @property
     def restricted(self) -> bool:
         """Whether legacy nodes currently receive only the keys that they already hold."""
-        # Also hold back new keys while we are catching up from native nodes, because we don't know
-        # yet how large the data is.
+        # Also hold back new keys while we are downloading the data from other gossipnode nodes,
+        # because we don't know yet how large the data is.
         context = self._context
         return self._too_large or (context.phase.catching_up and bool(context.links.native()))
 
@@ -89,16 +89,17 @@ class Holdings:
                 self.lacking.add(peer)
                 return False
             if self._exceeds_allowance(key):
-                # Skip this tombstone without scheduling it for later (`lacking`). As far as we
-                # know, the peer has no value to delete.
+                # Skip this tombstone, and don't retry it later. As far as we know, the peer doesn't
+                # have the key, so there is nothing to delete.
                 return False
         self.note(peer, key)
         return True
 
     def _exceeds_allowance(self, key: str) -> bool:
-        """Return whether sending this key would exceed the room for tombstones on legacy nodes.
+        """Return whether this key's tombstone would exceed the size limit for the tombstones that
+        we send to legacy nodes.
 
-        The result is False for a live value, and for a key that a legacy peer already holds.
+        Return False if the key isn't deleted, or if a legacy peer already holds the key.
         """
         size = self._size_if_deleted(key)
         if size == 0 or self._masks.get(key):

@@ -72,13 +72,14 @@ class Claims:
         self._waiting: dict[LinkId, Claim] = {}
 
     def hold_back(self, link: Link, record: PeerRecord, *, empty: bool) -> bool:
-        """Put a legacy node's `join` on hold if an active native member has the same ID.
+        """Put a legacy node's `join` on hold if an active gossipnode member has the same ID.
 
         Also start to check whether that member is alive. Return True if the `join` is on hold.
         """
         member = self._living(record.node_id)
         if member is None or (link.dialed is not None and link.dialed == member.url):
-            # If we reached the legacy node at the member's own address, it has replaced the member.
+            # There is no ID conflict. Either no active gossipnode member has this ID, or the legacy
+            # node answers at that member's address, and so has replaced the member.
             return False
         if link.id not in self._waiting:
             self._waiting[link.id] = Claim(link, record, empty, self._context.now.monotonic)
@@ -111,7 +112,7 @@ class Claims:
                 self._refuse(claim.link)
 
     def revoke(self) -> None:
-        """Disconnect each legacy node whose ID is in use by a gossipnode member again."""
+        """Disconnect each legacy node that has the same ID as a live gossipnode member."""
         for link in self._context.links:
             member = self._living(link.peer or "") if link.joined and not link.native else None
             if member is not None and member.verdict is Verdict.ALIVE:
@@ -151,7 +152,7 @@ class LegacyNodes:
     # Messages
 
     def message(self, link: Link, message: Envelope, frame: bytes) -> None:
-        """Handle a frame of a legacy node, or one about legacy nodes."""
+        """Handle a message from a legacy node, or a message about legacy nodes from any peer."""
         own = message.sender == (UNNAMED if is_unnamed(link.peer) else link.peer)
         if own:
             self.states.note_version(link.peer or "", message.updates)
@@ -161,9 +162,9 @@ class LegacyNodes:
             case Join(record) if message.sender == record.node_id and not record.native:
                 self._join(link, message, named(record))
             case Join():
-                # This `join` has a mismatched sender, or claims to be from a native node. A real
-                # native node includes its signed membership entry, and its `join` is never
-                # forwarded.
+                # Reject this `join`: either its sender isn't the node that it describes, or it
+                # wrongly claims to be from a gossipnode node. A real gossipnode `join` includes a
+                # signed membership entry, and is never forwarded.
                 why = "a `join` needs its `nodeId` in `from`; a signed one needs `row` and `ttl` 0"
                 self._context.reject(link, "record", why)
             case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
@@ -189,9 +190,9 @@ class LegacyNodes:
         if not beat.signed:
             self._table.beat(link, beat.timestamp)
         elif (member := self._table.get(link.peer or "")) is not None:
-            # Count a signed heartbeat but ignore its timestamp, because slow signing would look
-            # like a wrong clock. Tombstone garbage collection doesn't wait to learn this peer's
-            # time either: if all peers sign their heartbeats, it has to rely on our own clock.
+            # Count a signed heartbeat, but ignore its timestamp, because slow signing would look
+            # like a wrong clock. If all peers sign their heartbeats, we therefore rely on our own
+            # clock alone to decide when data may be deleted.
             member.heartbeats += 1
 
     def _identified(self, link: Link, node_id: str) -> None:
@@ -221,8 +222,9 @@ class LegacyNodes:
         if link.peer is None:
             if message.ttl is None:
                 self._context.reject(link, "envelope", "the `join` of a peer needs `ttl` 0")
-            # On a connection that we opened, a version 0.1 node responds with its own `join`, but a
-            # TypeScript node never does. So check that the `join` has the address that we used.
+            # Decide whether this `join` describes the peer itself. If we opened the connection, the
+            # `join` must contain the address that we dialed. On such a connection, a version 0.1
+            # node sends its own `join`, but a TypeScript node only forwards those of others.
             own = message.ttl == 0 and link.dialed in (None, record.gossip_endpoint)
         else:
             own = record.node_id == link.peer
@@ -236,8 +238,8 @@ class LegacyNodes:
 
     def _admit(self, link: Link, record: PeerRecord, *, empty: bool = False) -> None:
         """Add the legacy node on this connection as a member. `empty` means that it has no data."""
-        # Reject the node if this connection, or another one with this ID, is authenticated. Only
-        # native nodes authenticate, and each does so under a single ID.
+        # Reject the node if this connection, or another one with this ID, is authenticated. Legacy
+        # nodes can't authenticate, so the connection or the ID belongs to a gossipnode node.
         if link.proven or self._context.links.proven(record.node_id):
             self._context.refuse("admission")
             self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
@@ -282,11 +284,13 @@ class LegacyNodes:
         self._heartbeats.tick()
 
     def introduce(self, link: Link, record: PeerRecord, new: bool) -> None:
-        """Send a node that joined a list of our other peers and, if it is new, tell them about it.
+        """Send a list of our other peers to a node that has just joined.
 
-        Legacy nodes are told about both kinds of node, and native nodes only about legacy nodes.
-        The list includes only peers that respond to us, because the receiver couldn't tell which
-        members we know only from second-hand information.
+        If `new` is True, also announce the node to those peers. These lists never tell one
+        gossipnode node about another.
+
+        List only peers that respond to us, because the receiver couldn't tell which members we know
+        only from second-hand information.
         """
         self._forget_unnamed(record)
         peers = (self._table.get(each.peer or "") for each in self._context.links.best())

@@ -102,9 +102,11 @@ class UpdateRelay:
 
     def _sends(self, entry: Entry, link: Link) -> bool:
         ids, first = self._senders.get(link.peer or "", self._alone)
-        # The node that wrote the entry sends it, if that node is connected to the legacy peer.
-        # Otherwise, the connected node with the smallest ID does. A received entry can name us as
-        # its writer if another node raised its version or imported it.
+        # The entry's writer (`origin`) sends it to the legacy peer, if the two are connected.
+        # Otherwise, the connected node with the smallest ID does.
+        #
+        # We can be the writer even though we received the entry from a peer. That happens if
+        # another node imported our entry or raised its version.
         return self._me == (entry.origin if entry.origin in ids else first)
 
     def tick(self) -> None:
@@ -145,12 +147,12 @@ class HeartbeatRelay:
         self._context = context
         self._bridges = bridges
         self._taken = Counter[str | None]()
-        """How many heartbeats each peer has sent us in this second."""
+        """How many heartbeats to forward (`ttl` above 0) each peer has sent in this second."""
         self.named = BoundedDict[str, PeerRecord](context.config.limits.peer_list)
-        """Legacy nodes that other gossipnode nodes told us about, by ID.
+        """The legacy nodes that we know of from other gossipnode nodes' peer lists, by ID.
 
-        We had no connection to them at the time. When a gossipnode node passes us a heartbeat from
-        one of them, we introduce the sender to our legacy peers before relaying the heartbeat.
+        Legacy nodes ignore heartbeats from unknown senders. So when a gossipnode node passes us a
+        heartbeat, we look up the sender here, and introduce it to our legacy peers first.
         """
 
     def tick(self) -> None:
@@ -216,10 +218,11 @@ class HeartbeatRelay:
         return self._context.config.node_id in able[:COPIES]
 
     def _further(self, receivers: set[str]) -> list[Link]:
-        """Return the connections to gossipnode peers that should relay this heartbeat further.
+        """Return the links to the gossipnode peers that should relay a legacy node's heartbeat.
 
-        `receivers` are the nodes that got the heartbeat directly. If a legacy node is connected to
-        none of them, choose one of our peers that is connected to it.
+        `receivers` are the gossipnode nodes that got the heartbeat directly. Some legacy nodes may
+        have no connection to any receiver. For each such legacy node, choose one of our peers that
+        is connected to that node.
         """
         links = self._context.links
         if self._context.config.node_id not in sorted(receivers)[:COPIES]:

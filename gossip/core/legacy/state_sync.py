@@ -6,13 +6,14 @@ we send a legacy node all the data when it joins, each write immediately (`relay
 entries in each round in case it missed some. If the data is large, a legacy node receives only the
 keys that it already holds (`holdings`).
 
-We download a legacy node's data over HTTP. Native nodes take turns, based on the clock and the
-order of their IDs. A legacy node is therefore polled at most once in each turn of twelve seconds,
-regardless of the number of native nodes. If a native node has failed or isn't connected to the
-legacy node, the next takes over when its own turn comes. Each frame from a legacy node includes the
-number of updates that it has applied. A native node skips its turn if that number hasn't changed
-since its last download. Building a response costs a legacy node several times the response's size
-in memory, so turns are longer if the data is large.
+We download a legacy node's data over HTTP. The gossipnode (native) nodes take turns, based on the
+clock and the order of their IDs. A legacy node is therefore polled at most once in each turn of
+twelve seconds, regardless of the number of native nodes. (A node that is catching up also downloads
+out of turn.) If a native node has failed or isn't connected to the legacy node, the next takes over
+when its own turn comes. Each frame from a legacy node includes the number of updates that it has
+applied. A native node skips its turn if that number hasn't changed since its last download.
+Building a response costs a legacy node several times the response's size in memory, so turns are
+longer if the data is large.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -53,24 +54,26 @@ all of their data.
 LARGE = 1_048_576
 """A legacy node is polled less often if its response is larger than this many bytes."""
 LONG_TURN = 48
-"""The length in seconds of each turn to poll a legacy node whose data is large.
+"""The seconds between polls of a legacy node whose data is large. This replaces `TURN`.
 
-The heartbeat that announces a change can take another ten seconds, so the change still reaches us
-within a minute.
+We learn that the data has changed from the node's heartbeat, which can take ten seconds. With this
+interval, a change is normally still downloaded within a minute.
 """
 JOIN_TIMEOUT = 1.0
 """How many seconds to wait for a peer's `join` before requesting its identity over HTTP."""
 ROUND = 20
-"""The number of entries to send a legacy node in each round. More would increase idle traffic."""
+"""The maximum number of entries to resend to a legacy node in each gossip round. More would
+increase idle traffic.
+"""
 ROUND_BYTES = 16_384
 """Stop adding entries to a gossip round for a legacy node once they total this many bytes."""
 _STATE = "/gossip/state"
 OWN_RECORD = "/gossip/peers?tag=legacy-node"
-"""The HTTP request that identifies a peer that hasn't sent a `join`.
+"""The HTTP path that we request to identify a peer that hasn't sent a `join`.
 
-A legacy node ignores the filter, and lists itself first. A native node applies the filter and
-returns no members. That matters when a bootstrap peer is slow because hundreds of nodes are
-connecting to it, since sending each of them the whole list would slow it down further.
+A legacy node ignores the `tag` filter, and lists itself first. A gossipnode node applies the
+filter, and returns an empty list. This saves work for a bootstrap peer whose `join` is late because
+hundreds of nodes are connecting to it.
 """
 
 
@@ -127,8 +130,8 @@ def _body(response: Fetched) -> bytes:
 def decode_own_record(response: Fetched, limits: Limits) -> PeerRecord | None:
     """Return the descriptor of the node that responded to the `OWN_RECORD` request.
 
-    Return None if the list is empty, which means that the node is native. Raise `ResponseFault` if
-    the request failed or the response is invalid.
+    Return None if the response lists no members, which means that the node isn't a legacy node.
+    Raise `ResponseFault` if the request failed or the response is invalid.
     """
     body = _body(response)
     try:
@@ -142,11 +145,13 @@ class _Peer(msgspec.Struct):
     """The progress of the data sync with one connected legacy node."""
 
     entries: Iterator[Entry]
-    """An iterator over our entries that haven't been sent to this peer yet in the current pass."""
+    """The entries that we will send to this peer next. When the iterator is exhausted, `round`
+    starts again from our first entry.
+    """
     new: bool = True
     """Whether we are still sending this peer a full copy of the data."""
     gossiped: Entry | None = None
-    """The last entry that a round sent to this peer in a `gossip` frame."""
+    """The last update that `_gossip_latest` handled for this peer, so that it isn't sent twice."""
     read_at: float = -inf
     """When we last made a scheduled request for this peer's data, in monotonic seconds."""
     applied: int = 0
@@ -154,8 +159,8 @@ class _Peer(msgspec.Struct):
     read: int = -1
     """The number of updates that the peer had applied when we last downloaded its data."""
     large: bool = False
-    """Whether the peer's last response exceeded `LARGE`. After a failed request, the size of our
-    own data is used as an estimate.
+    """Whether the peer's data exceeded `LARGE` bytes at our last download. If that download failed,
+    we assume that the peer has as much data as we do.
     """
     failure: str = ""
     """Why we couldn't download the peer's data, or an empty string."""
@@ -188,7 +193,8 @@ class LegacyStates:
     # Sending our state
 
     def joined(self, node_id: str, *, new: bool, empty: bool) -> None:
-        """Send all our data to a legacy node that has just joined, if `holdings` allows that.
+        """Send all our data to a legacy node that has just joined, unless new keys are on hold
+        (`Holdings.restricted`), for example because the data is too large.
 
         `new` is False if the node only opened another connection. `empty` is True if the node
         reported that it has no data.
@@ -199,21 +205,20 @@ class LegacyStates:
             peer = self._peers.setdefault(node_id, _Peer(iter(())))
             self.start_over(node_id)
             if self.holdings.restricted:
-                # We can't send all our data now. Download the peer's data instead, because it may
-                # already hold some keys that we should keep up to date.
+                # For now, the peer may receive only keys that it already holds. Skip the full
+                # transfer, and schedule a download of the peer's data to learn which keys those
+                # are.
                 peer.new, peer.read = False, -1
                 self.holdings.lacking.add(node_id)
         self.send_rest(node_id)
 
     def start_over(self, node_id: str) -> None:
-        """Restart the full transfer to this peer, so that `send_rest` begins with the first
-        entry.
-        """
+        """Make the next call to `send_rest` send this peer all our data, from the beginning."""
         if (peer := self._peers.get(node_id)) is not None:
             peer.entries, peer.new = self._broadcaster.state.entries(), True
 
     def send_rest(self, node_id: str) -> None:
-        """Continue the full transfer to a legacy node, until its newest connection is blocked."""
+        """Continue sending all our data to a legacy node. Stop early if the send buffer fills."""
         self._context.work(self._send_pages(node_id))
 
     def _send_pages(self, node_id: str) -> Iterator[None]:
@@ -272,7 +277,11 @@ class LegacyStates:
         self.send_rest(node_id)
 
     def round(self, link: Link) -> None:
-        """Send a legacy peer the latest update and the next few entries, in case it missed them."""
+        """Run one gossip round with a legacy peer, to deliver updates that it may have missed.
+
+        Send the latest update and up to `ROUND` entries. Successive rounds cycle through all our
+        data.
+        """
         peer = self._peers.get(link.peer or "")
         if peer is None or link.blocked_since is not None:
             return
@@ -284,12 +293,15 @@ class LegacyStates:
             self._broadcaster.send([link], page)
 
     def _gossip_latest(self, link: Link, peer: _Peer) -> None:
-        """Send the latest update once in a `gossip` frame, which legacy nodes expect in a round."""
+        """Send this peer the latest update in a `gossip` frame, unless we already have.
+
+        Legacy nodes expect this type of frame during a gossip round.
+        """
         latest = self._broadcaster.latest
         if latest is None or latest is peer.gossiped:
             return
         peer.gossiped = latest
-        # Use the key's current entry, because the pushed one may have expired or been replaced.
+        # Look up the key again, because `latest` may have expired or been overwritten.
         entry = self._broadcaster.state.get(latest.key)
         if entry is not None and self.holdings.grant(link.peer or "", entry.key):
             self._context.send([link], self._context.encoder.gossip(encode_entry(entry), None))
@@ -311,9 +323,8 @@ class LegacyStates:
                 self._fetch(link, OWN_RECORD)
         if not self._context.busy:
             self._read_due()
-        # Forget which keys a peer holds only once it is no longer a member. A broken connection
-        # doesn't mean that the peer restarted, and we can't download every peer's data to find out
-        # again.
+        # Remember which keys a legacy peer holds for as long as it is a member. The peer may still
+        # hold them after a broken connection, and we can't always download its data to find out.
         for node_id in self.holdings.peers():
             if self._table.get(node_id) is None:
                 self.holdings.forget(node_id)
@@ -323,8 +334,8 @@ class LegacyStates:
 
     def _read_due(self) -> None:
         now = self._context.now.monotonic
-        # If we accept no connections, legacy nodes send us no frames, so we never learn their
-        # update counts. In that case, poll on every turn.
+        # We normally skip a download if the legacy node's frames show that its data is unchanged.
+        # If we accept no connections, it sends us no frames, so we can't skip any.
         undialable = self._context.config.gossip_endpoint is None
         for link in self._context.links.legacy():
             peer = self._peers.get(link.peer or "")
@@ -455,7 +466,7 @@ class LegacyStates:
     # Closed links
 
     def forget_link(self, link: Link) -> None:
-        """Forget a link that is gone."""
+        """Clean up after a closed link. If it was the peer's last, discard the sync progress."""
         self._identifying.discard(link.id)
         if link.peer is not None and not self._context.links.linked(link.peer):
             self._peers.pop(link.peer, None)

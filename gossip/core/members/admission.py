@@ -73,10 +73,10 @@ LOG_INTERVAL = 10.0
 """The minimum number of seconds between two log messages about refused peers."""
 _NONCE_SIZE = 32
 _JOINS_AGAIN = "again-"
-"""The nonce prefix with which a dialer announces that it will send a second `join`.
+"""A dialer starts its nonce with this prefix if it will repeat its `join` after authenticating.
 
-In every release, the proofs cover the nonce. A man in the middle therefore can't remove the prefix
-to make us accept the first, unencrypted `join`.
+We then wait for the repeated `join` instead of accepting the first, unencrypted one. A man in the
+middle can't remove the prefix, because every release signs the nonce during authentication.
 """
 _NO_KEY = "it has no cluster key that this node accepts"
 _UNLISTED = "it is not in the members file"
@@ -104,8 +104,12 @@ class AdmissionControl:
         self._logged_at = -inf
         self._changed_at = -inf
         self.on_authenticated: Callable[[Link, Join | None], None] = lambda *_: None
-        """A callback for each connection on which both nodes have exchanged proofs. If the dialer
-        won't send a second `join`, the second argument is the signed part of its first `join`."""
+        """Called when the authentication handshake on a connection has ended.
+
+        The second argument is normally None, because the dialer now repeats its `join`. Older
+        releases may not repeat it. For them, the argument is the signed part of the `join` that
+        started the handshake.
+        """
 
     @property
     def _rules(self) -> Rules:
@@ -260,9 +264,9 @@ class AdmissionControl:
         elif self.awaits_proof(link):
             self._reconnector.follow_redirect(link, urls[0], challenge.id)
         else:
-            # We reached the node at an address that isn't its public URL, so don't authenticate.
-            # Authentication is optional, so keep this connection until an authenticated one to the
-            # public URL replaces it.
+            # We dialed an address that isn't the peer's public URL, so decline to authenticate
+            # here. The `accept` mode allows us to keep this connection anyway. If the peer has a
+            # public URL, dial that URL to replace this connection with an authenticated one.
             self._send_empty_proof(link)
             if urls:
                 self._dials.dial(urls[0], loopback=link.loopback, anew=True)
@@ -286,8 +290,9 @@ class AdmissionControl:
     def _respond_to_proof(self, link: Link, handshake: Handshake, proof: messages.Proof) -> None:
         """Send our proof as the acceptor, and start encrypting if the dialer supports it."""
         if not proof.signature:
-            # The peer didn't authenticate, so don't send a real proof. The peer could be an
-            # attacker that relays our proof to the node that originally sent the `join`.
+            # The peer declined to authenticate, so we decline too. The peer could be an attacker
+            # that forwarded another node's `join`, and wants our proof to impersonate us to that
+            # node.
             self._send_empty_proof(link)
         elif handshake.offered is None or not handshake.share:
             self._prove(link, handshake, ACCEPTOR, (proof.key,))
@@ -410,9 +415,9 @@ class AdmissionControl:
         """Apply new admission rules."""
         self._context.rules = rules
         self._changed_at = self._context.now.monotonic
-        # Disconnect newly excluded nodes before publishing our new list of key names. An excluded
-        # node that received the list could conclude that no member shares its key any more, and
-        # start to suspect the members that refuse it.
+        # Disconnect the nodes that the new rules exclude before we publish which cluster keys we
+        # now accept. Otherwise, an excluded node could conclude that no member shares its cluster
+        # key any more, and start to suspect the members that refuse it.
         self.tick()
         if rules.key_names != self._context.me.cluster_keys:
             self._context.me = msgspec.structs.replace(
@@ -430,8 +435,9 @@ class AdmissionControl:
         cutoff = self._context.now.monotonic - PROOF_TIMEOUT
         for link in self._context.links:
             if self.awaits_proof(link) and not link.joined:
-                # Close with `TOO_MANY` instead of refusing the peer, which may only be slow.
-                # `HealthSweep` times out outgoing connections, as it does without authentication.
+                # If an incoming peer doesn't authenticate in time, it may only be slow. So use the
+                # close code `TOO_MANY` rather than `NOT_ADMITTED`. The timeout for outgoing
+                # connections is in `HealthSweep`.
                 if link.dialed is None and link.opened <= cutoff:
                     self._context.refuse("links")
                     self._context.close(link, CloseCode.TOO_MANY, "no proof in time")
@@ -451,8 +457,9 @@ class AdmissionControl:
             return _ID_TAKEN
         if not self._rules.keys or proven.cluster_key in self._rules.key_names:
             return None
-        # The peer authenticated with a key that we no longer accept. If its record lists another of
-        # our keys, allow `PROOF_TIMEOUT` for it to authenticate again.
+        # The peer authenticated with a cluster key that we no longer accept. If the peer has
+        # another key that we do accept, give it `PROOF_TIMEOUT` seconds from the change of rules to
+        # authenticate again.
         return None if self._changed_at > cutoff and self._common_key(link) else _NO_KEY
 
     def _common_key(self, link: Link) -> str | None:
@@ -491,11 +498,12 @@ class AdmissionControl:
 def _may_challenge_again(link: Link, handshake: Handshake, challenge: messages.Challenge) -> bool:
     """Return True if it is safe to answer a challenge that asks us to authenticate again.
 
-    This applies to any challenge that follows an earlier challenge or the peer's `join`.
+    Call this if the peer has already sent a challenge or a `join` on this connection.
 
-    Only the node that has already joined on this connection may ask again. Otherwise, a malicious
-    member could relay the first challenge of a third node. Our response would have no encryption
-    share, so the member could use it to impersonate us on an unencrypted connection to that node.
+    The challenge must come from the node that joined on this connection. Otherwise, a malicious
+    member could pass us a third node's challenge. Our response wouldn't start a key exchange, so
+    the member could use the response to impersonate us to the third node on an unencrypted
+    connection.
     """
     same = (challenge.id, challenge.node_key) == (handshake.node_id, handshake.node_key)
     return link.joined and same and challenge.id == link.peer and not challenge.share

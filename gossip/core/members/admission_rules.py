@@ -69,8 +69,9 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster keys that we accept. The dialer authenticates with the first of its keys that the
     acceptor has too, and the acceptor responds with the same key."""
     members: frozenset[tuple[str, str]] | None = None
-    """The (node ID, hexadecimal public key) pairs in the members file. If this is None, there is no
-    members file, and any node with a cluster key may join."""
+    """The (node ID, hexadecimal public key) pairs in the members file, or None if there is no
+    members file.
+    """
 
     @property
     def key_names(self) -> tuple[str, ...]:
@@ -91,7 +92,10 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         return self.mode is not Admission.REQUIRE or self.lists(node_id, node_key)
 
     def expels(self, node_id: str) -> bool:
-        """Return True if the members file excludes this node ID, regardless of its key."""
+        """Return True if authentication is required and the members file omits this node ID.
+
+        Unlike `allows`, this doesn't compare public keys.
+        """
         strict = self.mode is Admission.REQUIRE
         return strict and self.members is not None and node_id not in _ids(self.members)
 
@@ -126,7 +130,9 @@ class Handshake(msgspec.Struct, kw_only=True):
     record: PeerRecord | None = None
     """The dialer's unverified record. The acceptor uses it in log messages during the handshake."""
     row: bytes | None = None
-    """The member row from the first `join`, kept only if the dialer won't send a second `join`."""
+    """The dialer's member table entry, from the `join` that started the handshake. This is None if
+    the dialer announced that it will repeat its `join` after authenticating.
+    """
 
     @property
     def who(self) -> PeerRecord | str:

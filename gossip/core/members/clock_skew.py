@@ -36,7 +36,7 @@ _MOST_READINGS = 16
 
 
 class Clocks:
-    """Tracks the clocks of responsive peers. All times are Unix time in milliseconds."""
+    """Tracks the clocks of responsive peers. Returned times are Unix time in milliseconds."""
 
     def __init__(self, context: Context, table: MemberList) -> None:
         self._context = context
@@ -46,9 +46,9 @@ class Clocks:
         """The monotonic time from which we trust our own clock even if no peer confirms it."""
 
     def expect_others(self) -> None:
-        """Record that other members exist, so our clock needs a peer's confirmation.
+        """Record that other members exist, so `confirmed_time` must not rely on our clock alone.
 
-        The node trusts its own clock again after `lost_for` seconds without any peer.
+        This lasts for `lost_for` seconds after the latest call.
         """
         self._alone_from = self._context.now.monotonic + self._config.lost_for
 
@@ -70,7 +70,11 @@ class Clocks:
         return sorted(clock - ours for clock in clocks if clock is not None)
 
     def majority_time(self) -> int:
-        """The time that more than half of the clocks have reached, ours included."""
+        """Return the median time of our clock and the responsive peers' clocks.
+
+        With an even number of clocks, use the earlier of the middle two. Return our own time if it
+        is within `_TOLERANCE` of the median.
+        """
         skews = sorted([0, *self._skews()])
         skew = skews[(len(skews) - 1) // 2]
         return self._context.now.wall + (skew if abs(skew) > _TOLERANCE else 0)

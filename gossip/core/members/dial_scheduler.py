@@ -277,10 +277,10 @@ class DialScheduler:
             return
         config, context = self._config, self._context
         overdue = len(self._overdue) if target.kind is AddressSource.OVERDUE else 0
-        # Other nodes may be retrying this URL too, so wait longer in a larger cluster to limit the
-        # total rate. Keep the wait short while this node is still searching for a cluster, because
-        # a bootstrap peer that we haven't reached delays the start of a new cluster until
-        # `found_after` expires.
+        # Other nodes may be retrying this URL too, so back off further in a larger cluster.
+        #
+        # Don't do so while this node is still searching for a cluster. A bootstrap peer that we
+        # haven't reached can delay the start of a new cluster by up to `found_after` seconds.
         sharing = 1 if context.phase.searching else max(1, len(self._table.active()) + overdue)
         longest = min(config.dial_backoff_max * sharing, MAX_BACKOFF)
         wait = backoff(config.dial_backoff, target.failures, longest)
@@ -323,8 +323,9 @@ class DialScheduler:
         wait = backoff(self._config.dial_backoff_max, target.visits, MAX_BACKOFF)
         wait *= self._context.rng.uniform(0.5, 1.0)
         if self._table.sparse:
-            # In a large cluster, wait in proportion to the number of members. Otherwise, the
-            # bootstrap peer would end up connected to all of them.
+            # In a large cluster, delay the next connection to this bootstrap URL in proportion to
+            # the number of members. Otherwise, the bootstrap peer would end up connected to every
+            # member.
             shared = self._config.dial_backoff_max * len(self._table.native())
             wait += self._context.rng.uniform(0, 2 * shared)
         # Don't increase the backoff until this node has caught up on the cluster's data. If the
@@ -350,10 +351,11 @@ class DialScheduler:
                 target.due, target.visits = min(target.due, due), 0
 
     def tick(self) -> None:
-        """Start the attempts that are due, and drop addresses that are no longer needed.
+        """Start the connection attempts that are due, and drop addresses that we no longer need.
 
-        Addresses from before the restart are dropped once a connection has lasted `SETTLED`
-        seconds. Those of overdue members are kept for at least `LEAST_SEARCH` after startup.
+        Most addresses from before the restart are dropped once any peer has been connected for
+        `SETTLED` seconds. The addresses of long-lost members (`_overdue`) are instead dropped
+        `LEAST_SEARCH` seconds after startup, or later if any address is still untried.
         """
         links = self._links.best()
         if links and self._context.now.monotonic - links[0].opened >= SETTLED:

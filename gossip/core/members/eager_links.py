@@ -32,15 +32,15 @@ def choose_eager_links(context: Context, table: MemberList) -> None:
         member = table.get(link.peer or "")
         if member is None or EAGER not in member.record.capabilities:
             # This peer runs an older release that can't request forwarded entries, so decide for
-            # it. Forward to at most a dozen such peers. In a full mesh that is large enough to be
-            # rate-limited, forward to the ones whose IDs are closest to ours instead.
+            # it. In a full mesh of 32 or more nodes, forward to it if its ID is among the closest
+            # to ours. Otherwise, forward to at most a dozen such peers.
             if meshed and table.paced:
                 link.chosen = rank < 3 * wanted
             else:
                 link.chosen = next(rank_among_older) < SPARSE_DEGREE
             continue
-        # Don't change the choice for a blocked connection, because the notifications would pile up
-        # in its send queue.
+        # Tell the peer if we start or stop choosing its connection for forwarding. Postpone the
+        # change while sending is blocked, or these messages would pile up in the send queue.
         if link.chosen != (left > 0) and link.blocked_since is None:
             link.chosen = left > 0
             context.send([link], framed(Eager(link.chosen)))
@@ -63,8 +63,8 @@ def _ranked(context: Context, table: MemberList, *, meshed: bool) -> list[Link]:
     # between publicly reachable nodes that hold the cluster together.
     hidden = {link.id for link in links if (it := table.get(link.peer or "")) and it.url is None}
     gateways = _gateways(context, table)
-    # Break ties by the reversed `join_id`, which ends in random digits. This gives a random graph,
-    # in which entries need few hops to reach every node.
+    # Break ties randomly, using the random digits at the end of `join_id`. The chosen connections
+    # then form a random graph, in which entries need few hops to reach every node.
     return sorted(
         links,
         key=lambda it: (it.silent, it.peer not in gateways, it.id in hidden, it.join_id[::-1]),
@@ -72,16 +72,16 @@ def _ranked(context: Context, table: MemberList, *, meshed: bool) -> list[Link]:
 
 
 def _gateways(context: Context, table: MemberList) -> set[str]:
-    """Return the peers that may be our only path to members missing from a full mesh.
+    """Return the peers that may be our only path to members that we can't reach directly.
 
-    These are the peers that told us about those members (their witnesses). After a restart, we may
-    have learned about the members from a node at our own location, so include the bootstrap peers
-    too.
+    This applies only to clusters that are small enough for a full mesh. The result contains the
+    peers that told us about those members, and our bootstrap peers. The bootstrap peers are needed
+    after a restart, when we may have heard of the members from a node that can't reach them either.
 
-    Return no peers if fewer than `EAGER_DEGREE` members are missing, because many nodes would
-    choose the same peers and overload them. Such a small group needs no help: if a single
+    Return no peers if fewer than `EAGER_DEGREE` members are out of reach, because many nodes would
+    choose the same peers and overload them. Such a small group receives entries anyway. If a single
     connection leads to it, the node at the far end has so few connections that it chooses all of
-    them.
+    them for forwarding.
     """
     far = [] if table.sparse else [it for it in table.native() if it.url and not it.responsive]
     if len(far) < EAGER_DEGREE:

@@ -78,8 +78,10 @@ two or three."""
 MAX_LATENCY_PERIODS = 3
 """The upper limit, in probe periods, on the time allowed for a connection's latency."""
 MAX_BUSY_PERIODS = 5
-"""How many probe periods to wait for an ack on a saturated connection, where TCP may have to send a
-packet three times."""
+"""How many probe periods to wait for an ack on a saturated connection.
+
+This allows time for TCP to retransmit a lost packet twice.
+"""
 
 
 class ProbeSchedule:
@@ -203,8 +205,8 @@ class FailureDetector:
     @property
     def timeout(self) -> float:
         """The current probe timeout in seconds, which is at least half a probe period."""
-        # Extend the timeout after any late ack, even if this node caused the delay. Waiting longer
-        # adds no load.
+        # Use a longer timeout if a late ack recently suggested packet loss. Do so even if this node
+        # may have caused the delay itself, because waiting longer adds no load.
         lately = self._context.now.monotonic < self._context.lossy_until
         factor = LOSSY_FACTOR if lately else 1
         return self._interval / 2 * (self.self_doubt + 1) * factor
@@ -247,7 +249,8 @@ class FailureDetector:
             if silent is not None:
                 self._begin(silent)
             elif not late:
-                # No member needed a ping: that counts as a successful probe.
+                # No member needed a ping. Improve our local health score, as after a successful
+                # probe.
                 self._adjust_self_doubt(-1)
             self._schedule.plan(self.self_doubt + 1)
         for node_id, probe in list(self._probes.items()):
@@ -321,8 +324,9 @@ class FailureDetector:
         for each in self._links.to(ping.target):
             if each.timing.relayed_at < max(each.received, self._context.stalled_at):
                 each.timing.relayed_at = self._context.now.monotonic
-        # If the target sent us a frame while the requester was waiting, it is alive. Report that
-        # now, because our own ping may be queued behind other frames.
+        # The requester has already waited about `waited` seconds for the target. If the target sent
+        # us a frame in that time, tell the requester now that the target is alive. Don't wait for
+        # an ack, because our own ping may be queued behind other frames.
         waited = max(self._interval / 2, self._allowance(ping.target))
         if self._received_since(ping.target, self._context.now.monotonic - waited):
             self._send(link.peer or "", Ack(target=ping.target))
@@ -352,9 +356,9 @@ class FailureDetector:
         timing, now = link.timing, self._context.now.monotonic
         timing.round_trip += (took - timing.round_trip) / 8 if timing.round_trip else took
         # Treat an ack as a sign of packet loss if it took much longer than the fastest one so far.
-        # `fastest` starts at 0, so the first ack from a distant peer counts too. This is
-        # deliberate: if we waited for a second ack, a new full mesh would need a minute to notice
-        # real loss.
+        # `fastest` starts at 0, so on a high-latency connection the first ack looks like packet
+        # loss too. We accept that false alarm: if we waited for a second ack, a new full mesh would
+        # need a minute to notice real loss.
         if took > timing.fastest + _RESENT and now - self._lagged_at > LOSSY_FOR:
             timing.resent_at = now
         timing.fastest = min(timing.fastest or took, took)
@@ -397,9 +401,9 @@ class FailureDetector:
                 link.probe_failed_at = probe.indirect_at
         if member.status is Status.ACTIVE and not member.pending_suspicion:
             self._context.stats.probes_failed += 1
-            # Decide whether a network partition could explain the failed probe. Only the peers that
-            # acknowledged our request for an indirect probe count as being on our side. Other
-            # frames prove nothing, because they may have arrived after the partition healed.
+            # A network partition could explain the failed probe if other peers were silent too.
+            # Count a peer as silent unless it acknowledged our request for an indirect probe.
+            # Ignore its other frames, which may have arrived after the partition healed.
             peers = {link.peer for link in self._links.native() if link.opened < probe.sent_at}
             silent = peers - probe.acked - {member.record.node_id}
             # Members without a link to us may be on the other side of a partition as well.

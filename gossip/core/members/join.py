@@ -58,7 +58,7 @@ class JoinHandler:
         node's record, and whether the node is new to us."""
 
     def introduce(self, link: Link) -> None:
-        """Send our `join`. If the peer must authenticate first, send only the greeting."""
+        """Send our `join`. If the peer must authenticate first, send a minimal one (a greeting)."""
         if self._admission.awaits_proof(link):
             context = self._context
             context.send(
@@ -71,7 +71,8 @@ class JoinHandler:
     def on_authenticated(self, link: Link, signed: Join | None) -> None:
         """Continue the handshake after authentication.
 
-        `signed`: the signed part of the dialer's `join`, if the dialer sends no second one.
+        The node that opened the connection normally sends a second `join` after authenticating. If
+        it won't, `signed` holds the signed part of its first `join`, which we use instead.
         """
         if link.joined:
             return
@@ -80,8 +81,9 @@ class JoinHandler:
         elif signed is not None:
             link.sync("data").root = _UNKNOWN_ROOT
             self._accept(link, signed)
-            # This `join` has no trustworthy root hashes, and the dialer sends them again only if
-            # they differ from ours. Start a pull, whose first response includes them.
+            # We need the peer's root hashes, but those in its `join` weren't signed. The peer
+            # resends them only if they differ from ours, so start an anti-entropy pull, whose first
+            # response includes them.
             for anti_entropy in self._data, self._members:
                 anti_entropy.pull_from(link, lambda _complete: None)
 
@@ -141,15 +143,15 @@ class JoinHandler:
     def _is_crowded(self, link: Link) -> bool:
         """Return True if we have too many other connections to publicly reachable peers."""
         links = self._context.links.native()
-        # Refer a new node elsewhere only if we have all the data. Our root hash then tells it that
-        # the cluster exists, so it won't bootstrap another one.
+        # Send a new node to other members only if we have all the cluster's data. Our `join` then
+        # shows the new node that a cluster exists, so it won't bootstrap another one.
         if len(links) <= CROWDED_DEGREE or self._data.broadcaster.state.stage is not Stage.COMPLETE:
             return False
         peers = (self._table.get(each.peer or "") for each in links if each is not link)
         return sum(peer is not None and peer.url is not None for peer in peers) >= CROWDED_DEGREE
 
     def _refer(self, link: Link) -> None:
-        """Tell a joining node about a dozen random members to try instead, and disconnect it."""
+        """Send a joining node up to 12 random members to connect to instead, and disconnect it."""
         context, rows = self._context, self._table.broadcaster
         ids = [it.record.node_id for it in self._table.native() if it.url]
         chosen = map(rows.state.get, context.rng.sample(ids, min(SPARSE_DEGREE, len(ids))))

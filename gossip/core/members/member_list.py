@@ -100,7 +100,7 @@ class MemberList:
         return list(self._tagged.get(name, {}).values())
 
     def any_silent(self) -> bool:
-        """Whether a member is suspected or lost."""
+        """Return True if at least one member is suspected or lost."""
         return bool(self._of_status[Status.SUSPECTED] or self._of_status[Status.LOST])
 
     def in_minority(self) -> bool:

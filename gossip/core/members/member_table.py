@@ -22,7 +22,8 @@ During a network partition, each side suspects the healthy members on the other 
 verdicts cross over when the partition heals. An active member is therefore given time to refute a
 *late* verdict, which is one whose timestamp is at least two seconds old on arrival. The verdict is
 stored and forwarded immediately, but the member stays active for a time equal to the verdict's age,
-up to 15 seconds. That delay ends early if this node finds the member silent too.
+up to 15 seconds. That delay ends early if this node finds the member silent too. It doesn't apply
+to a `FORGOTTEN` verdict.
 
 A node that may be behind a partition backdates its verdicts, so that they count as late even if the
 partition heals immediately.
@@ -65,11 +66,14 @@ from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.wire import addresses
 
 _SLICE_ROWS = 50
-"""How many rows to merge before yielding to other work. Each row may need a signature check."""
-_LATE = 2.0
-"""A report against a member counts as late if it arrives this many seconds after its timestamp.
+"""How many membership entries (rows) to merge before yielding to other work.
 
-The member then gets extra time to refute the report. A normal push arrives much sooner.
+Merging is slow, because each row may need a signature check.
+"""
+_LATE = 2.0
+"""The age, in seconds, from which an incoming report of a member's failure counts as late.
+
+The member then gets extra time to refute the report. Reports normally arrive much sooner.
 """
 _BACKDATED = 3.0
 """How many seconds to backdate a suspicion that could be caused by a network partition.
@@ -87,19 +91,19 @@ We also move the suspicion's timestamp this far into the past. Other nodes then 
 they keep a member active for as long as the suspicion appears to have been in transit.
 """
 _MOST_TRUST = 15.0
-"""The longest time, in seconds, that a member stays active here after a delayed report against it.
+"""The longest grace period, in seconds, after a late report that a member is suspected or dead.
 
-A report that a member is suspected, dead or forgotten counts as delayed if it arrives at least
-`_LATE` seconds after its timestamp, for example after a network partition. The member then gets as
-long as the report took to arrive, up to this limit, to announce that it is alive. The limit equals
-three anti-entropy rounds.
+A report is late if it arrives at least `_LATE` seconds after its timestamp, for example after a
+network partition. We keep the member active for as long as the report took to arrive, up to this
+limit, so that it can announce that it is alive. By default, the limit equals three anti-entropy
+rounds.
 """
 _HOUR = 3_600_000
 """How often to store a legacy node's `last_seen` time, in milliseconds."""
 
 
 class MemberTable(MemberList):
-    """The rows of all members. Only its methods add, suspect and remove members."""
+    """Holds the gossiped entry (row) of each member, and adds, suspects and removes members."""
 
     def __init__(self, context: Context, key: NodeKey) -> None:
         super().__init__(context)
@@ -147,17 +151,21 @@ class MemberTable(MemberList):
     def _read(self, text: bytes) -> tuple[Entry, PeerRecord]:
         """Decode a member row in full or delta form. Raises `EntryFault` if it is invalid."""
         if len(text) > self._config.limits.row:
-            # `read_row` would cache the whole text, including any padding that a peer added.
+            # Reject oversized input before decoding it. `read_row` would keep all of it in its
+            # cache, including any padding that a peer added.
             raise EntryFault("record")
         entry, record = read_row(from_delta(text, self.broadcaster.state))
         if record.incarnation > self._context.now.wall + MOST_AHEAD:
-            # Reject incarnations near the maximum. The node must always be able to publish a higher
-            # one to refute a verdict.
+            # Incarnations start from the wall clock, so reject one that is impossibly far ahead.
+            # The member must always be able to publish a higher one to refute a suspicion.
             raise EntryFault("record")
         return entry, record
 
     def _accept(self, row: Entry, record: PeerRecord, link: Link) -> bool:
-        """Merge a newer row from a peer. Return False if it is ignored, for example as expired."""
+        """Merge a membership entry (row) from a peer that supersedes our copy.
+
+        Return False if the row is ignored, for example because it has expired.
+        """
         known, ends, wall = self._members.get(row.key), row.expires_at, self._context.now.wall
         if ends is not None and ends <= wall:
             return False
@@ -165,9 +173,10 @@ class MemberTable(MemberList):
         if not rules.allows(row.key, record.node_key):
             if ends is None or row.key == link.peer:
                 raise EntryFault("not-listed")
-            # The members file excludes this node, but it used to be a member, so reports that it
-            # has failed or left should still replicate. Ignore a report if it could overwrite the
-            # row of another node that has the same ID and a different key.
+            # The members file excludes the node that this row describes. Reports that a former
+            # member has failed or left should still replicate. However, the file may allow the same
+            # ID with a different key, so ignore a report that could overwrite the row of that
+            # allowed node.
             same = known is not None and known.record.node_key == record.node_key
             if not (same or rules.expels(row.key)):
                 return False
@@ -196,7 +205,7 @@ class MemberTable(MemberList):
         return True
 
     def _trust_if_late(self, member: Member, row: Entry) -> None:
-        """Give an active member time to refute a late report that it has failed or is gone.
+        """Give an active member time to refute a late report that it is suspected or dead.
 
         The refutation travels the same paths as the report, so allow as much time as the report
         took to arrive, up to `_MOST_TRUST`.
@@ -241,13 +250,13 @@ class MemberTable(MemberList):
             self._push(entry, but=link.peer)
         held = self.broadcaster.state.get(entry.key)
         if entry.key not in self._members and held is not None:
-            # Our row says that this node left or was forgotten, but the node doesn't know that.
-            # List it again, so that it receives the verdict and refutes it.
+            # Our table says that the joining peer left or was forgotten, but the peer doesn't know
+            # that. List the peer again, so that it receives this report and refutes it.
             self._merge(held, record_of(held), loopback=link.loopback, why="")
         member = self._members.get(entry.key)
         if member is None:
-            # The row couldn't be listed, for example because it announces a departure and has
-            # expired. A node that is joining shouldn't send such a row.
+            # The peer still isn't in the member list, for example because it sent an expired
+            # announcement of its own departure. That isn't valid in a `join`.
             raise EntryFault("record")
         member.loopback = member.loopback or link.loopback
         self.on_frame(member)
@@ -304,11 +313,13 @@ class MemberTable(MemberList):
     def suspect(
         self, member: Member, why: str, *, proven: bool = False, maybe_partitioned: bool = False
     ) -> None:
-        """Suspect a silent member, which has `cleanup_timeout` to refute this before it is dead.
+        """Suspect a silent member. It is declared dead unless it refutes the suspicion in time.
 
-        If the operator set `suspicion_timeout`, the suspicion is postponed until the member has
-        been silent for that long. If another node already suspects the member, the suspicion that
-        expires first wins, because that node's clock may be ahead.
+        The member has `cleanup_timeout` to do so. If another node already suspects the member, keep
+        the suspicion that expires first, because that node's clock may be ahead.
+
+        If the operator set `suspicion_timeout`, we first wait until the member has been silent for
+        that long.
 
         A member that is known to be alive but `unreachable` from here is suspected only if
         `doubt_about` returns a reason.
@@ -317,8 +328,9 @@ class MemberTable(MemberList):
         `maybe_partitioned` if a network partition could also explain the silence.
         """
         if member.unreachable and not doubt_about(self._context, member):
-            # Other nodes can reach this member, so our failure to connect says nothing about it.
-            # Don't let `suspicion_timeout` run, or it would have expired before a real outage.
+            # Other nodes can reach this member, so our failure to connect doesn't mean that it has
+            # failed. Reset its `suspicion_timeout` countdown, so that the member still gets the
+            # full timeout if it really fails later.
             member.mark_alive(self._context.now.monotonic)
             return
         if not proven and self._start_or_await_timeout(member):
@@ -336,16 +348,16 @@ class MemberTable(MemberList):
             self.isolation.begin()
 
     def _is_hearsay(self, member: Member) -> bool:
-        """Return True if we know this member only through others, and may never connect to it.
+        """Return True if we depend on other nodes to learn whether this member is alive.
 
-        In a partial mesh, this excludes members with a URL, because we may simply not have tried to
-        connect to them.
+        In a partial mesh, return False for a member with a URL. We may be able to reach that
+        member, and simply not have tried.
         """
         if member.heard_through:
             return not (self.sparse and member.url)
-        # This also applies to a former peer behind NAT, once the node that monitored it (its
-        # witness) is gone. The exception is if the operator set `suspicion_timeout`: the member has
-        # then already had that long to choose a new witness, and needs no extra time.
+        # Also return True for a former peer behind NAT whose monitoring node (its witness) is gone,
+        # so that it gets extra time to refute a suspicion. That isn't needed if the operator set
+        # `suspicion_timeout`, which already gives the member time to choose a new witness.
         unwitnessed = not member.url and member.unwitnessed >= MOST_UNWITNESSED
         return unwitnessed and not self._config.suspicion_timeout_is_set
 
@@ -354,9 +366,10 @@ class MemberTable(MemberList):
 
         If `wait` is set, keep the member active for that many seconds, as other nodes will.
         """
-        # Use the peers' time if our clock is behind. Otherwise they could discard the suspicion as
-        # expired, and the member would never learn that it has to refute it. The upper limit keeps
-        # the row's expiry valid, whatever time the peers report.
+        # If our clock is behind, calculate the expiry from the peers' time. Otherwise they could
+        # discard the suspicion as expired, and the member would never learn that it has to refute
+        # it. Cap that time at `MOST_AHEAD` past our clock, so that the expiry stays valid whatever
+        # the peers report.
         wall = self._context.now.wall
         begin = min(max(wall, self.clocks.peer_median()), wall + MOST_AHEAD)
         ends = self.verdicts.end_of_suspicion(begin)
@@ -379,7 +392,8 @@ class MemberTable(MemberList):
         if member.silence_start is None:
             member.silence_start = now
         if member.url is None:
-            # This member has to connect to us, which it can't do while this node is stalled.
+            # This member has no usable URL, so it has to connect to us. It can't do that while our
+            # process is stalled, so use `waited`, which allows extra time after a stall.
             return self._context.waited(member.silence_start) < self._config.suspicion_timeout
         return now - member.silence_start < self._config.suspicion_timeout
 
@@ -424,7 +438,8 @@ class MemberTable(MemberList):
     def _forget_absent(self, node_id: str) -> None:
         held = self.unlisted.get(node_id)
         if held is not None and verdict_of(held) is not Verdict.FORGOTTEN:
-            # Keep the row's expiry. A new one would make nodes list the member for another minute.
+            # Keep the existing expiry time. Extending it would make the member reappear in member
+            # lists, as inactive, for `cleanup_timeout`.
             wall = self._context.now.wall
             row = self.verdicts.with_verdict(held, Verdict.FORGOTTEN, wall, held.expires_at or wall)
             self.broadcaster.state.merge(row)
@@ -465,9 +480,9 @@ class MemberTable(MemberList):
             self.send_verdict(member)
 
     def send_verdict(self, member: Member) -> None:
-        """Tell a member that it is reported as failed or gone, so it can refute that, and probe it.
+        """If a member is reported as failed or gone, send it the report and probe it.
 
-        We may be the only node that is connected to the member.
+        A live member can then refute the report. We may be the only node that is connected to it.
         """
         row = self.broadcaster.state.get(member.record.node_id)
         alive = member.verdict is Verdict.ALIVE and member.record.left is None
@@ -499,7 +514,10 @@ class MemberTable(MemberList):
         context.send(links, context.encoder.signed_leave(row, self._most_hops()))
 
     def drop(self, member: Member) -> None:
-        """Remove a member from the list. Its row stays until it expires."""
+        """Remove a member from the list, and delete its stored address.
+
+        Its gossiped entry (row) stays in `unlisted` until it expires or is evicted.
+        """
         node_id = member.record.node_id
         del self._members[node_id]
         if (row := self.broadcaster.state.get(node_id)) is not None:
@@ -512,8 +530,9 @@ class MemberTable(MemberList):
     def restore(self, peers: Iterable[PeerRecord]) -> None:
         """Restore the stored members that were suspected, lost or inactive, unless they expired."""
         now = self._context.now
-        # Skip rows that expire after `latest`. Either the clock was ahead when they were stored, or
-        # it is behind now, and their members could stay listed as lost for years.
+        # Skip stored entries that expire implausibly far in the future, or their members could stay
+        # listed as lost for years. This happens if our clock was ahead when we stored them, or is
+        # behind now.
         latest = now.wall + 2 * (self.verdicts.cleanup + self.verdicts.lost_for)
         for peer in peers:
             self.clocks.expect_others()
@@ -532,8 +551,9 @@ class MemberTable(MemberList):
     def is_overdue(self, peer: PeerRecord) -> bool:
         """Return True if, by our clock, a stored member has been lost for at least `lost_for`.
 
-        For a native node, use its row instead of `last_seen`. The stored `last_seen` can be as old
-        as the node's record, even if the node was healthy.
+        For a legacy node, count from `last_seen`. For a gossipnode node, use the expiry of its
+        membership entry (row), because the stored `last_seen` can be old even if the node was
+        healthy.
         """
         row, record = read_stored(peer)
         wall = self._context.now.wall
@@ -545,9 +565,9 @@ class MemberTable(MemberList):
         return silent and self.verdicts.last_step(row) <= wall
 
     def add_missing(self, record: PeerRecord, last_seen: int) -> None:
-        """List a member from before our restart as lost, on this node only and with no expiry.
+        """List a member that we knew before our restart as lost.
 
-        The `missing` module then searches for the member.
+        This status isn't gossiped and has no expiry. `MissingMembers` then searches for the member.
         """
         now = self._context.now
         self._members[record.node_id] = member = Member(

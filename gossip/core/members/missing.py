@@ -7,9 +7,10 @@ left so long ago that its row has expired. To find out, we query our peers.
 
 A *former peer* is a member that was active before our restart and still has the same key, so it
 knew the same members as we did. If a former peer neither lists the member nor is searching for it,
-the member is gone and we forget it. After any other response, we publish the stored row with the
-verdict `DEAD`. New nodes then search for the member too, the row survives our next restart, and an
-operator can forget the member on all nodes at once.
+the member is gone and we forget it. If a peer is searching for the member too, or if a new peer
+doesn't know it, we publish the stored row with the verdict `DEAD`. New nodes then search for the
+member too, the row survives our next restart, and an operator can forget the member on all nodes at
+once.
 
 The search lasts for `lost_for`, measured by the monotonic clock. If a wrong wall clock makes our
 row expire early, we publish it again. If no peer has responded after `LEAST_SEARCH`, we store the
@@ -52,8 +53,11 @@ class _MissingMember(msgspec.Struct):
     """The member's stored row. It is None for legacy nodes, and for active members that were stored
     by an older release."""
     publish_at: float = inf
-    """The monotonic time at which to publish the member as dead. Until then, a peer that we knew
-    before the restart may still report that the member is gone for good."""
+    """The monotonic time at which to tell the cluster that the member is dead.
+
+    We wait in case a peer from before our restart replies that it no longer knows the member. We
+    then forget the member instead.
+    """
     published: bool = False
 
 
@@ -130,7 +134,7 @@ class MissingMembers:
         return row.version != row_version(missing.record.incarnation, Verdict.DEAD)
 
     def _is_missed(self, node_id: str) -> bool:
-        """Return True if this member is listed as lost only because it was stored on disk."""
+        """Return True if a member is listed as lost because we have no news since our restart."""
         member = self._table.get(node_id)
         return member is not None and member.status is Status.LOST and member.until is None
 
@@ -154,8 +158,8 @@ class MissingMembers:
         """
         missing = self._missing.pop(node_id, None)
         if missing is not None and self._is_missed(node_id):
-            # Publish a row first, because other nodes can learn that a member is forgotten only
-            # through its row.
+            # Publish the member's stored entry (row) first. `MemberTable.forget` informs the other
+            # nodes by marking that row as forgotten, so the row has to be in the table.
             self._publish(missing)
 
     # Requests

@@ -1,8 +1,7 @@
 """The overlay network: how many connections a node keeps (its degree), and to which members.
 
 In a cluster of up to 64 nodes, each node connects to all members (see `mesh_degree`), so that a
-write needs only one hop and arrives only once. In a larger cluster, each node connects to a dozen
-random members.
+write needs only one hop. In a larger cluster, each node connects to a dozen random members.
 
 A node also occasionally connects to another random member, so that every member is monitored and
 the graph stays random. Probing all unconnected members instead would cost each node a request per
@@ -12,9 +11,10 @@ In a partial mesh, each node replaces one of its connections about every 30 seco
 take turns to reconnect to their bootstrap peers (see `DialScheduler`), so that a bootstrap peer
 receives such a connection every five to ten seconds, whatever the size of the cluster.
 
-A node that has enough connections still accepts a new one, and closes another later. A new node
-therefore doesn't have to retry, and can't be locked out. Only a crowded node closes the new
-connection instead, after referring the new node to other members (see `join`).
+A node that has enough connections still accepts a new one, and closes another later, so a new node
+normally doesn't have to retry. A node with far too many connections instead refers the new node to
+other members, and disconnects it (see `join`). A node that exceeds its hard connection limit may
+also close a connection that hasn't joined yet (see `make_room`).
 
 `Topology` collects the peers' connection lists, so that the overlay can be drawn as a graph.
 """
@@ -113,7 +113,8 @@ class Overlay:
         if table.isolation.isolated and table.active():
             yield table.isolation.unheard(), SPARSE_DEGREE - len(self._dials)
         elif table.isolation.isolated:
-            # Use a low rate, because each failed attempt publishes another suspicion.
+            # No peer responds, so try the suspected members. Do so slowly, because each failed
+            # attempt can publish another suspicion.
             yield table.with_status(Status.SUSPECTED), 1 / UNREACHABLE_INTERVAL
         # Divide the rate by the cluster size, so that all nodes together make about one attempt per
         # second to reach lost members.
@@ -151,8 +152,9 @@ class Overlay:
         behind NAT, because it couldn't reopen them.
         """
         if self._context.phase.searching:
-            # Keep all connections while searching for a cluster. Closing one to a bootstrap peer
-            # could delay the start of a new cluster until `found_after` expires.
+            # Keep all connections while this node is still looking for an existing cluster. If it
+            # disconnected from a bootstrap peer, it might have to wait for GOSSIP_FOUND_AFTER
+            # before it could start a new cluster.
             return []
         before = self._context.now.monotonic - SETTLED
         hidden = self._context.config.gossip_endpoint is None
@@ -175,15 +177,17 @@ class Overlay:
         if not sparse or surplus <= 0:
             return
         links = self._closable()
-        # Close half of the surplus: the other ends may close some as well.
+        # Close only half of the surplus connections, because our peers may close some too.
         for link in self._context.rng.sample(links, min((surplus + 1) // 2, len(links))):
             self._context.close(link, CloseCode.ENOUGH, "enough links")
 
     def make_room(self) -> None:
         """Close one connection, if possible, because the node is over its connection limit.
 
-        Prefer an incoming connection that hasn't joined. Otherwise, close a surplus one to a
-        member.
+        Prefer an incoming connection that hasn't sent its `join`. If more than a dozen members have
+        connected to us, we can disconnect one of them instead. We do so if every incoming
+        connection has joined. Unless authentication is required, we also do so to spare a
+        connection that is less than a second old.
         """
         strangers = (link for link in self._links if link.dialed is None and not link.joined)
         stranger = next(strangers, None)
@@ -196,8 +200,8 @@ class Overlay:
             self._context.refuse("links")
             self._context.close(stranger, CloseCode.TOO_MANY, "too many links")
         elif spare:
-            # Disconnect a member to make room. Thousands of new nodes may start at once, and they
-            # know only the bootstrap peers.
+            # Disconnect an existing member rather than a new node. Thousands of new nodes may start
+            # at once, and they have only their bootstrap peers to connect to.
             self._context.close(members[0], CloseCode.ENOUGH, "room for a newcomer")
 
 

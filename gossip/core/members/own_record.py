@@ -25,16 +25,21 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 
 MIN_REFUTE_INTERVAL = 1.0
-"""The minimum seconds between two refutations, which limits the load that suspicions can cause. If
-another node uses our ID, the interval doubles each time, up to a quarter of `cleanup_timeout`."""
+"""The minimum seconds between two announcements that refute a report of this node's failure.
+
+This limits the load that suspicions can cause. If another node uses our ID, the interval doubles
+with each conflicting record, up to a quarter of `cleanup_timeout`.
+"""
 MIN_RENEW_INTERVAL = 1.0
-"""The minimum seconds between two changes of our published record. It limits the load caused by
-frequent tag changes."""
+"""The minimum seconds between publishing two changes to our record, such as new tags.
+
+This limits the load from frequent changes. Refuting a suspicion or leaving doesn't wait for it.
+"""
 RENEW_AFTER = 600.0
 """How often, in seconds, a node without a public URL republishes its record to show that it is
 alive."""
 ID_TAKEN_FOR = 300.0
-"""Seconds for which health reports that another node uses our id."""
+"""How many seconds the health check keeps warning after we see another node with our ID."""
 
 
 class OwnRecord:
@@ -115,7 +120,8 @@ class OwnRecord:
         changed = context.me != self._published
         if not (overwritten or changed or stale):
             return
-        # Ordinary changes have a separate rate limit, so that they never delay a refutation.
+        # Changes such as new tags have their own rate limit (`_renew_due`), so that they don't
+        # delay our refuting a suspicion.
         due = self._refute_due if overwritten else max(self._refute_due, self._renew_due)
         if now < due:
             # Add a millisecond, so that rounding can't make the timer fire too early.
@@ -137,7 +143,8 @@ class OwnRecord:
             self._foreign = entry
             self._detect_id_conflict(record)
         if record.left is not None:
-            # The other node with our id has left, and will not replace our row again.
+            # The record announces a departure, either ours before a restart or that of another node
+            # with our ID. Its author no longer competes with us, so reset the backoff.
             self._refute_wait = MIN_REFUTE_INTERVAL
             self._refute_due = min(self._refute_due, self._published_at + MIN_REFUTE_INTERVAL)
         self.renew()
@@ -146,8 +153,8 @@ class OwnRecord:
         """Detect whether another running node uses our ID, and slow down refutations if so.
 
         The first record with a different key or address may be left over from before our restart,
-        so we simply replace it. If another one arrives after we have refuted a row, its author must
-        be alive.
+        so we simply replace it. If such a record arrives after we have already refuted something
+        since startup, we assume that its author is running.
         """
         me = self._context.me
         ours = (me.node_key, me.gossip_endpoint) == (record.node_key, record.gossip_endpoint)
@@ -166,6 +173,6 @@ class OwnRecord:
 
     @property
     def conflicting_address(self) -> str | None:
-        """The address of another node that used our id in the last minutes, if any."""
+        """The address of another node seen with our ID in the last five minutes, or None."""
         where, at = self._conflict
         return where if self._context.now.monotonic - at < ID_TAKEN_FOR else None

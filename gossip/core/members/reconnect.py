@@ -18,15 +18,19 @@ from gossip.core.members.member_table import MemberTable
 from gossip.core.members.overlay import UNREACHABLE_INTERVAL
 
 REDIAL_JITTER = 0.05
-"""The maximum random delay before reconnecting, in seconds. It doubles each time that a new
-connection breaks early."""
+"""The maximum random delay before reconnecting, in seconds.
+
+The maximum doubles for each consecutive connection that breaks within `SETTLED` seconds.
+"""
 RECONNECT_TIMEOUT = 6.0
-"""How many seconds a member without a public URL has to reconnect before we suspect it. Its first
-attempt can take five seconds."""
+"""How many seconds a member without a public URL has to reconnect before we suspect it.
+
+This is a little longer than the five-second timeout of a connection attempt.
+"""
 START_TIMEOUT = 2.0
 """The maximum number of seconds that a starting node waits for its first connection attempts."""
 _START_POLL_INTERVAL = 0.025
-"""Seconds between two checks whether the first dials have finished."""
+"""How often, in seconds, a starting node checks if its first connection attempts have finished."""
 _DIALS_PER_TIMEOUT = 15
 """Sets how often we try to reconnect to a silent member before `suspicion_timeout` expires.
 
@@ -66,7 +70,10 @@ class Reconnector:
     # Startup
 
     def start(self) -> None:
-        """Set `starting` until the first connections are made. Call after `DialScheduler.start`."""
+        """Keep `starting` True during the first connection attempts, for at most `START_TIMEOUT`.
+
+        Call this after `DialScheduler.start`.
+        """
         self._poll_start(self._context.now.monotonic + START_TIMEOUT)
 
     def _poll_start(self, deadline: float) -> None:
@@ -104,8 +111,8 @@ class Reconnector:
     ) -> None:
         """Suspect the unconnected members at a URL, after failing to reach them there.
 
-        `but` is the ID of a node that did answer at the URL, and isn't suspected. If several nodes
-        share the URL, each of the others has to refute the suspicion once.
+        `but` is the ID of a node to skip, because it did answer at the URL. Other live nodes that
+        share the URL, for example behind a load balancer, have to refute our suspicion.
 
         `proven` means that the member's process is known to be gone (see `MemberTable.suspect`). A
         connection that closes before a `join` doesn't prove this, because a proxy or a web process
@@ -121,9 +128,9 @@ class Reconnector:
                 # we do. If the member refutes that suspicion, we then know that it is alive but
                 # unreachable from here, and don't suspect it again for the same reason.
                 member.observe(Observation.ACCUSATION)
-            # After a timeout, retry before suspecting the member, because a packet may have been
-            # lost. Allow more retries if this node recently stalled, and may have missed the
-            # response.
+            # Unless the connection was refused, retry before suspecting the member, because a
+            # packet may have been lost. Allow more retries if our own process recently stalled,
+            # because we may have missed the response.
             stalled = self._context.now.monotonic - self._context.stalled_at < RECONNECT_TIMEOUT
             if not refused and member.failures < (MOST_PATIENCE if stalled else 2):
                 self._dials.again(node_id, 0.0)
@@ -137,18 +144,19 @@ class Reconnector:
         """Return a random delay, in seconds, before the next dial to a member that is silent."""
         config, longest = self._config, self._config.dial_backoff_max
         if member.pending_suspicion:
-            # The pause between two dials counts towards the member's silence, so it must be short
-            # compared with the suspicion timeout.
+            # `suspicion_timeout` keeps running while we wait to reconnect, so keep the delay short
+            # compared with that timeout.
             share = config.suspicion_timeout / _DIALS_PER_TIMEOUT
             longest = min(longest, max(config.dial_backoff, share))
         return self._context.rng.uniform(0, backoff(config.dial_backoff, member.failures, longest))
 
     def _is_between_keys(self, member: Member) -> bool:
-        """Return True if we share no cluster key with a member, but a third node has both keys.
+        """Return True if we share no cluster key with a member, but a third node bridges the gap.
 
-        This happens during a key rotation. The third node can tell whether the member is alive, so
-        we don't suspect it. Otherwise, an expelled node would suspect every node that has only the
-        new key, and the nodes with both keys would receive those suspicions.
+        This happens during a key rotation, when the third node has both the old and the new key. It
+        can tell whether the member is alive, so we don't suspect the member. Otherwise, a node that
+        was left with only the old key would suspect every node that has only the new one, and send
+        those suspicions to the nodes with both keys.
         """
         rules, theirs = self._context.rules, set(member.record.cluster_keys)
         if not theirs or rules.accepted(member.record.cluster_keys):
@@ -176,8 +184,8 @@ class Reconnector:
     def follow_redirect(self, link: Link, url: str, node_id: str) -> None:
         """Reconnect to a node at its public URL, after reaching it at a different address.
 
-        A second redirect in a row isn't followed, because it could cause a loop. We also ignore the
-        redirect if we are already connected to the node, or only a peer told us the address.
+        Ignore the redirect if we are already connected to the node. Also ignore it if we know the
+        address that we dialed only from a peer or from another redirect, which prevents loops.
         """
         source = link.dialed or ""
         if not (self._links.linked(node_id) or self._dials.is_hint(source)):
@@ -185,7 +193,11 @@ class Reconnector:
         self._context.close(link, CloseCode.ELSEWHERE, "dialed elsewhere")
 
     def joined(self, link: Link, node_id: str) -> None:
-        """Handle a peer's `join`. If we dialed, suspect other members that claim the same URL."""
+        """Handle a peer's `join`.
+
+        If we opened the connection, we now know which node answers at that URL. Suspect any other
+        members that advertise the same URL and aren't connected to us.
+        """
         if link.dialed is not None:
             self._dials.joined(link.dialed, node_id)
             why = "another node answers at its address"
@@ -194,7 +206,7 @@ class Reconnector:
     def on_idle_timeout(self, link: Link) -> None:
         """Handle a connection that we closed because it was silent for too long.
 
-        If the operator set `suspicion_timeout`, suspect the member at the next tick unless it has
+        If the operator set `suspicion_timeout`, suspect the member in about a second unless it has
         reconnected. Waiting for connection attempts to time out would add ten seconds, and legacy
         nodes can't be probed to detect the failure sooner.
         """
@@ -206,8 +218,8 @@ class Reconnector:
     def closed(self, link: Link, code: int | None) -> None:
         """Handle a closed connection, and reconnect if it was the last one to the peer.
 
-        Don't reconnect if either node closed the connection as surplus (`ENOUGH`), or if the peer
-        is a native node that has left.
+        Don't reconnect if either node closed the connection because it had enough others
+        (`ENOUGH`), or if the peer is a non-legacy node that has left the cluster.
 
         `code` is the close code that the peer sent, which may be an echo of ours.
         """
@@ -235,8 +247,8 @@ class Reconnector:
             wait += RECONNECT_TIMEOUT
         self._dials.lost(link.peer, wait)
         if member.record.left is None or not member.record.native:
-            # Reconnect even to a legacy node that left, because it may return as a native node. If
-            # it then knows only legacy nodes, we have no other way to discover it.
+            # Reconnect even to a legacy node that left, because it may come back upgraded to
+            # gossipnode. If it then knows only legacy nodes, we have no other way to discover it.
             self._dials.again(link.peer, wait if member.url else RECONNECT_TIMEOUT)
 
     def _closed_before_join(self, link: Link, url: str, code: int | None) -> None:
@@ -252,8 +264,9 @@ class Reconnector:
             self._dials.refused[url] = why
         self._dials.failed(url, why, reported=code in (CloseCode.OWN_ID, CloseCode.ELSEWHERE))
         if link.closed_with is not None or code not in _SIGNS_OF_LIFE:
-            # A node that is shutting down sends a goodbye code on every connection, even before a
-            # `join`. Don't treat that as a refused connection.
+            # A node that is shutting down sends one of these close codes, even before a `join`.
+            # Don't count that as a refused connection, which would skip the retry that normally
+            # precedes a suspicion.
             leaves = code in (CloseCode.GOODBYE, _GOING_AWAY)
             self._suspect_at(url, why, refused=not leaves)
         elif code == CloseCode.NOT_ADMITTED:
@@ -264,8 +277,8 @@ class Reconnector:
         if url not in self._dials.own_urls:
             self._context.notice(NoticeKind.OWN_URL, url, OURSELVES)
         self._dials.led_back(url)
-        # The URL may also lead to other nodes, as with a load balancer. If we have no active
-        # members, treat it as a failure so that it is retried soon.
+        # The URL may also lead to other nodes, as with a load balancer. If we know no active
+        # members, record the attempt as failed, so that the URL is retried soon.
         if self._table.active():
             self._dials.joined(url, self._config.node_id)
         else:

@@ -105,8 +105,10 @@ class PeerRecord(
     """If the node has left, the Unix time in milliseconds until which other nodes remember that.
     Otherwise None."""
     last_seen: int = 0
-    """When we last heard from the node, as Unix time in milliseconds. It is local and never
-    signed."""
+    """When the node was last seen, as Unix time in milliseconds. It is local and never signed.
+
+    For a node that we consider alive, this is the time when we stored its record.
+    """
     row: str | None = None
     """The node's encoded row in the member table. This field is only stored locally, and never
     signed."""

@@ -1,10 +1,11 @@
 """Remembers redirects that have not led to a connection yet.
 
-We authenticate to a node only on a connection to the public URL in its challenge. If authentication
-is required and we reached the node at any other address, the challenge *redirects* us to that URL.
-The URL may not work from here, for example because of a mapped port, or a certificate for another
-name. The redirect still proves that a node is running, and that node may have data. So `bootstrap`
-doesn't start a new cluster while a redirect is remembered here.
+A node includes its public URL in its authentication challenge, and we authenticate only on a
+connection to that URL. If authentication is required and we reached the node at any other address,
+the challenge *redirects* us to that URL. The URL may not work from here, for example because of a
+mapped port, or a certificate for another name. The redirect still proves that a node is running,
+and that node may have data. So while a redirect is unresolved, `bootstrap` keeps waiting even after
+`found_after`, instead of starting a new cluster.
 """
 
 from typing import Final
@@ -39,7 +40,7 @@ class Redirect(msgspec.Struct, kw_only=True):
 
     @property
     def failure(self) -> str:
-        """A description of the failure, to be shown next to `source`."""
+        """An error message about the failed redirect, to be shown after the URL that we dialed."""
         return f"it redirects to its GOSSIP_PUBLIC_URL {self.target}, which failed: {self.cause}"
 
 
@@ -54,7 +55,8 @@ class Redirects:
         """Record that the node at `source` redirected us to `target`."""
         now = self._context.now.monotonic
         earlier = self._by_target.get(target)
-        # Keep the cause during a retry, so that the health check reports it without interruption.
+        # Keep the previous connection error while we retry, so that the health check continues to
+        # report that error.
         cause = earlier.cause if earlier is not None and now < earlier.expires else ""
         self._by_target[target] = Redirect(
             source=source, target=target, node_id=node_id, expires=now + REMEMBERED_FOR, cause=cause

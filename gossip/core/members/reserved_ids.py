@@ -12,33 +12,43 @@ from gossip.core.members.unlisted import UnlistedRows
 
 
 class ReservedIds:
-    """Reserves each key-derived node ID for that key, while authentication is required."""
+    """Stops other nodes from using a node ID that is the hash of a member's public key.
+
+    This applies only while authentication is required and there is no members file.
+    """
 
     def __init__(self, context: Context, table: MemberList, unlisted: UnlistedRows) -> None:
         self._context = context
         self._table = table
         self._unlisted = unlisted
         self._owned_until = BoundedDict[str, float](context.config.limits.members)
-        """The IDs that are derived from a key, with the monotonic time until which each stays
-        reserved. We can't rely on the member's row for this. Its expiry isn't signed, so any member
-        could make it expire early."""
+        """Maps each reserved node ID to the monotonic time at which its reservation ends.
+
+        We don't use the expiry time in the member table for this. That time isn't signed, so any
+        member could shorten it.
+        """
 
     def remember(self, record: PeerRecord) -> None:
-        """Reserve the id of this record for `lost_for`, if it is the hash of the record's key."""
+        """Reserve this record's node ID for `lost_for` seconds, if authentication is required.
+
+        An ID is reserved only if it is the hash of the public key in the record.
+        """
         context, node_id = self._context, record.node_id
         required = context.rules.mode is Admission.REQUIRE
         if required and node_id == bound_id(bytes.fromhex(record.node_key)):
             self._owned_until[node_id] = context.now.monotonic + context.config.lost_for
 
     def belongs_to_another(self, node_id: str, node_key: str) -> bool:
-        """Return True if this ID is reserved for a different key that we know.
+        """Return True if this node ID is reserved for a public key other than `node_key`.
 
-        An ID is reserved if it is the hash of that key and authentication is required. It stays
-        reserved even while its node is unresponsive or gone.
+        If authentication is required, an ID that is the hash of a known member's public key is
+        reserved for that member. It stays reserved even while the member is unresponsive or gone.
 
-        The format of an ID isn't enough to tell. A legacy signer's ID looks the same, and the node
-        that replaces the signer inherits its ID. If there is a members file, the file decides which
-        keys may use an ID, and nothing is reserved.
+        An ID that merely looks like such a hash isn't reserved. Legacy nodes that sign their
+        messages have IDs of the same format, and a node that replaces one inherits its ID.
+
+        If there is a members file, the file decides which keys may use an ID, and nothing is
+        reserved.
         """
         rules = self._context.rules
         if rules.mode is not Admission.REQUIRE or rules.members is not None:
@@ -54,10 +64,11 @@ class ReservedIds:
 
 
 def conflicts_with_live_member(record: PeerRecord, known: Member) -> bool:
-    """Return True if a record claims the key-derived ID of a live member, but has another key.
+    """Return True if `record` uses a live member's ID with a different public key.
 
-    This check applies in every admission mode. Once the known member is suspected or gone, the
-    record is accepted unless the ID is reserved, because a node that lost its disk has a new key.
+    This applies in every admission mode, but only if the ID is the hash of the member's public key.
+    It stops applying once the member is suspected or gone, because a node that lost its disk
+    returns with a new key. `ReservedIds` may still reject the record in that case.
     """
     return (
         known.record.native

@@ -1,9 +1,10 @@
-"""Delta encoding of member rows: omits the record, which other members already have.
+"""Shortens membership updates by leaving out the member record, which peers already have.
 
-A suspicion repeats the member's record unchanged, and a refutation changes only its incarnation.
-Both are therefore sent with only the signature as their value. The receiver rebuilds the row from
-its own copy of the record, even if it has missed an earlier refutation. A receiver without the
-record drops the delta, and receives the full row later through anti-entropy.
+A membership entry (row) contains a member's signed record. A suspicion repeats that record
+unchanged, and a refutation changes only its incarnation. Both are therefore sent as a *delta*: a
+row whose value is only the signature. The receiver rebuilds the row from its own copy of the
+record, even if it has missed an earlier refutation. A receiver without the record drops the delta,
+and receives the full row later through anti-entropy.
 
 Releases up to 0.6 send a suspicion with an empty value instead.
 """
@@ -26,7 +27,8 @@ from gossip.core.wire.fields import to_json
 _LIMITS = Limits()
 _RECORD = b'{\\"'
 """The bytes that start a record's JSON inside an encoded row. A delta doesn't contain them."""
-# This can't match inside a string value such as a tag, because quotes are escaped there.
+# Finds the incarnation field in a record's JSON. The pattern can't match inside a string value such
+# as a tag, because quotes are escaped there.
 _incarnation = re.compile(r'"incarnation":\d+')
 _CACHED = 256
 """The size of the caches of decoded and restored deltas. Caching helps because each delta arrives

@@ -2,12 +2,12 @@
 
     nodes      name                  behaviour
     up to 31                         writes aren't forwarded if the writer is connected to all
-                                     and sees no packet loss
-    from 32    `PACED_FROM`          *paced*: connection attempts and pushes are rate-limited,
-                                     and writes are always forwarded
+                                     members and sees no packet loss
+    from 32    `PACED_FROM`          *paced*: connection attempts are limited, pushes have a
+                                     stricter rate limit, and writes are always forwarded
     from 32    `OLDER_MESH_DEGREE`   *sparse*, if a member of release 0.3 or earlier is active
     from 65    `Limits.full_mesh`    *sparse*: each node aims for only `SPARSE_DEGREE` connections
-    from 71    the same + `SLACK`    nodes close their surplus connections immediately
+    from 71    the same + `SLACK`    nodes start to close their surplus connections
 
 A sparse cluster is a partial mesh, which the manual calls a *large* cluster. The constants count
 the other members, so they exclude the node itself.
@@ -23,22 +23,31 @@ SPARSE_DEGREE = 12
 """How many connections a node aims for in a partial mesh. This is enough to stay connected even if
 half of the cluster fails."""
 FEW_PEERS = SPARSE_DEGREE // 2
-"""A node in a partial mesh may be cut off if fewer than this many peers respond. In a cluster of
-any size, a node's isolation ends once this many respond (see `isolation`)."""
+"""A node with fewer responding peers than this may be cut off from a large cluster.
+
+Also, a node that lost contact with all members stops considering itself isolated once this many
+respond again. That rule applies in a cluster of any size (see `isolation`).
+"""
 SLACK = 6
-"""How many surplus connections a node tolerates before closing some. A surplus is normal, because
-other nodes open connections of their own choice. It is also the number of members by which a
-cluster may exceed the limit of a full mesh before nodes close the surplus."""
+"""The margin before a node closes surplus connections. It is added to two limits.
+
+The cluster must exceed the size limit of a full mesh by more than `SLACK` members, and the node
+must have more than `SPARSE_DEGREE + SLACK` connections. A small surplus is normal, because other
+nodes open connections to this node too.
+"""
 CROWDED_DEGREE = 73
 """The number of connections at which a node starts to reduce its load.
 
 The node then pushes membership updates to only a dozen random peers. If this many of its peers have
-a public URL, it also sends joining nodes to other members. The number exceeds a full mesh, so it
-mainly affects busy bootstrap peers.
+a public URL, it also sends joining nodes to other members. A node in a full mesh has fewer
+connections than this, so the limit mainly affects busy bootstrap peers.
 """
 EAGER_DEGREE = 4
 """How many connections a node chooses for forwarding if there is no packet loss (see
 `eager_links`)."""
 EAGER_DEGREE_IN_MESH = 2
-"""Replaces `EAGER_DEGREE` for a node that is connected to all members. Such a node receives updates
-directly, and needs forwarded copies only if a packet is lost."""
+"""How many connections a node chooses for forwarding if it is connected to all members.
+
+This is less than `EAGER_DEGREE`, because such a node receives updates directly from their writers.
+It needs forwarded copies only if a packet is lost.
+"""

@@ -1,7 +1,7 @@
 """Prevents false suspicions on slow or saturated connections, where large frames delay pings.
 
 A ping or an ack has to wait behind everything that was sent before it. To show that it is alive, a
-node therefore sends unsolicited acks in the direction that isn't congested:
+node therefore sends these unsolicited acks:
 
     ack {follows}   Sent before a large frame. The receiver then allows as much time as the
                     slowest supported connection would need for that frame.
@@ -11,11 +11,11 @@ node therefore sends unsolicited acks in the direction that isn't congested:
     ack             Sent up to twice per probe period by a node that is receiving a stream of
                     frames. It has `waiting` set if the stream is delaying a ping.
 
-Older releases don't announce large frames, so we wait for their responses to our requests as if
-they had been announced. They treat any ack as a sign of life.
+Older releases don't announce large frames, so we allow time for a large response whenever we
+request data from such a peer. Those releases treat any ack as a sign of life.
 
-A saturated network delays all of a node's connections, and drops some of their packets. A node
-whose network is busy and its peers therefore give each other a few extra seconds to respond.
+A saturated network delays all of a node's connections, and drops some of their packets. So while a
+node's network is busy, that node and its peers give each other a few extra seconds to respond.
 """
 
 from math import inf
@@ -38,17 +38,19 @@ _ACK_WITHIN = 10.0
 that we are alive, but only an ack shows that we are reading. This is a third of
 `Limits.blocked_for`."""
 _LAGS_FOR = 5
-"""How many probe periods a connection counts as saturated after it last delayed a frame. This
-bridges the gaps between the pings that detect saturation."""
-_CLEAR_FOR = 10
-"""How many probe periods to stop checking a busy connection for saturation after a prompt ack.
+"""After a frame arrives late, its connection counts as saturated for this many probe periods.
 
-This applies only in clusters that are large enough to be rate-limited. Every node there forwards
-writes, so the pings and acks of these checks would otherwise be a third of all frames.
+Saturation is measured only by occasional pings, so the result must last until the next ping.
+"""
+_CLEAR_FOR = 10
+"""If a peer answers a ping quickly, we pause saturation checks for this many probe periods.
+
+This applies only in clusters of 32 nodes or more. Every node there forwards writes, so the pings
+and acks of these checks would otherwise be a third of all frames.
 """
 _BUSY_FOR = 2
-"""How many probe periods the network counts as busy after a large frame last kept a node
-waiting."""
+"""After a slow transfer to or from a node, its network counts as busy for this many probe periods.
+"""
 
 
 def send_announced(context: Context, links: list[Link], frame: bytes, periods: float) -> None:
@@ -75,8 +77,9 @@ class SlowLinks:
         self._table = table
         self._period = context.config.probe_interval
         self._busy_at = -inf
-        """The monotonic time when a large frame to or from this node last kept its receiver
-        waiting."""
+        """The monotonic time at which this node last waited for a slow transfer from a peer, or a
+        peer reported waiting for one from this node.
+        """
         self._polling = False
 
     def is_busy(self, link: Link, since: float) -> bool:
@@ -104,7 +107,10 @@ class SlowLinks:
         return member is not None and member.verdict is Verdict.ALIVE
 
     def received(self, link: Link, size: int) -> None:
-        """Count an incoming frame of `size` bytes to detect streams. Call before handling it."""
+        """Count a frame towards the connection's incoming data rate, to detect heavy traffic.
+
+        Call this before handling the frame. `size` is in bytes.
+        """
         timing, now = link.timing, self._context.now.monotonic
         timing.announced = 0
         timing.arrived += size
@@ -117,7 +123,7 @@ class SlowLinks:
             timing.arrived, timing.counted_from = 0, now
 
     def _on_stream(self, link: Link) -> None:
-        """Acknowledge a stream of frames, and ping to check whether it saturates the connection."""
+        """Handle heavy traffic from a peer: send acks, and ping to see if frames are delayed."""
         context, timing, now = self._context, link.timing, self._context.now.monotonic
         waited = now - timing.pinged_at
         due = waited >= (context.config.suspicion_timeout if timing.ping_open else 2 * self._period)
@@ -135,7 +141,7 @@ class SlowLinks:
         self._ack(link, Ack(waiting=True))
 
     def on_ack(self, link: Link, ack: Ack) -> None:
-        """Update the timing of a link from an ack."""
+        """Record what a peer's ack says about congestion and about a large frame that follows."""
         now = self._context.now.monotonic
         if ack.follows:
             link.timing.announces = True
@@ -185,8 +191,8 @@ class SlowLinks:
                 self._report_waiting(link)
         busy = now - self._busy_at < _BUSY_FOR * self._period
         if busy:
-            # Send `busy` acks less often in a large cluster. Otherwise, many nodes that are only
-            # short of CPU time would flood each other with them.
+            # Send `busy` acks less often in a cluster of 32 nodes or more. Otherwise, nodes that
+            # are merely short of CPU time would flood each other with these acks.
             pause = (_BUSY_FOR - 0.5) * self._period if self._table.paced else 0.0
             for link in links:
                 if now - link.timing.told_busy_at >= pause:

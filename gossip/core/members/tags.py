@@ -76,10 +76,10 @@ class _RuntimeTag(NamedTuple):
 
 
 class OwnTags:
-    """The tags of this node. It keeps them in `context.me`, and calls `renew` after a change."""
+    """Keeps this node's tags in its record (`context.me`), and calls `renew` to publish them."""
 
     def __init__(self, context: Context, renew: Callable[[], None]) -> None:
-        """Raises `ConfigurationError` if the tags of the settings do not fit into the record."""
+        """Raises `ConfigurationError` if `GOSSIP_TAGS` is too large for our member record."""
         self._context = context
         self._renew = renew
         self._settings = context.config.tags

@@ -1,7 +1,7 @@
 """The timeouts of the member table: a suspected member becomes lost, and a lost one is removed.
 
-Each row contains the expiry time of its verdict. Every node can therefore apply the timeouts
-independently, and reach the same result.
+The replicated entry for a member says when its status expires. Every node can therefore apply the
+timeouts independently, and reach the same result.
 """
 
 from math import inf

@@ -2,13 +2,13 @@
 
 If a member fails together with all its peers, no node is left to suspect it. Each member that we
 can't reach therefore has a *witness*: another member that is in contact with it. If the witness
-fails or leaves, and doesn't return soon, we suspect the member. A live member refutes the suspicion
-before users see it, and gets a new witness in the process.
+fails or leaves, and doesn't return soon, we suspect the member. A live member has time to refute
+the suspicion before users see it, and gets a new witness in the process.
 
 If the member has a URL, its witness is the peer that sent us its latest record. A member without a
 URL names one of its peers in its record, and names another if it loses that peer. All nodes then
-use the same witness for that member, so a failure requires new rows only from the members that
-named the failed node. If each node chose the witnesses itself, almost any failure would cause every
+use the same witness for that member, so when a node fails, only the members that named it have to
+publish new records. If each node chose the witnesses itself, almost any failure would cause every
 such member to be suspected by some node.
 """
 
@@ -65,8 +65,9 @@ def doubt_about(context: Context, member: Member) -> str:
 def _hidden_to_check(context: Context, table: MemberList) -> list[Member]:
     """Return the members without a public URL that may have failed unnoticed.
 
-    Either their record is old, or the node that monitors them is gone or was at the last check. The
-    other members without a URL are skipped, because there may be thousands.
+    A member is included if its record is old, or if this check or the previous one found that the
+    node monitoring it is gone. The other members without a URL are skipped, because there may be
+    thousands.
     """
     hidden, old = table.at(None), context.now.monotonic - RENEWED_WITHIN
     gone = cache(partial(_is_gone, table))

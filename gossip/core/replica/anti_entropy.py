@@ -18,8 +18,8 @@ set in key order. A normal pull follows, because only a pull can find what the c
 confirm that nothing is missing.
 
 The responding peer keeps no state between requests. If a frame is lost, the pull times out, and the
-next round starts a new pull for the remaining differences. The peer sends the entries that we
-reject again in every pull, so the more entries we reject, the longer we wait before the next pull.
+next round starts a new pull for the remaining differences. If we reject an entry, the peer sends it
+again in every pull. So the more entries we reject, the longer we wait before the next pull.
 
 Each request includes the preferred size of the page (`room`). That size and the timeout adapt to
 the measured throughput. A page that arrives after its timeout is still merged.
@@ -70,7 +70,9 @@ This applies only if a single page covers all the requested ranges. A larger pag
 if it probably contains recent writes (see `_overtakes_pushes`). The number is a guess.
 """
 _BACKOFF = 0.02
-"""Each entry that we reject delays the next pull from the same peer by this many seconds."""
+"""After a pull, we wait this many seconds per rejected entry before the next regular pull from the
+same peer. The total is capped at `_MAX_BACKOFF`.
+"""
 _MAX_BACKOFF = 60.0
 COPIED_FROM = 10_000
 """A peer's set needs at least this many entries before we download it in key order.
@@ -79,12 +81,13 @@ Key order makes inserts into the database index faster. A smaller set doesn't be
 index has only a few pages.
 """
 _NEARLY_ALL = 8
-"""A node copies a peer's set in key order only if that set is at least this many times larger than
-its own. A copy includes the entries that the node already has, so those must be few.
+"""We download a peer's whole set in key order only if it is at least this many times as large as
+ours. Such a download repeats the entries that we already have, so it pays off only if they are few.
 """
 _NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
-"""The `ranges` and `start` fields of a request for a copy in key order. They match no entries, so
-an older release that doesn't support such copies responds with an empty page.
+"""Placeholder values for `ranges` and `start` when we request a peer's whole set in key order.
+
+They select no entries, so an older release that doesn't support key order returns an empty page.
 """
 
 Request: TypeAlias = SketchRequest | PageRequest
@@ -190,10 +193,10 @@ class AntiEntropy:
         self._begin_next()
 
     def pull_once_from_all(self) -> bool:
-        """Work towards one finished pull from each peer whose set differs from ours.
+        """Make sure that we pull once from each peer whose set differs from ours.
 
-        Return True if no such pull remains to be done. Otherwise, queue the remaining pulls, unless
-        a pull is already running.
+        Call this repeatedly until it returns True, which means that those pulls have finished. If
+        no pull is running, a call queues the pulls that remain.
         """
         links = self._context.links.native()
         left = [link for link in links if not self._sync(link).pulled and self._differs(link)]
@@ -212,8 +215,8 @@ class AntiEntropy:
             # Compare again, because the previous pull may have fetched everything this peer has.
             elif callbacks or self._differs(link):
                 now = self._context.now.monotonic
-                # Allow the next pull after slightly less than one interval, because the peer's next
-                # round may start early.
+                # Allow the next pull from this peer after 90% of a gossip interval, because the
+                # peer's next root hash may arrive slightly early.
                 self._sync(link).pull_due = now + 0.9 * self._context.config.interval
                 self._context.stats.pulls += 1
                 self._pull = _Pull(link, self._requests(link), callbacks, now)
@@ -266,7 +269,10 @@ class AntiEntropy:
         return self._copied is not None and (far_behind or bool(self._copied))
 
     def _copy(self, link: Link, ends: float) -> Generator[Request, Any, None]:
-        """Request pages in key order, until the copy ends, stops advancing or runs out of time."""
+        """Download the peer's whole set page by page, in key order.
+
+        Stop after the last page, if a page makes no progress, or at the monotonic time `ends`.
+        """
         while (after := self._copied) is not None and self._context.now.monotonic < ends:
             room = link.timing.throughput.room(PAGE)
             page: EntryPage = yield PageRequest(*_NO_ELEMENTS, room=room, after=after)
@@ -274,7 +280,7 @@ class AntiEntropy:
                 self._copied = None
 
     def _differing(self, parts: bytes, theirs: Cells) -> list[int]:
-        """Return the hash ranges that differ from the peer's, except where it has no entries."""
+        """Return the hash ranges in which the peer has entries, and its hash differs from ours."""
         ours = self._state.summary.sketch(parts)
         cells = zip(ranges_of(parts), ours, unpack(theirs.cells), strict=True)
         return [number for number, our_sum, their_sum in cells if their_sum not in {0, our_sum}]
@@ -365,8 +371,9 @@ class AntiEntropy:
     def _overtakes_pushes(self) -> bool:
         """Return whether a pulled page probably contains writes whose pushes haven't arrived yet.
 
-        We will drop those pushes as duplicates, and won't forward them. So we must forward the page
-        instead. Otherwise, the nodes that receive pushes through us would have to pull too.
+        When those pushes arrive, we will drop them as duplicates without forwarding them. So we
+        must forward the page's entries now. Otherwise, the nodes that receive pushes through us
+        would have to pull too.
         """
         relayed = self.broadcaster.expects_relayed_pushes()
         return relayed and self.broadcaster.name == "data" and self._context.phase.caught_up
@@ -426,7 +433,7 @@ class AntiEntropy:
     # Responses to peers that pull
 
     def on_request(self, link: Link, request: Request) -> None:
-        """Respond to a peer's sketch or page request, unless sending to that peer is blocked."""
+        """Respond to a peer's request for hashes or entries, unless the connection is blocked."""
         if link.blocked_since is not None:
             self._context.refuse("answer-blocked")
             return
@@ -466,7 +473,7 @@ def _width(parts: bytes) -> int:
 
 
 def _size_of(exchange: Request | Cells | EntryPage) -> int:
-    """Estimate the size in bytes of an exchange's frame. Base64 makes a field a third larger."""
+    """Estimate a request's or response's size in bytes. Base64 makes a field a third larger."""
     match exchange:
         case EntryPage(entries):
             return sum(map(len, entries))

@@ -13,10 +13,10 @@ its bootstrap peers. The first matching case applies:
 5. Some bootstrap peers are silent. Become provisional, and bootstrap after `found_after`.
 
 A host name that resolves to several nodes counts as silent, because any of those nodes may have the
-data. Each node includes its reason for waiting in its root hash, so that its peers wait too. A
-peer's rejection or broken redirect counts as case 1 or 2, and its silent bootstrap peer counts as
-case 5. A node that has been in contact with a cluster's data before also waits for `found_after` in
-case 5, but doesn't become provisional.
+data. Each node includes its reason for waiting in its root hash, so that its peers wait too. If a
+peer reports that it is in case 1, 2 or 5, that case also applies to this node. A node that has been
+in contact with a cluster's data before also waits for `found_after` in case 5, but doesn't become
+provisional.
 
 A bootstrap URL counts as connected only if it equals the `GOSSIP_PUBLIC_URL` of a peer or of this
 node. Any other URL counts as silent, so a new cluster that uses one never starts if
@@ -82,8 +82,10 @@ class Bootstrap:
         self._reconnector = reconnector
         self._rows = rows
         self._silence = 0.0
-        """How many seconds the search has gone without a result. This adds up steps instead of
-        reading the clock, so that time in which the process was suspended doesn't count.
+        """How many seconds this node has searched for a cluster without finding one.
+
+        Each call of `step` adds `STEP` instead of reading the clock, so that time in which the
+        process was suspended doesn't count.
         """
 
     @property
@@ -153,8 +155,8 @@ class Bootstrap:
             return False
         if ours:
             return all(it.record.founders == ours for it in table.active())
-        # Pull the membership set from every peer that differs. Even a peer that doesn't have more
-        # entries than we do may know a member that we don't.
+        # Pull the member list from every peer whose list differs from ours. Even a shorter list may
+        # include a member that we don't know.
         return self._reconnector.knows_members() and self._rows.pull_once_from_all()
 
     def reasons(self) -> Iterator[str]:

@@ -130,7 +130,7 @@ class BroadcastQueue:
         return self.fullness(link) > 1
 
     def drop(self, link: LinkId) -> None:
-        """Forget a link that is gone."""
+        """Discard the queued entries of a connection that has closed."""
         self._waiting.pop(link, None)
 
     def take(self, writable: Iterable[LinkId]) -> Iterator[PushBatch]:
@@ -180,11 +180,12 @@ class Broadcaster:
         self._pushed_at = -inf
         """Monotonic seconds when a peer last pushed entries to us."""
         self.latest: Entry | None = None
-        """The entry that was pushed last."""
+        """The entry that `push` queued most recently."""
         self._flush_set = False
         self._unflushed = 0
-        """Bytes of the entries that were queued since the last flush. Older ones that wait for
-        blocked links do not count."""
+        """The size in bytes of the entries that `push` has queued since the last flush. It excludes
+        entries that an earlier flush left queued because their connection was blocked.
+        """
         self.on_new_entry: Callable[[Entry, Link], None] = lambda _entry, _link: None
         """Called with each new entry from a peer, and the connection on which it arrived."""
         self.grant: Callable[[Entry, Link], bool] = lambda _entry, _link: True
@@ -331,7 +332,8 @@ class Broadcaster:
     def _send_push(self, links: list[Link], batch: PushBatch) -> None:
         """Send a batch of entries, using a `gossip` frame for a single data entry.
 
-        Pushes to legacy peers always use `sync` frames, because they may depend on that type.
+        Pushes to legacy peers always use `sync` frames, because those peers may depend on the frame
+        type.
         """
         single = self.name == "data" and len(batch.entries) == 1
         if single and (native := [link for link in links if link.native]):
@@ -352,7 +354,7 @@ class Broadcaster:
             send_announced(context, links, frame, periods=1)
 
     def closed(self, link: Link) -> None:
-        """Forget a link that is gone."""
+        """Discard the queued entries of a connection that has closed."""
         self._queue.drop(link.id)
 
     # Pages
@@ -375,7 +377,7 @@ class Broadcaster:
 
     def send_exchange(self, link: Link, exchange: Exchange) -> None:
         """Send a peer an exchange (a control message) that refers to this set."""
-        # A large frame is preceded by a notice of its size. `periods=0.5` lowers the size threshold
-        # so that the digest at the start of a pull gets such a notice too. The pulling peer thus
-        # learns early that we announce large frames.
+        # `send_announced` tells the peer a frame's size first if the frame is large. `periods=0.5`
+        # halves the threshold for "large", so that it includes our first response in a pull. The
+        # peer then knows from the start that this node announces large frames.
         send_announced(self._context, [link], framed(exchange, self.name), periods=0.5)

@@ -4,9 +4,9 @@ A value is sent and stored as compact JSON. Every incoming value passes through 
 result keeps its meaning through `JSON.parse` and `JSON.stringify`. Every node therefore computes
 the same RFC 8785 encoding, and the same hash.
 
-JavaScript rounds an integer beyond 2^53, and keeps only the last of two members with one name. All
-nodes must hash the same value, so we do the same. `losses` finds these changes, so that the writer
-can be warned.
+JavaScript rounds an integer beyond 2^53, and keeps only the last of two equal keys in an object.
+All nodes must hash the same value, so we do the same. `losses` finds these changes, so that the
+writer can be warned.
 """
 
 import json
@@ -55,8 +55,9 @@ _SHOWN: Final = 40
 _SAFE_DIGITS: Final = 15
 """A double can represent every integer with this many digits exactly."""
 
-# Matches integers that may exceed 2^53. It skips decimal fractions, IDs in strings, and timestamps
-# in microseconds.
+# Matches integers that may exceed 2^53. To avoid common false matches, it skips digits that
+# directly follow a decimal point or a quote, and 16-digit numbers below 9e15, such as timestamps in
+# microseconds.
 _has_large_integer = re.compile(rb'(?<![\d."])(?:9\d{15}|\d{17})').search
 
 
@@ -124,7 +125,7 @@ def respelled(stored: bytes) -> bytes:
 
 
 def parse(text: bytes) -> JSON:
-    """Decode JSON text. Raises `EntryFault("value-json")`."""
+    """Decode JSON text. Raises `EntryFault("value-json")` if the text is invalid."""
     try:
         value: JSON = _decode(text)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:

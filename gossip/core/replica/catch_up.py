@@ -1,4 +1,4 @@
-"""Initial sync: a new node downloads the cluster's data before it reports any key as missing.
+"""Initial sync: a new node downloads the cluster's data before it reports that it is ready.
 
 A node is *complete* once it has pulled the data from the complete peer with the most entries, and
 has written that data to disk. It stays complete across restarts. Each root hash shows whether its
@@ -46,7 +46,7 @@ from gossip.core.wire.messages import RootExchange
 CATCH_UP_TIMEOUT = 60.0
 """After this many seconds without download progress, a node serves the data that it has."""
 COMPARE_TIMEOUT = 10.0
-"""The maximum number of seconds that `/readyz` waits for the first pull after a restart."""
+"""After a restart, the first pull from a peer delays readiness by at most this many seconds."""
 _STORE_EVERY = 60
 """The interval in seconds for saving how long this node has been connected to fully synced peers
 (`SyncStatus.together`).
@@ -101,7 +101,7 @@ class CatchUp:
         self._read_legacy = read_legacy
         self._bootstrap = Bootstrap(context, table, dials, reconnector, rows)
         self._since = 0.0
-        """Monotonic seconds when the fetch began, or when it last made progress."""
+        """The monotonic time at which the initial download began or last made progress."""
         self._alone_at = inf
         """The monotonic time at which this node stops waiting for members, and assumes that it is
         alone. This applies only if a new cluster name or node ID made it discard its member list.
@@ -155,7 +155,10 @@ class CatchUp:
     # Phase transitions
 
     def _on(self, trigger: Trigger) -> None:
-        """Apply a trigger to the phase, and update the stored status and the peers as needed."""
+        """Move to the sync phase that follows this event, if there is one (see `TRANSITIONS`).
+
+        Also save the sync status and notify the peers, if the new phase requires it.
+        """
         context = self._context
         if (phase := TRANSITIONS[context.phase].get(trigger)) is None:
             return
@@ -176,8 +179,8 @@ class CatchUp:
         if phase.searching:
             waits = self._bootstrap.waits_for()
         elif phase is Phase.STALLED:
-            # We know that a cluster exists, so make searching peers wait instead of bootstrapping a
-            # new cluster immediately.
+            # Our download has stalled, but we know that a cluster exists. Tell peers that are still
+            # looking for the data to wait, so that they don't start a new cluster immediately.
             waits = SILENT
         if self._replica.quota.has_shortfall:
             stage = Stage.FETCHING
@@ -218,8 +221,8 @@ class CatchUp:
     def _poll_comparison(self, deadline: float) -> None:
         context = self._context
         responds = any(map(_is_complete, context.links.native()))
-        # Stop waiting if the quota has rejected entries. No pull can succeed then, and the node
-        # must become ready so that an operator can delete keys.
+        # Stop waiting if the quota has rejected entries. A pull can't store all the missing data
+        # then, and the node must become ready so that an operator can delete keys.
         hopeless = context.now.monotonic >= deadline or self._replica.quota.has_shortfall
         # A node that discarded its member list no longer has the members' addresses, so it waits
         # for an incoming connection.
@@ -256,8 +259,8 @@ class CatchUp:
 
     def _fetch(self) -> None:
         """Download from the next source, or finish if no source has more entries for us."""
-        # If the status is already complete, the download is over, although the entries may not be
-        # on disk yet.
+        # `sync_status.complete` is set as soon as the download ends, even if the entries aren't on
+        # disk yet.
         done = self._context.sync_status.complete
         if done or self._pulling or self._replica.quota.has_shortfall:
             return
@@ -286,8 +289,8 @@ class CatchUp:
         if not wanted:
             self._end()
             return
-        # Prefer a source that we have already pulled from. While clients are writing, the source
-        # with the most entries keeps changing.
+        # Among the peers with the fewest failures, prefer one that we have already pulled from.
+        # Choosing by entry count alone would keep switching peers while clients are writing.
         link, source = max(wanted, key=lambda it: (-it[1].failures, it[1].pulls, it[1].entries))
         self._pulling = True
         self._anti_entropy.pull_from(link, partial(self._fetched, link, source))

@@ -33,7 +33,7 @@ class OneOf(msgspec.Struct, frozen=True, tag=True):
     """
 
     tags: frozenset[str]
-    """The entry tags that are accepted."""
+    """The accepted values of `Entry.tag`, each of which identifies one write of the key."""
 
     def holds(self, entry: Entry | None, wall: int) -> bool:
         return entry is not None and entry.lasts(wall) and entry.tag in self.tags

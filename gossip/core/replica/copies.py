@@ -225,7 +225,7 @@ class CopyRequests:
     def links_changed(self) -> None:
         """Recheck the waiting writes after a connection has closed or become writable again.
 
-        If a peer has another connection, its frames are sent again on that connection.
+        If we have another connection to a peer that hasn't responded, resend the writes on it.
         """
         if self._waiting:
             confirming = self._confirming_links()

@@ -36,8 +36,8 @@ PARTS = 256
 CELLS = 32
 """The number of subdivisions (cells) in each of the set's 256 hash buckets (parts)."""
 _PART = 2**56
-"""The number of possible 64-bit entry IDs in one hash bucket (part). `_RANGE` is the number in one
-subdivision (cell) of a bucket.
+"""The number of possible 64-bit entry IDs in one hash bucket (part). `_RANGE` is the number of
+possible IDs in one subdivision (cell) of a bucket.
 """
 _RANGE = _PART // CELLS
 _CELL = 2**64 - 1
@@ -66,8 +66,9 @@ class Root(msgspec.Struct, frozen=True, omit_defaults=True):
     sum: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,32}\Z")]
     """The sum of the entry hashes, in hexadecimal."""
     floor: Count = 0
-    """The tombstone garbage collection watermark, as Unix time in milliseconds. Tombstones up to
-    this time have been discarded, and are no longer part of the set.
+    """The Unix time in milliseconds up to which the sender has garbage-collected tombstones.
+
+    Those tombstones are no longer part of the set.
     """
     stage: Stage = Stage.COMPLETE
     waits: Annotated[str, Meta(max_length=16)] = ""

@@ -1,8 +1,8 @@
 """Gossip rounds: at each `GOSSIP_INTERVAL`, a node compares its data with a few random peers.
 
-A native peer receives the root hashes of our data and of our member table. If its own differ, it
-downloads what it is missing (see `replica.anti_entropy`). A legacy peer can't compare root hashes,
-so `legacy.state_sync` handles its part of the round.
+A peer that runs gossipnode receives the root hashes of our data and of our member table. If the
+peer's hashes differ, it downloads what it is missing (see `replica.anti_entropy`). A legacy
+TypeScript peer can't compare root hashes, so `legacy.state_sync` handles its part of the round.
 """
 
 from collections.abc import Callable
@@ -56,8 +56,8 @@ class Rounds:
     def _choose_peers(self) -> list[Link]:
         """Choose up to `fanout` links at random.
 
-        Peers that are known to have our data are candidates too, because their health check uses
-        the root hashes in our rounds to decide whether we agree (see `replica.convergence`).
+        Don't skip peers that already have our data. Their health checks still need our root hash,
+        to tell whether their data matches ours (see `replica.convergence`).
         """
         context = self._context
         links = context.links.best()

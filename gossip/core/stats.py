@@ -47,9 +47,9 @@ class Stats(msgspec.Struct, kw_only=True):
     probes_failed: Annotated[int, Label("Failure detection", "Failed probes")] = 0
     """A probe fails if neither a direct nor an indirect ping is acknowledged."""
     posts_sent: Annotated[int, Label("User messages", "Messages sent by local clients")] = 0
-    """This includes queries and replies."""
+    """The number of messages that local clients have sent, including queries and replies."""
     posts_delivered: Annotated[int, Label("User messages", "Messages delivered on this node")] = 0
-    """This includes messages that this node sent itself."""
+    """The number of messages delivered on this node, including those that it sent itself."""
     posts_forwarded: Annotated[int, Label("User messages", "Message frames forwarded")] = 0
     """A frame is counted once for each link on which it is forwarded."""
     gaps: Annotated[int, Label("User messages", "Possible message losses detected")] = 0
@@ -82,14 +82,23 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     status: str
     """One of `"active"`, `"suspected"`, `"inactive"` (left or was forgotten) and `"lost"`."""
     silent_since: int | None = None
-    """When a suspected or lost member stopped responding, as Unix time in milliseconds."""
+    """When a suspected or lost member was found to be unresponsive, as Unix time in milliseconds.
+
+    The member may have stopped responding earlier, because a failure takes time to detect.
+    """
     heartbeat_count: int
-    """The number of heartbeats received from the member. If it sends fewer heartbeats than this
-    node does, its responses to the pings that accompany our heartbeats are counted too."""
+    """The number of heartbeats received from the member.
+
+    If the member has a longer heartbeat interval than this node, we ping it at our own interval,
+    and count each response as a heartbeat too.
+    """
     linked: bool
     """Whether the local node has a direct connection to the member."""
     neighbours: tuple[str, ...] = ()
-    """The IDs of the nodes that the member is connected to, after a recent `ask_for_links`."""
+    """The IDs of the nodes that the member is connected to.
+
+    This is empty unless `services.ask_for_links` has recently requested them.
+    """
     same_data: bool | None = None
     """Whether the member has the same data, ignoring writes in transit, or `None` if unknown."""
     proof: str | None = None
@@ -161,7 +170,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """The number of other members that appear to be alive."""
     suspected: int = 0
     listed: int = 0
-    """The number of other members that aren't lost."""
+    """The number of other members in the member list that are active, suspected or inactive."""
     lost: int = 0
     absent: int = 0
     """The number of members that shut down cleanly and are no longer listed, but may return."""
@@ -176,7 +185,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     multiplied by `self_doubt + 1`.
     """
     answer_timeout: float = 0.0
-    """The current probe timeout in seconds, including the extension for `self_doubt`."""
+    """The current probe timeout in seconds. It grows when this node doubts its own health."""
     state_bytes: int = 0
     """Estimated memory of the entries, tombstones included."""
     max_state_bytes: int = 0

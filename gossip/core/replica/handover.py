@@ -27,7 +27,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.wire.messages import Pulled, RootExchange
 
 HANDOVER_TIMEOUT = 1.0
-"""The time limit for a handover in seconds. The whole shutdown may take five seconds."""
+"""The time limit for a handover in seconds. The whole shutdown must fit in five seconds."""
 _FANOUT = 3
 """How many peers to ask at a time. Any one of them may be frozen, or busy with another pull."""
 
@@ -58,7 +58,7 @@ class Handover:
         their entries are on our disk.
         """
 
-    # The node that leaves
+    # Handing over our entries when this node shuts down
 
     def begin(self) -> None:
         """Start the handover with the peers that are likely to finish first.
@@ -104,10 +104,13 @@ class Handover:
             self._end()
 
     def _may_be_cut_off(self) -> bool:
-        """Whether other nodes may still be running, although none is available for a handover."""
+        """Whether this node may have lost contact with members that are still running.
+
+        If so, finding no peer to hand our entries over to deserves a warning.
+        """
         context, links = self._context, self._context.links
-        # Check for disconnected members too, because a member whose link has just broken isn't
-        # suspected yet.
+        # A member whose connection has just broken is still listed as active. So look for active
+        # members without a connection, as well as for suspected and lost members.
         member_unlinked = any(not links.linked(it.record.node_id) for it in self._table.native())
         member_silent = self._table.any_silent()
         # If we have reached no peer since startup, we may be behind a network partition. Members
@@ -124,7 +127,11 @@ class Handover:
         return silent, not confirms(self._table, link), root.stage is not Stage.COMPLETE, -root.n
 
     def on_response(self, link: Link, response: Pulled) -> None:
-        """Handle a peer's report that it has received, and possibly stored, all our entries."""
+        """Handle a peer's response to our handover request.
+
+        If the peer has saved our entries to disk, the handover is finished. If the peer has only
+        received them, try other peers.
+        """
         if self._pending.pop(link.id, None) is None:
             return
         if response.stored:
@@ -159,7 +166,7 @@ class Handover:
         self._pending.clear()
         self._context.emit(HandedOver())
 
-    # The peer that stays
+    # Storing the entries of a peer that shuts down
 
     def on_request(self, link: Link, theirs: Root) -> None:
         """Pull and store the missing entries from a leaving peer, unless we are leaving too."""
@@ -184,8 +191,8 @@ class Handover:
         """
         context = self._context
         self._storing = [*(each for each in self._storing if not each.closing), link]
-        # Make a new object, because `stored` compares by identity to tell this flush from an
-        # earlier flush of an equal status.
+        # Copy the status, so that this flush has its own object. The `stored` method checks the
+        # object's identity, and so won't mistake an earlier flush for this one.
         context.sync_status = msgspec.structs.replace(context.sync_status)
         context.emit(StoreSyncStatus(context.sync_status))
 

@@ -34,7 +34,7 @@ from gossip.core.replica.replica import Replica, unsure_text
 from gossip.core.replica.state import size_of
 
 _NEW_ONLY = (Absent(), All((Absent(),)))
-"""The conditions of a write that must not replace a value."""
+"""The `only_if` conditions that mean "write only if the key has no value"."""
 
 
 class _Batch(msgspec.Struct):
@@ -46,7 +46,7 @@ class _Batch(msgspec.Struct):
     results: list[Entry] = []
     """The entries that the client receives in the reply."""
     growth: int = 0
-    """The bytes by which values and imported entries grow the state."""
+    """How many bytes the batch's values and imported entries add to the node's data."""
     tombstone_growth: int = 0
     """The bytes of tombstones that the batch adds by deleting keys that this node doesn't have."""
     skipped_key: str | None = None
@@ -131,7 +131,7 @@ class LocalWrites:
         self._context.stats.writes_refused += 1
         self._context.emit(Reply(request, (), refusal.reason, str(refusal), refusal.key))
 
-    # Validation. These methods don't change the node's data, and raise `WriteRefused`.
+    # Validation. These methods raise `WriteRefused` to reject a batch. They change no stored data.
 
     def _new_batch(self, event: WriteRequested) -> _Batch:
         self._check_node(len(event.writes))
@@ -170,8 +170,13 @@ class LocalWrites:
     def _add_missing_key(
         self, batch: _Batch, delete: KeyWrite, held: Entry | None, later: int
     ) -> None:
-        """Handle the delete of a missing key. Any tombstone for it is left out of the reply."""
-        # Peers would reject our tombstone for a key that belongs to another node.
+        """Handle a request to delete a key that has no value on this node.
+
+        This may add a tombstone to the batch. The reply omits the tombstone, which tells the client
+        that the key was missing.
+        """
+        # Write a tombstone only if the request asks for one, and we may write this key. Peers that
+        # verify signatures would reject our tombstone for another node's key.
         if not (delete.tombstone_absent and self._replica.owners.may_write(delete.key)):
             return
         tombstone = self._written(delete, held, later)
@@ -263,17 +268,17 @@ class LocalWrites:
         reason = self._replica.unsure(key)
         if reason == "behind":
             raise WriteRefused(reason, unsure_text(reason, key), key)
-        # Don't treat a damaged key as missing, because deleting it is how an operator removes a
-        # damaged key that no peer has. Likewise, if our data is incomplete, other nodes may have
-        # the key, and the delete must reach them.
+        # Return False in two more cases, so that the delete goes ahead. If the key's database row
+        # is damaged and no peer has a copy, a delete is how an operator clears the damage. If our
+        # data is incomplete, other nodes may have the key, so the delete must reach them.
         return reason is None and self._replica.complete
 
     def _version_above(self, held: Entry | None) -> int:
         """Return the lowest version with which a new write safely replaces the entry `held`.
 
-        Other nodes may add one to the version of `held` to resolve a tie, and one more when it
-        expires, so the result leaves room for that. The result also exceeds `floor`, the highest
-        version that a discarded tombstone may have had.
+        Other nodes may raise the version of `held` by one to resolve a tie. If `held` expires, its
+        tombstone's version is one higher again. The result exceeds both of those versions, and also
+        the versions of discarded tombstones, which are at most `floor`.
         """
         if held is None:
             return self._state.floor + 2

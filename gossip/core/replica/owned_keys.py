@@ -75,7 +75,9 @@ def owner_of(key: str) -> str | None:
 
 
 def is_forged(entry: Entry, held: Entry | None, wall: int) -> bool:
-    """Whether `entry` would replace our entry `held` without a valid signature of the key's owner.
+    """Whether `entry` is missing a valid signature from the node that owns its key.
+
+    Return False if the key has no owner, or if `entry` wouldn't replace our current entry, `held`.
 
     A signed expiry tombstone also counts as forged if it arrives too long before the expiry time.
     """
@@ -90,10 +92,11 @@ def is_forged(entry: Entry, held: Entry | None, wall: int) -> bool:
             _is_signed_by(owned[1], entry, signature[:SIGNATURE])
             and _is_signed_by(owned[1], entry.ended(), signature[SIGNATURE:])
         )
-    # The owner signs an expiry tombstone in advance, so another node could publish it too early.
-    # Recognize such a tombstone here in order to check its time. An explicit delete matches neither
-    # test: its version is at least its timestamp, and at least two above the deleted value's
-    # version.
+    # The owner signs an expiry tombstone in advance, so another node could publish it too early. We
+    # therefore check the time of such tombstones. There are two ways to recognize one: its
+    # timestamp exceeds its version, or it equals the expiry tombstone of our current entry. Neither
+    # is true of a client's delete, whose version is at least its own timestamp, and at least two
+    # above the deleted value's version.
     in_advance = entry.timestamp > entry.version or (held is not None and entry == held.ended())
     early = entry.deleted and in_advance and entry.timestamp > wall + _EARLY
     return early or not _is_signed_by(owned[1], entry, signature)

@@ -20,8 +20,9 @@ frame. It is shorter than a typical commit takes.
 _FRAME_COST = 0.003
 """During a stream of writes, each frame that we send delays the next flush by this many seconds.
 
-One flush adds at most `_PERIOD`. In a cluster of 32 nodes or more, a flush that includes our own
-writes adds the full rate limit period instead.
+The total delay from one flush is capped at `_PERIOD`. In a cluster of 32 nodes or more, a flush of
+local writes is an exception: it causes a delay of at least `_PACED_PERIOD`, however few frames it
+sends.
 """
 _PERIOD = 0.05
 """The longest time in seconds between rate-limited flushes in a cluster of under 32 nodes."""
@@ -36,7 +37,7 @@ _COMMITS_PER_PERIOD = 20
 the slowest recent commit, multiplied by this number.
 """
 _BURST = 5
-"""How many flushes may occur in a burst before the rate limit starts to delay writes."""
+"""The burst allowance: about this many quick flushes can occur before the rate limit applies."""
 
 
 class Pacer:
@@ -65,15 +66,16 @@ class Pacer:
         """Record a flush that sent `frames` frames.
 
         `paced` is True in a cluster of 32 nodes or more. `own` is True if the flush included writes
-        that this node accepted.
+        from this node's own clients.
         """
         left = max(self._level - (now - self._flushed_at) / self._period, 0.0)
         if frames:
             self._period = self._paced_period() if paced else _PERIOD
             self._slowest_commit = 0.0
         cost = 1.0 if paced and own else min(frames * _FRAME_COST, _PERIOD) / self._period
-        # Cap the level. A full frame, or a connection that becomes writable again, forces an early
-        # flush, and such flushes must not build up an ever longer delay.
+        # Cap the leaky bucket's level. Some flushes bypass the rate limit, for example when a whole
+        # frame is queued or a connection becomes writable again. Without the cap, each of them
+        # would lengthen the wait for the next regular flush.
         self._level = min(left + cost, _BURST + 1)
         self._flushed_at = now
 

@@ -39,7 +39,9 @@ class Phase(Enum):
     REFUSED = auto()
     """A cluster exists, but the node can't join it."""
     PROVISIONAL = auto()
-    """A bootstrap peer isn't responding, and may have the data."""
+    """The node serves responses marked as stale while it waits for an unreachable node, such as a
+    bootstrap peer, that may have the cluster's data.
+    """
     FETCHING = auto()
     """The node is downloading the data from a peer."""
     STALLED = auto()
@@ -55,9 +57,10 @@ class Phase(Enum):
 
     @property
     def catching_up(self) -> bool:
-        """Whether a read of a missing key fails even at `/gossip/data` and `/gossip/state`.
+        """Whether `/gossip/data` and `/gossip/state` refuse reads of keys that we don't have yet.
 
-        In the other phases before `caught_up`, those routes respond, and mark the result as stale.
+        This is False in `PROVISIONAL` and `STALLED`, although the initial sync is unfinished. Those
+        endpoints then respond with what the node has, and mark the response as stale.
         """
         return self in (Phase.SEARCHING, Phase.REFUSED, Phase.FETCHING)
 
@@ -68,9 +71,10 @@ class Phase(Enum):
 
     @property
     def stage(self) -> Stage:
-        """The stage to report to peers in our root hash.
+        """The simplified form of this phase that is sent to peers along with our root hash.
 
-        `STALLED` is reported as searching, so that peers don't wait for our download to finish.
+        A stalled download is reported as `SEARCHING`. If we reported `FETCHING`, new peers would
+        wait for our download indefinitely instead of eventually bootstrapping a cluster.
         """
         if self.caught_up:
             return Stage.COMPLETE
@@ -78,7 +82,10 @@ class Phase(Enum):
 
 
 class Trigger(Enum):
-    """An event that can change the phase. The first four are the results of `Bootstrap.step`."""
+    """An event that can move the initial sync to another phase.
+
+    `Bootstrap.step` returns `UNDECIDED`, `REFUSAL`, `SILENCE` or `FOUND`.
+    """
 
     UNDECIDED = auto()
     REFUSAL = auto()
@@ -88,16 +95,17 @@ class Trigger(Enum):
     SOURCE = auto()
     """The node is connected to a peer that has the data."""
     FULLER = auto()
-    """A newly connected peer has over twice as many entries as this node, which may therefore have
-    started a separate cluster by mistake. This applies only until the node has spent ten minutes
-    connected to fully synced peers.
+    """A newly connected peer has over twice as many entries as this node.
+
+    This suggests that we started a separate cluster by mistake. The check stops once we have spent
+    ten minutes connected to fully synced peers.
     """
     STALL = auto()
     PROGRESS = auto()
     STORED = auto()
     """All the downloaded data has been written to disk."""
     COMPARED = auto()
-    """The restarted node has pulled from a peer, has no peer to pull from, or has given up."""
+    """After a restart, the node has fetched the writes that it missed, or has stopped trying."""
 
 
 _FROM_SEARCH: Final = {

@@ -30,13 +30,14 @@ the second to values and tombstones together.
 _OLD_TOMBSTONES = 0.25
 """The fraction of the quota that tombstones may use after their grace period has ended.
 
-The `tombstones` module uses the same fraction for two more limits: the total size of tombstones at
-which it stops restarting grace periods, and the memory for hashes of discarded tombstones.
+The `tombstones` module also uses this fraction in two other ways. It stops restarting grace periods
+once all tombstones together reach this size. It also limits the hashes of discarded tombstones to
+this size.
 """
 _FOR_MISSING_KEYS = 0.4
 """Once tombstones use this fraction of the quota, deleting a missing key adds no tombstone.
 
-Tombstones have an extra allowance of half the quota. This limit is lower, to leave room for the
+Tombstones have an extra allowance of 50% of the quota. Stopping at 40% leaves room for the
 tombstones that other nodes add at the same time.
 """
 _SKIP_WARNING_INTERVAL = 60.0
@@ -49,7 +50,7 @@ of the existing data, multiplied by this number.
 """
 _SHORTFALL_FOR = 120.0
 """For this many seconds after the quota rejects a peer's entry, assume that we are still missing
-the entry. A peer that has the entry offers it again within this time.
+the entry. The time starts again with each rejection, for example when anti-entropy retries.
 """
 
 
@@ -69,7 +70,8 @@ class Quota:
         """The last entry that did not fit."""
         self._offered_at = -inf
         """When a peer last sent an entry that didn't fit in the quota, in monotonic seconds.
-        `_refused_at` starts with the same value, but `tick` may advance that one.
+
+        Unlike `_refused_at`, this isn't moved forward while the node is full or has no peers.
         """
         self._skip_warned_at = -inf
 
@@ -88,9 +90,9 @@ class Quota:
             self.limit = max(self.limit, int(inherited * _ABOVE_INHERITED))
 
     def tick(self, *, cut_off: bool) -> None:
-        """Save whether we are missing entries that didn't fit.
+        """Update and save the flag that shows that the quota made us reject entries from peers.
 
-        `cut_off` is True if we have lost all peers, so that none could offer those entries again.
+        `cut_off` is True if we have lost contact with all peers.
         """
         # While this node is full or cut off, keep reporting the rejected entries as missing, even
         # if no peer sends them again. The node that has them may be offline.
@@ -183,10 +185,10 @@ class Quota:
         return self._context.now.monotonic - self._refused_at < _SHORTFALL_FOR
 
     def on_equal_peer(self) -> None:
-        """Stop reporting rejected entries as missing, because a fully synced peer matches us."""
-        # Make an exception if the last rejected entry arrived recently and we still need it. The
-        # matching peer may have a full quota too, without having reported that yet. If the entry
-        # hasn't arrived recently, it may be gone from all nodes, so don't wait for it.
+        """Stop reporting rejected entries as missing, because a synced peer has the same data."""
+        # Keep reporting missing entries if we recently rejected one that we still need. The peer's
+        # data may equal ours only because its quota is full too. Ignore an older rejection, because
+        # that entry may no longer exist on any node.
         refused = self._refused
         offered = self._context.now.monotonic - self._offered_at < _SHORTFALL_FOR
         if not (offered and refused and refused.supersedes(self._state.get(refused.key))):

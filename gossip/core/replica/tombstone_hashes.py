@@ -1,10 +1,10 @@
-"""Compact records of discarded tombstones, each with a hash of the key and the version.
+"""Compact records of discarded tombstones. Each has the tombstone's version and a hash of its key.
 
 A record is enough to recognize a deleted value when a peer offers it, and to recreate the
 tombstone. The records are local to this node, and are never compared with or sent to peers.
 
-A million Python objects would take over 100 MB. So the records are packed into 4,096 byte arrays
-(buckets), and a lookup searches only one of them.
+A million Python objects would take over 100 MB. So the records are packed into 4,096 buckets, each
+of which is a `bytearray`. A lookup searches only one bucket.
 """
 
 import struct
@@ -46,12 +46,15 @@ class TombstoneHashes:
     """Remembers the most recently discarded tombstones, and evicts the oldest record when full."""
 
     def __init__(self, most: int) -> None:
-        """Keep up to `most` hashes. Signed tombstones may use the same amount of memory again."""
+        """Keep the hashes of up to `most` tombstones.
+
+        Signed tombstones are kept whole, and have a separate budget of `most * COST` bytes.
+        """
         self._most = most
         self._buckets = defaultdict[int, bytearray](bytearray)
         self._queue = bytearray()
-        """The eviction queue, oldest first. It has two bytes of each record, to locate its
-        bucket.
+        """The order in which to evict records, oldest first. Only the first two bytes of each
+        record are queued, which is enough to find the record's bucket.
         """
         self._signed = OrderedDict[str, Entry]()
         """Signed tombstones are kept in full, because only the key's owner could sign them

@@ -8,9 +8,9 @@ A sample of a peer's clock is behind by the transit time of its frame, and that 
 exactly the situations in which queries are late. `members.clock_skew` therefore filters this delay
 out of `Member.clock`.
 
-A deadline can be too early in one case. If the sender's virtual machine is paused, its clock may
-fall behind while receivers still use their earlier samples of that clock. Its queries can then
-expire early, for up to a minute.
+A deadline can still be too early. If the sender's virtual machine is paused, its clock may fall
+behind while receivers still use their earlier samples of that clock. Its queries can then expire
+early, for up to a minute.
 """
 
 from collections import deque
@@ -20,10 +20,10 @@ from gossip.core.members.member import Member
 from gossip.core.wire.messages import PostItem
 
 _OWN_READINGS = 600
-"""If our clock is set back, for how many seconds the timestamps of our queries ignore the change.
+"""How many samples of our own clock to keep. One is taken each second.
 
-By then, the peers should have learned our new time from a gossip round, and discarded their earlier
-samples of our clock.
+If our clock is set back, we use these samples to keep timestamping queries by the old clock for ten
+minutes. By then, the peers should have learned our new time from a gossip round.
 """
 
 
@@ -55,8 +55,8 @@ class Deadlines:
     def of(self, query: PostItem, sender: Member, age: float) -> int | None:
         """Return a query's deadline on our wall clock, or None if the query has no timeout.
 
-        `age` is a lower bound on the frame's time in transit, in seconds, based on the majority of
-        the members' clocks.
+        `age` is a low estimate of how many seconds the query spent in transit. It is measured with
+        the time that most nodes agree on.
         """
         if not query.timeout:
             return None
@@ -64,9 +64,9 @@ class Deadlines:
         if sender.clock is not None:
             under_way = self._monotonic + sender.clock - query.sent
         else:
-            # We have no sample of the sender's clock. Estimate the time in transit from both the
-            # majority's clock (`age`) and our own. Use the smaller result, so that the query
-            # doesn't expire early if one of those clocks is wrong.
+            # We have no sample of the sender's clock, so estimate the time in transit in two ways:
+            # with the time that most nodes agree on (`age`), and with our own clock. Use the
+            # smaller result, so that the query doesn't expire early if one of them is wrong.
             under_way = min(round(age * 1000), wall - query.sent)
         return wall + query.timeout - min(max(0, under_way), query.timeout)
 

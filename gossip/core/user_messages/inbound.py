@@ -25,8 +25,9 @@ _OVERHEAD = 200
 """The estimated memory use of a message in bytes, in addition to its topics and value."""
 
 FRESH = 60.0
-"""How many seconds a signed frame stays valid. We remember each sender's sequence numbers for
-longer than this, so that a replayed frame is never delivered twice."""
+"""How many seconds a signed frame stays valid. We keep each sender's sequence numbers in memory for
+longer than this, so that we can recognize and drop a replayed frame.
+"""
 _BOUND_ID = re.compile("0x[0-9a-f]{64}")
 """Matches node IDs that have the format of an ID derived from a public key. The format lets a node
 recognize such an ID even if it has never seen the key."""
@@ -71,7 +72,10 @@ class ReorderBuffer:
         return number < self._next or number in self._early
 
     def begin_after(self, number: int) -> None:
-        """Skip the frames up to `number`, because they were sent before this node started."""
+        """Skip the frames up to `number`, because they were sent before this node started.
+
+        Do nothing if the stream has already advanced, or if one of those frames has arrived.
+        """
         if self._next == 1 and all(early > number for early in self._early):
             self._next = number + 1
 
@@ -89,9 +93,10 @@ class ReorderBuffer:
         return self._release()
 
     def tick(self) -> Iterator[DeliveredMessage | DeliveryGap]:
-        """Stop waiting for overdue frames, and yield gaps in their place. Called once a second.
+        """Give up on missing frames if the stream has been stuck since the previous call.
 
-        This happens only if the stream is stuck at the same frame as in the previous call.
+        Yield a `DeliveryGap` in place of those frames, and then the messages that were waiting
+        behind them. Called once a second.
         """
         if self._next == self._stuck_at:
             yield from self.give_up(self._overdue)
@@ -120,7 +125,7 @@ class _Sender(msgspec.Struct, gc=False):
     """The state of the incoming messages from one member."""
 
     listed: int
-    """Identifies the sender's process according to the member table (`PeerRecord.started`)."""
+    """The sender's `PeerRecord.started` in the member table. A change means that it restarted."""
     run: int
     """Identifies the sender's latest known process. The value changes when the sender restarts.
 
@@ -163,10 +168,11 @@ class InboundStreams:
     def may_send_as(self, member: Member, node_key: str) -> bool:
         """Whether the holder of this public key may send messages under this member's ID.
 
-        The member table isn't enough to decide this. It lets another key take over the ID of a
-        suspected member, and any member can raise a suspicion. With `GOSSIP_ADMISSION=require`, an
-        ID that is derived from a key therefore works only with that key, unless the members file
-        assigns it to another.
+        The key in the member table isn't proof, because any member can report another as suspected,
+        and a different key can then take over the suspected member's ID.
+
+        So with `GOSSIP_ADMISSION=require`, the members file must list this key for the ID. If there
+        is no such file, an ID that was derived from a key may be used only with that key.
         """
         rules = self._context.rules
         if rules.mode is not Admission.REQUIRE:

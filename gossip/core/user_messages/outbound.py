@@ -51,7 +51,7 @@ TRAILERS = 1.0, 4.0, 16.0
 """How many seconds after a stream's last message each trailer (an empty frame that repeats the last
 sequence number) is sent."""
 _AT_ONCE = 100
-"""The maximum number of trailers (empty frames that reveal lost messages) to send per second.
+"""The maximum number of scheduled trailers (empty frames that reveal lost messages) per second.
 
 This limits CPU time, because each may need signing.
 """
@@ -95,9 +95,10 @@ class OutboundStreams:
         self._streams: dict[str, OutboundStream] = {}
         """The streams, ordered from least to most recently used."""
         self._forgotten = OutboundStream()
-        """The starting point for new streams, with the highest sequence number of any evicted
-        stream. Numbers must not be reused, because a receiver may still remember the evicted
-        stream."""
+        """The initial state for new streams. It has the highest sequence number of any stream that
+        was evicted from `_streams`. A recreated stream continues from that number, because its
+        receiver may remember the earlier numbers and would drop such frames as duplicates.
+        """
         self._trailing: dict[str, int] = {}
         """For each destination, how many trailers (empty follow-up frames) have been due so far.
 
@@ -108,7 +109,7 @@ class OutboundStreams:
         self._refutations = 0
 
     def get(self, to: str) -> OutboundStream | None:
-        """The stream to this destination, if we have used it."""
+        """Return the stream to this destination, or None if it was never used or was evicted."""
         return self._streams.get(to)
 
     def advance(self, to: str, *, only_replies: bool) -> OutboundStream:
@@ -164,8 +165,9 @@ class OutboundStreams:
                 self._mark_again(to)
 
     def _mark_again(self, to: str) -> None:
-        # Restart the stream's trailers (empty follow-up frames), unless the first one is still
-        # pending. Otherwise, members that come back one after another would keep postponing it.
+        # Schedule the stream's trailers (empty frames that reveal lost messages) again. If the
+        # first trailer is still waiting to be sent, keep the current schedule. Otherwise, each
+        # member that reconnects would postpone that trailer.
         if self._trailing.get(to) != 0:
             self._streams[to].trailers_from = self._context.now.monotonic
             self._trailing[to] = 0
@@ -197,8 +199,8 @@ class UserMessages:
         """Return why a message can't be sent to `to` (empty for all), or None if it can."""
         rules = self._context.rules
         if self._id_is_borrowed and rules.mode is Admission.REQUIRE and rules.members is None:
-            # Our ID looks as if it was derived from a different key, so all members would drop the
-            # message. See `InboundStreams.may_send_as`.
+            # Our node ID has the format of a public key's hash, but isn't the hash of our own key.
+            # Members would drop the message as forged (see `InboundStreams.may_send_as`).
             return "unproven"
         if to in ("", self._me):
             return None
@@ -352,9 +354,9 @@ class UserMessages:
         messages = self._read(member, post, age)
         self._seen[name] = None
         if not -FRESH <= age <= min(FRESH, self._uptime + _CLOCKS_DIFFER):
-            # Drop the messages if the timestamp is too far from now, or from before our start. This
-            # could be a replay of a frame that we no longer remember, or that was delivered before
-            # our restart.
+            # Drop the messages, because the frame may be a replay that we can't recognize. Either
+            # its timestamp is more than `FRESH` seconds from now, or it was sent before this node
+            # started and may have been delivered before a restart.
             self._context.refuse("post-stale")
             if post.to in ("", self._me) and post.run == member.record.started:
                 self._inbound.take(member, post, ())
@@ -374,8 +376,9 @@ class UserMessages:
     def _needs_few_links(self, post: Post) -> bool:
         """Whether this frame can be forwarded on just the eager links, instead of all links.
 
-        This applies to an empty broadcast frame that only announces a route, or that will be
-        followed by a later trailer on all links.
+        This is true for two kinds of empty broadcast frame. One only announces a route to its
+        sender. The other is an early trailer (a frame that reveals lost messages). Missing an early
+        trailer is harmless, because the final trailer is forwarded on all links.
         """
         # If GOSSIP_MAX_TTL is set, always use every link. Nodes learn their route to the sender
         # from the path that this frame takes. Fewer links would mean longer routes, which could
@@ -432,8 +435,9 @@ class UserMessages:
     def _take(
         self, member: Member, post: Post, messages: tuple[DeliveredMessage, ...], age: float
     ) -> None:
-        # Work out whether the previous frame was sent before this node started, in which case it
-        # doesn't count as lost. Allow for clock skew in `age`, so that skew can't hide a real loss.
+        # If the stream's previous frame was sent before this node started, it doesn't count as
+        # lost. That frame's age is the sender's idle time plus the current frame's `age`. Subtract
+        # the possible clock skew, so that a frame that we really lost doesn't look too old.
         before_us = post.idle / 1000 + max(0.0, age - _CLOCKS_DIFFER) > self._uptime
         previous = post.n - bool(messages)
         self._inbound.take(member, post, messages, before_us=previous if before_us else 0)

@@ -50,8 +50,10 @@ checked once a second, so keep this at least a second below `SEND_TIMEOUT` in
 `gossip.runtime.backpressure`. Otherwise, a waiting sender could time out first.
 """
 SLOW_FOR = 10.0
-"""How many seconds a link keeps counting as slow. Without this delay, the link would block all
-senders again each time that its buffer filled up."""
+"""How many seconds a link still counts as slow after its congestion ends. Senders normally don't
+wait for a slow link. If the status ended immediately, the link would block them again each time
+that its buffer filled up.
+"""
 _MAX_PATHS = 4
 """The maximum number of routes that are remembered for one member. Spare routes are useful because
 nodes often replace their links."""
@@ -86,7 +88,11 @@ class MessageRouter:
         ]
 
     def _works(self, link: Link) -> bool:
-        """Whether the peer responds, and no probe has timed out since this link's last frame."""
+        """Whether the link appears to work.
+
+        The peer must be responsive. If a probe has timed out, a frame must have arrived on this
+        link since then.
+        """
         member = self._table.get(link.peer or "")
         return not link.silent and member is not None and member.responsive
 
@@ -109,8 +115,9 @@ class MessageRouter:
     def learn_spare(self, post: Post, link: Link) -> None:
         """Record the link that delivered a duplicate frame as a spare route to the frame's sender.
 
-        The link qualifies only if its peer is no further from the sender than we are. Spare routes
-        can then form a loop only if three equally distant nodes all lose their preferred routes.
+        To make routing loops unlikely, accept the link only if its peer is at most as many hops
+        from the sender as we are. A loop then requires at least three nodes at the same distance
+        from the sender to lose their preferred routes.
         """
         path = self._reverse_paths.get(post.origin)
         if path is None or path.stamp != (post.at, post.n):
@@ -126,8 +133,8 @@ class MessageRouter:
         if post.to and not chosen and not post.flood:
             chosen = self._reverse_path(post.to, links, sender)
             if not chosen:
-                # We have no route, so flood the frame. Include the link that it arrived on, because
-                # the nodes that it has already passed may know another route.
+                # We have no route, so send the frame to all peers. Include the peer that it came
+                # from, because the recipient may be reachable only through that peer.
                 return self.send(links, replace(post, flood=True))
         others = [link for link in links if link.peer not in (sender, post.origin)]
         return self.send(chosen or others, post)
@@ -159,10 +166,10 @@ class MessageRouter:
         return len(ready)
 
     def note(self, link: Link, post: Post) -> None:
-        """Record when this link was the only route for a frame's messages.
+        """Record the current time on the link if the frame's messages travel by no other route.
 
-        `Overlay` prefers to close other links, because messages in flight on this one would be
-        lost.
+        Closing the link could lose those messages. So when `Overlay` has to close a link, it
+        prefers one that hasn't carried such messages recently.
         """
         if post.items and (not post.origin or (post.to and not post.flood)):
             link.sole_way_at = self._context.now.monotonic
@@ -179,8 +186,8 @@ class MessageRouter:
         if to:
             links = self.direct(to) or self._reverse_path(to, links) or links
         links = list(filter(self._works, links))
-        # Don't wait for slow links, unless all links are slow. In that case, dropping messages
-        # wouldn't help any recipient, and the bottleneck may be our own uplink.
+        # Ignore slow links, so that they don't delay messages to faster peers. But if all links are
+        # slow, wait for them: there is no faster peer, and our own uplink may be the cause.
         links = [link for link in links if not self._is_slow(link)] or links
         return any(link.behind > SLACK for link in links)
 

@@ -40,16 +40,17 @@ class NoEngineWhilePreparing(services.NoEngine, OperationalError):
 class UnavailableWhilePreparing(services.Unavailable, OperationalError):
     """The `Unavailable` error for a read during Django's setup, an import or a migration.
 
-    Like `NoEngineWhilePreparing`, it is also an `OperationalError`. Neither is raised in requests
-    or tasks, where a site's `except OperationalError` would silently fall back to a default.
+    It is also an `OperationalError`, because sites often catch that around such early reads.
+    Requests and tasks get a plain `Unavailable` instead, so that a site's `except OperationalError`
+    doesn't silently fall back to a default there.
     """
 
 
 class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
     """Stores constance's settings in the cluster.
 
-    Errors from `gossip.services` are propagated, except that a read returns the default if no node
-    is available while a management command is loading.
+    Errors from `gossip.services` reach the caller, with one exception. While a management command
+    is loading, a read returns the setting's default if the node is unavailable.
     """
 
     def __init__(self) -> None:
@@ -87,8 +88,8 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         # that default on every read.
         if old is None and value is None:
             return
-        # Convert a tuple to a list, because only a list's encoding starts with `_ENCODED`. The
-        # tuple would be read back as a list anyway.
+        # Store a tuple as a list. constance encodes a tuple without the `_ENCODED` prefix, by which
+        # reads recognize an encoded value. A tuple would be read back as a list anyway.
         text = codecs.dumps(list(value) if isinstance(value, tuple) else value)
         _cache().set(PREFIX + key, text, None)
         signals.config_updated.send(config, key=key, old_value=old, new_value=value)

@@ -213,8 +213,8 @@ def _origin_is_allowed(scope: Scope) -> bool:
 
 def _hub() -> Hub | None:
     running = None if settings.GOSSIP.offline else registry.running()
-    # The registry may return a node that runs in another process, which a thread of this process
-    # has connected to. Only a node on our own event loop can accept this connection.
+    # Only a node that runs on our own event loop can accept this connection. The registry may
+    # instead return another thread's client for a node in a different process.
     if running is None or running.port.loop is not asyncio.get_running_loop():
         return None
     return running.hub

@@ -105,7 +105,7 @@ def copies() -> Parser[Copies]:
 
 
 def flag() -> Parser[bool]:
-    """A boolean."""
+    """Parse a boolean: `true`, `yes` or `1`, or else `false`, `no` or `0`."""
     return Parser(mapping(_FLAGS).parse, "true or false")
 
 
@@ -149,7 +149,7 @@ def secret(shortest: int) -> Parser[str]:
 
 
 def path() -> Parser[Path]:
-    """A path, perhaps relative to the working directory. It is not opened here."""
+    """Parse an absolute or relative path, without checking that it exists."""
 
     def parse(text: str) -> Path:
         if not text.isprintable():
@@ -157,7 +157,8 @@ def path() -> Parser[Path]:
         try:
             os.fsencode(text)
         except UnicodeEncodeError:
-            # Under the C locale, Python can open a non-ASCII path only if its bytes are escaped.
+            # Under the C locale, Python can't encode a non-ASCII path. Convert the path's UTF-8
+            # bytes to surrogate escapes, so that the file can be opened.
             text = os.fsdecode(text.encode())
         return Path(text)
 
@@ -165,12 +166,12 @@ def path() -> Parser[Path]:
 
 
 def host() -> Parser[str]:
-    """An address to bind, or a name that resolves to one."""
+    """Parse an IP address or host name to listen on."""
     return Parser(_host, "an IP address or a host name")
 
 
 def dialable_host() -> Parser[str]:
-    """An address or a name that others can connect to."""
+    """Parse a host name or IP address that others can connect to, so not `0.0.0.0` or `::`."""
 
     def parse(text: str) -> str:
         found = _host(text)
@@ -182,7 +183,7 @@ def dialable_host() -> Parser[str]:
 
 
 def host_rule() -> Parser[HostRule]:
-    """A host name, an address or a network in CIDR notation."""
+    """Parse a host name, an IP address or a network in CIDR notation."""
 
     def parse(text: str) -> HostRule:
         try:
@@ -242,7 +243,10 @@ def base_url() -> Parser[str]:
 
 
 def origin() -> Parser[str]:
-    """Scheme, host and port as a browser writes them in `Origin`: lower case, no default port."""
+    """Parse an origin (scheme, host and port) into the form that browsers send in `Origin`.
+
+    That form is lowercase, and omits the default port.
+    """
 
     def parse(text: str) -> str:
         text = in_ascii(text)
@@ -305,7 +309,7 @@ def redis_url() -> Parser[str]:
 
 
 def name() -> Parser[str]:
-    """A prefix of Redis keys."""
+    """Parse a name that is used as the prefix of Redis keys."""
 
     def parse(text: str) -> str:
         if not _NAME.fullmatch(text):

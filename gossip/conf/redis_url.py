@@ -3,7 +3,9 @@
     redis://[user][:password]@host[:port][/db]          rediss:// for TLS
     unix:///path/to/socket[?db=…]
     redis+sentinel://[user][:password]@host[:port][,host[:port]…]/service[/db]
-                                                        rediss+sentinel:// for TLS, to both
+                                                        rediss+sentinel:// for TLS
+
+With `rediss+sentinel://`, the connections to the Sentinels and to the server all use TLS.
 
 As in redis-py, special characters are percent-encoded, and options are in the query.
 """

@@ -64,7 +64,7 @@ class NodeSettings:
         " serves the node under one.",
         default="http://localhost:<PORT>",
     )
-    """The URL never ends with a slash."""
+    """The URL at which clients reach this node, without a trailing slash."""
     gossip_public_url: str | None = variable(
         "GOSSIP_PUBLIC_URL",
         parsers.either("none", parsers.endpoint()),
@@ -72,7 +72,7 @@ class NodeSettings:
         " can't reach it, for example because it is behind NAT.",
         default="ws://localhost:<PORT>/ws",
     )
-    """None if other nodes can't connect to this one, for example because it is behind NAT."""
+    """The WebSocket URL for other nodes, or None if they can't connect, as behind NAT."""
     bootstrap_peers: tuple[str, ...] = variable(
         "GOSSIP_BOOTSTRAP_PEERS",
         parsers.list_of(parsers.endpoint()),
@@ -80,7 +80,7 @@ class NodeSettings:
         " Without any, this node waits for others to connect.",
         engine=True,
     )
-    """`load` removes this node's own URL from the list."""
+    """The URLs to contact in order to join a cluster. `load` removes this node's own URL."""
     found_after: int | None = variable(
         "GOSSIP_FOUND_AFTER",
         # The lower limit catches a number that was meant as seconds instead of milliseconds.
@@ -396,14 +396,17 @@ class NodeSettings:
         "Comma-separated origins, such as `https://app.example`, whose web pages can call this"
         " node's API from a browser.",
     )
-    """The origins are normalized to the form that browsers send in the `Origin` header."""
+    """The origins that CORS allows, in the form that browsers send in the `Origin` header."""
     extra_hosts: tuple[str, ...] = variable(
         "GOSSIP_ALLOWED_HOSTS",
         parsers.list_of(parsers.host_header()),
         "Comma-separated host names to accept in the `Host` header. The node always accepts IP"
         " addresses, `localhost` and the hosts in `PUBLIC_URL` and `GOSSIP_PUBLIC_URL`.",
     )
-    """Only the configured hosts. `allowed_hosts` adds localhost and the node's own names."""
+    """The hosts from `GOSSIP_ALLOWED_HOSTS`.
+
+    For the full list, including localhost and the node's own names, read `allowed_hosts`.
+    """
     dial_allow: tuple[HostRule, ...] = variable(
         "GOSSIP_DIAL_ALLOW",
         parsers.list_of(parsers.host_rule()),
@@ -506,7 +509,10 @@ class NodeSettings:
     (see `Config`).
     """
     offline: str = ""
-    """With `rungossip --offline`, the data directory whose copy is served. Otherwise empty."""
+    """With `rungossip --offline`, the path of the original data directory. Otherwise empty.
+
+    The node serves a copy of that directory, and `data_dir` points to the copy.
+    """
     embedded: bool = False
     """Whether the node is installed in a site (the user's own Django project), not standalone."""
     database_alias: str = "default"
@@ -601,9 +607,10 @@ class NodeSettings:
     def bound_to_loopback(self) -> bool:
         """Whether only this machine can reach the node, as far as the settings tell.
 
-        A server such as Daphne may listen on an address other than `HOST`. Under such a server, a
-        standalone node relies on `HOST` only if it was set explicitly. A node in the user's own
-        Django project returns False there, because a proxy may expose the project to everyone.
+        If a server such as Daphne opens the port, it may listen on an address other than `HOST`. In
+        that case, a standalone node trusts `HOST` only if it was set explicitly. A node in the
+        user's own Django project then doesn't trust it at all, because a proxy may expose the
+        project.
         """
         if "HOST" in self.ignored:
             return False
@@ -628,9 +635,9 @@ class NodeSettings:
         key: NodeKey | None = None,
         rules: Rules = _ADMIT_ALL,
     ) -> Config:
-        """Return the configuration of the core, with times in seconds.
+        """Build the `Config` for `gossip.core`, converting milliseconds to seconds.
 
-        `rules` come from `gossip.conf.admission_files`.
+        `rules` decide which nodes may join. They come from `gossip.conf.admission_files`.
         """
         return Config(
             node_id=node_id,

@@ -120,7 +120,8 @@ class TokensFile:
     def find(self, token: bytes) -> Rights | None:
         """Return the token's rights, or None if the token is unknown.
 
-        The lookup isn't constant-time, but its timing can reveal only part of a hash.
+        The lookup isn't constant-time. That is safe because it compares hashes, so a timing attack
+        could reveal only part of a token's hash.
         """
         # Never accept an empty token. A script that hashes an unset variable may have put the empty
         # string's hash in the file.
@@ -168,7 +169,8 @@ def tokens_file(node: NodeSettings) -> TokensFile | None:
     return _watched[path]
 
 
-# The polling thread doesn't survive a fork, so make the child load the file and start its own.
+# The thread that polls the tokens file doesn't survive a fork. Clear the cache in the child
+# process, so that it loads the file again and starts a new thread.
 os.register_at_fork(after_in_child=_watched.clear)
 
 

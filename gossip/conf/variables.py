@@ -14,8 +14,10 @@ from gossip.conf.settings import NodeSettings
 from gossip.core.wire.addresses import place
 
 Digests: TypeAlias = dict[str, set[bytes]]
-"""Maps each variable to the hashes of the equivalent forms of its value. Two processes agree on a
-variable if they have at least one hash in common.
+"""Maps each variable's name to hashes of its value, for comparing settings between processes.
+
+A value has several hashes if it has equivalent forms, such as a peer list with and without the
+node's own URL. Two processes agree on a variable if they have at least one hash in common.
 """
 
 FIELDS: Final = variables_of(NodeSettings)
@@ -38,7 +40,7 @@ STANDALONE_ONLY: Final = frozenset(
 )
 """Variables that only a standalone node reads.
 
-A node in the user's own Django project ignores them, because they configure that project.
+In the user's own Django project, these variables belong to the project, so the node ignores them.
 """
 
 
@@ -56,9 +58,10 @@ def suggest(name: str) -> str:
 
 
 def engine_digests(node: NodeSettings) -> Digests:
-    """Return hashes of the engine's settings, so that a node's processes can compare them.
+    """Return hashes of the settings that all processes of a node should agree on.
 
-    This does blocking I/O, because it also hashes the files that the settings point to.
+    These are the variables declared with `engine=True`. This function does blocking I/O, because it
+    also hashes the files that the settings point to.
     """
     digests = {}
     for field, variable in FIELDS.items():
@@ -90,9 +93,9 @@ def _digest(form: object) -> bytes:
 def _forms(node: NodeSettings, field: str) -> Iterator[object]:
     match value := getattr(node, field):
         case tuple() if field == "bootstrap_peers":
-            # Yield the list both without and with this process's own URL. `load` has removed that
-            # URL, so processes on different ports can end up with different lists even though they
-            # were given the same one.
+            # Yield the peer list both without and with this process's own URL. Each process removes
+            # its own URL when it loads the settings, so processes on different ports can end up
+            # with different lists even though they were given the same one.
             for urls in value, (*value, node.gossip_public_url):
                 yield sorted({str(place(url)) for url in urls if url})
         case Path():
@@ -104,9 +107,8 @@ def _forms(node: NodeSettings, field: str) -> Iterator[object]:
         case Mapping():
             yield sorted(value.items())
         case _ if field == "heartbeat_interval":
-            # Release 0.8 hashes the interval together with a flag for whether it was set
-            # explicitly. Only the interval matters, so yield it with both values of the flag to
-            # match a process that runs 0.8.
+            # Only the interval matters, but release 0.8 also hashes whether the variable was set
+            # explicitly. Yield both possibilities, so that one matches a process that runs 0.8.
             yield from ((str(value), given) for given in (False, True))
         case _:
             yield str(value), getattr(node, f"{field}_given", None)

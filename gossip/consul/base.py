@@ -130,9 +130,9 @@ class QueryView(ConsulView):
         index, wait = integer(request, "index") or 0, _wait(request.GET.get("wait", ""))
         own = self.parameters.get("GET", ())
         options = tuple((n, *v) for n, v in sorted(request.GET.lists()) if n in own)
-        # Include the client's rights, so that only requests with equal rights share a result.
-        # `id()` is safe here, because each token has one `Rights` object, which outlives its
-        # requests.
+        # Include the client's rights, so that clients with different permissions never share a
+        # result. `id()` is safe here, because a token's `Rights` object outlives the requests that
+        # use it.
         identity = request.path, options, id(rights_of(request))
         version = self.version if self.is_one_key else None
         query = blocking.BlockingQuery(identity, self.body, self.concerns, version)

@@ -19,8 +19,9 @@ client's index still equals the version, so its next request returns the new val
 `wait` time is over.
 
 A waiting request counts as a watcher, and keeps no response body in memory. Identical queries share
-a read, provided that it started after they asked for it. So a change causes one listing, however
-many clients are waiting, and none if it can't affect the last result.
+a read of the data, but don't join one that has already started. So after a change, the data is read
+once for all clients that wait with the same query. It isn't read at all if the change can't affect
+their response.
 """
 
 import asyncio
@@ -46,15 +47,15 @@ busy-looping between nodes that have different data. A query for a single key al
 before the first delay.
 """
 HELD: Final = 64 * 1_048_576
-"""The limit on the total size of all response bodies in memory, in bytes.
+"""The limit on the total size of the Consul API's response bodies in memory, in bytes.
 
 Bodies can't be streamed as they are read, because the index header is a hash of the whole body.
 """
 OVERHEAD: Final = 32_768
 """The estimated memory, in bytes, that a query needs in addition to its HTTP response body.
 
-This covers the request and the state of the key listing. It is added to the size of each response
-body when checking `HELD`, the limit on the memory that all these responses may use together.
+This covers the request and the state of the key listing. Each response counts as its body size plus
+this number towards the memory limit for responses (`HELD`).
 """
 SMALL: Final = 16_384
 """The size, in bytes, up to which a response body is allowed even at the memory limit (`HELD`).
@@ -129,9 +130,9 @@ class Result:
         return index >= HASHES and index % HASHES == self.hash
 
     def index_after(self, index: int) -> int:
-        """Return this body's index for a client whose last index was `index` (0 for none).
+        """Return the `X-Consul-Index` value, never 0, for a client that doesn't have this body.
 
-        The result is never 0.
+        `index` is the value that the client sent, or 0 if it sent none.
         """
         if index < self.version:
             return self.version
@@ -209,15 +210,15 @@ class BlockingQuery:
         def is_known(result: Result) -> bool:
             return result.has_index(index) and known in {None, result.hash}
 
-        # End the watch if the client disconnects. Only `ApiHandler` provides `RECEIVE`. Django's
-        # own handler cancels the view instead.
+        # End the watch if the client disconnects. Our `ApiHandler` puts ASGI's `receive` function
+        # in `META` so that we can detect this. Django's own handler cancels the view instead.
         disconnect = asyncio.ensure_future(request.META.get(RECEIVE, loop.create_future)())
         disconnect.add_done_callback(lambda _: watch.end(WatchEnded("gone", "the client has gone")))
         try:
             with permissions.while_valid(rights, watch):
-                # For a single key, record the body's hash now, before the loop sleeps for `PAUSE`.
-                # Otherwise, we would miss a new value with the same version that arrives during the
-                # sleep.
+                # For a single key, record the body's hash before the loop's first sleep. During
+                # that sleep, a value with the same version may arrive from another node, and only
+                # the hash would show the change.
                 if self._version and (result := await self.read()).has_index(index):
                     known = result.hash
                 while is_known(result := await self.read(PAUSE)):
@@ -254,8 +255,9 @@ class BlockingQuery:
             result.version = self._version() if self._version else 0
             require_complete()
         except Unavailable as error:
-            # Share the error with identical queries. Otherwise, each of them would wait in turn for
-            # the node's initial sync.
+            # Return the error as the outcome, so that identical queries fail together. Otherwise,
+            # they would repeat the read one after another, each waiting for the node's initial
+            # sync.
             return str(error)
         return result
 
@@ -263,9 +265,9 @@ class BlockingQuery:
 def require_complete() -> None:
     """Raise `Unavailable` if the last read may be missing keys or members.
 
-    Consul clients don't check `Gossip-Stale`, so a proxy would drop routes after an incomplete
-    response. A node on the minority side of a partition may still respond, because it has the data
-    from before the partition, and its catalog keeps the services of the unreachable members.
+    Consul clients don't check the `Gossip-Stale` header, so a proxy would drop routes after an
+    incomplete response. Being on the minority side of a partition doesn't raise. The node still has
+    the data from before the partition, and its catalog keeps the services that were just cut off.
     """
     if (stale := mark()) not in {None, Mark.MINORITY}:
         raise Unavailable(f"this node may lack keys or members ({stale}): ask another one")

@@ -29,10 +29,10 @@ _KINDS: Final = frozenset(ChangeKind) - {ChangeKind.DATA_SET, ChangeKind.DATA_DE
 _HEALTH: Final = {"active": "passing", "suspected": "critical"}
 _SILENT: Final = ("suspected", "lost")
 _SAME_FAILURE_WINDOW: Final = 60_000
-"""The time window, in milliseconds, in which members count as cut off by the same partition.
+"""How close together, in milliseconds, member failures must be to count as one partition.
 
-The window is measured back from the latest member failure. Members that failed before it are
-assumed to have failed for another reason.
+A member that stopped responding more than this long before the most recent failure is assumed to
+have failed for another reason.
 """
 _PORTS: Final = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 _TRUE, _FALSE = {"", "1", "t", "true"}, {"0", "f", "false"}
@@ -148,9 +148,9 @@ class OneServiceView(CatalogView):
         # it doesn't show that the service's tag was removed.
         offering = {member.node_id for member in members if name in member.tags}
         statuses = {each.member.status for each in _instances(members, name) if not each.fault}
-        # If all instances are unresponsive, react to a status change of any member. That change may
-        # decide whether this node is on the minority side of a partition, where it reports
-        # unresponsive instances as `passing`.
+        # If all of the service's instances are unresponsive, any member's status can affect the
+        # response. The statuses decide whether this node is on the minority side of a partition,
+        # and a node on that side reports unresponsive instances as `passing`.
         all_silent = "active" not in statuses and not statuses.isdisjoint(_SILENT)
 
         def concerns(change: Change) -> bool:

@@ -118,9 +118,9 @@ class KvView(QueryView):
                 yield _value(entry) if "raw" in query else msgspec.json.encode([_pair(entry)])
             return
         opening = b"["
-        # Yield each chunk's JSON without copying it, and don't keep the objects that it was made
-        # from. A listing may wait a long time for its next chunk, and such extra data wouldn't
-        # count towards the memory limit for responses (`HELD`).
+        # Keep nothing but the JSON of each chunk of keys: no copy of it, and none of the dicts that
+        # it was encoded from. They would stay in memory while we wait for the next chunk, without
+        # counting towards the memory limit for responses (`HELD`).
         async for items in self._names() if "keys" in query else self._pairs():
             if items:
                 yield opening
@@ -164,7 +164,8 @@ class KvView(QueryView):
             steps, after = permissions.slices(rights, prefix=self.key, after=after), None
             async for step in steps:
                 yield (names := [_name(entry.key, self.key, separator) for entry in step])
-                # If the first and last names are equal, the whole chunk is inside one folder.
+                # Keys in one folder are all listed as that folder's name, such as `a/`. If the
+                # whole chunk has one name, skip the folder's remaining keys.
                 if len(names) > 1 and names[0] == names[-1]:
                     after = max(step[-1].key, names[-1] + _LAST)
                     break
@@ -182,7 +183,7 @@ def _items(items: Sequence[object]) -> bytes:
 
 
 def _lines(names: list[str]) -> bytes:
-    """Encode the names as JSON lines. Keeping them in a set would take ten times as much memory."""
+    """Encode key names as JSON, one per line. This takes a tenth of the memory of a Python set."""
     return msgspec.json.Encoder().encode_lines(names)
 
 

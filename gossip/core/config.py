@@ -11,10 +11,12 @@ from gossip.core.members.admission_rules import Rules
 from gossip.core.members.record import NodeKey
 
 SWEEP_INTERVAL = 1.0
-"""The time between two health sweeps."""
+"""The seconds between two of the periodic checks of members and connections (`HealthSweep`)."""
 SHORTEST_IDLE_TIMEOUT = 2 * SWEEP_INTERVAL
-"""The minimum silence after which a link is closed. One sweep pings a silent peer, and only the
-next sweep can find that the peer didn't respond."""
+"""The lower limit, in seconds, on the timeout for closing a silent connection.
+
+It allows for two periodic checks: one to ping the peer, and one to find that it didn't respond.
+"""
 
 
 class Config(msgspec.Struct, frozen=True, kw_only=True):
@@ -66,11 +68,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """This has no effect, because nodes always send heartbeats. It is still accepted so that
     simulator scenarios that were written for release 0.8 keep working."""
     suspicion_timeout: float = 30.0
-    """`GOSSIP_SUSPICION_TIMEOUT`: a link is closed if nothing arrives on it for this long.
+    """`GOSSIP_SUSPICION_TIMEOUT`: a connection is closed if nothing arrives on it for this long.
 
     The effective minimum is two seconds. After half of the timeout, we ping the peer, unless it is
-    a legacy node. The link stays open while a large frame may be in transit. It also stays open if
-    the peer is a legacy node that is expected to be silent on this link.
+    a legacy node. The connection stays open if the silence has an explanation. For example, a large
+    frame may be in transit, or a legacy peer may be sending on its other connection to us.
     """
     suspicion_timeout_is_set: bool = False
     """Whether the operator set `suspicion_timeout`. If so, a member must be silent for at least
@@ -79,28 +81,37 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """`GOSSIP_CLEANUP_TIMEOUT`: how long a suspected member has to show that it is alive before it
     is declared dead."""
     probe_interval: float = 1.0
-    """`GOSSIP_PROBE_INTERVAL`: the time between two probes. Each probe pings one silent member,
-    which has half of this interval to respond, or longer if acks are usually late. If it doesn't
-    respond, other peers are asked to ping it, and have the same amount of time."""
+    """`GOSSIP_PROBE_INTERVAL`: the time between two probes of the failure detector.
+
+    A probe pings one peer that has sent nothing recently. The ping times out after half of this
+    interval, or later if recent acks were slow. Other peers are then asked to ping that peer, with
+    the same timeout.
+    """
     max_message_history: int = 1_000
     """`GOSSIP_MAX_MESSAGE_HISTORY`: how many message IDs are remembered to detect duplicates."""
     max_clock_skew: float = 86_400.0
-    """`GOSSIP_MAX_CLOCK_SKEW`: a node rejects writes if its clock differs from most of its peers'
-    clocks by more than this, provided that it knows the clocks of at least two peers. The health
-    check also reports keys whose versions are more than this far in the future."""
+    """`GOSSIP_MAX_CLOCK_SKEW`: how far this node's clock may differ from most peers' clocks.
+
+    Beyond this limit, the node rejects writes. That check needs the clocks of at least two peers.
+    The health check also reports keys whose versions are more than this far in the future.
+    """
 
     tombstone_grace: float = 86_400.0
     """`GOSSIP_TOMBSTONE_GRACE`: tombstones are kept at least this long, however many there are."""
     tombstone_look: float = 3_600.0
-    """The time between two checks for excess old tombstones. The interval is long because each
-    check reads all entries."""
+    """The time between two garbage collection scans for old tombstones. The interval is long
+    because each scan reads all entries.
+    """
 
     max_state_bytes: int = 2**31
     """`GOSSIP_MAX_STATE_BYTES`: the storage quota, in estimated bytes of memory. Above the quota,
     writes that add data are rejected. Tombstones may use an additional 50%."""
     max_state_is_default: bool = True
-    """True if the operator didn't set a quota. The default quota is then raised if necessary, to
-    fit the data that was stored by an earlier release without a quota."""
+    """True if the operator didn't set `GOSSIP_MAX_STATE_BYTES`.
+
+    After an upgrade from a release that had no quota, the node then raises the default quota if the
+    existing data needs more room.
+    """
     legacy_state_bytes: int = 2**25
     """`GOSSIP_LEGACY_MAX_STATE_BYTES`: if the data is larger than this, no new keys are sent to
     legacy nodes. A legacy node with the heap size of a single-board computer crashed at 110 MB."""
@@ -110,16 +121,19 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     after each failure, and the actual delay is random between zero and the maximum (full
     jitter)."""
     dial_backoff_max: float = 5.0
-    """The limit up to which `dial_backoff` doubles.
+    """The upper limit of the exponential backoff between connection attempts.
 
-    For bootstrap URLs, the limit applies to the cluster as a whole: each of N nodes waits N times
-    as long, up to `dial_scheduler.MAX_BACKOFF`. Some node therefore still finds a bootstrap peer
-    that starts late within about this time. While a node is still searching for a cluster, it
-    doesn't multiply the limit by N.
+    Every node retries an unreachable bootstrap URL. To keep the total rate steady, each node
+    multiplies the limit for such a URL by the number of active members, up to
+    `dial_scheduler.MAX_BACKOFF`. A node that is still looking for a cluster to join uses the limit
+    unchanged.
     """
     dial_burst: int = 20
-    """The number of connection attempts that may start together, before `dial_rate` applies. This
-    limits addresses that came from legacy nodes or redirects, or were stored before a restart."""
+    """The number of connection attempts that may start together, before `dial_rate` applies.
+
+    The limit covers addresses learned from legacy nodes or redirects. It applies separately to
+    addresses that were saved before a restart.
+    """
     dial_rate: float = 2.0
     """The number of connection attempts per second once `dial_burst` is used up."""
     dial_queue: int = 1_000
@@ -129,10 +143,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """The maximum delay before membership updates are forwarded. Updates that arrive during the
     delay are sent in one frame, which saves traffic when many packets are lost."""
     lost_for: float = 3 * 86_400.0
-    """How long the node keeps listing lost members and trying to reconnect to them.
+    """How long the node keeps listing lost (presumed dead) members and trying to reconnect.
 
-    The default covers a long weekend. If lost members were removed immediately, slower nodes would
-    add them again, and the two sides of a network partition would never reconnect.
+    The default covers a long weekend. If lost members were removed immediately, nodes that hadn't
+    noticed the failure yet would add them again. Also, the two sides of a network partition would
+    stop trying to reconnect to each other's members.
     """
     pull_timeout: float = 5.0
     """An anti-entropy pull is abandoned after this long without a response. The timeout is extended
@@ -144,11 +159,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     limits: Limits = Limits()
 
     def hops_left(self, wanted: int, *, forwarded: bool = False) -> int:
-        """Return how many more times a frame that we send may be forwarded.
+        """Return how many times other nodes may forward a frame that we are about to send.
 
-        A negative result means that we must not send the frame at all. Sending the frame uses one
-        hop. If we are forwarding an entry, it has already used at least one more, whatever hop
-        count it arrived with.
+        The result is `wanted`, reduced if necessary to respect an explicit `GOSSIP_MAX_TTL`. Our
+        own send counts as one hop. If `forwarded` is true, the trip to this node counts as another.
+        A negative result means that we must not send the frame at all.
         """
         if not self.max_ttl_is_set:
             return wanted

@@ -43,14 +43,18 @@ LOSSY_FOR = 60.0
 LATE_FOR = LOSSY_FOR
 """After a timer fires late, this node considers itself overloaded for this many seconds.
 
-This equals `LOSSY_FOR`, so that an ack that we were slow to read doesn't count as packet loss.
+An overloaded node reads acks late, which looks like packet loss for the next `LOSSY_FOR` seconds.
+This period is equally long, so that `Context.lossy` can ignore that false signal.
 """
 MOST_PATIENCE = 10
 """The maximum factor by which an overloaded node extends its timeouts. See `Context.waited`."""
 COMPLAINTS, COMPLAINT_LENGTH, COMPLAINT_PERIOD = 5, 300, 60.0
-"""The rate limit for logging rejected input: lines per rejection reason, characters per line, and
-the period in seconds. The values are estimates. They should be enough to identify the keys of a
-faulty writer, without letting an unauthenticated peer fill the log."""
+"""The rate limit for logging rejected input.
+
+For each rejection reason, at most `COMPLAINTS` lines are logged in `COMPLAINT_PERIOD` seconds. Each
+explanation is cut to `COMPLAINT_LENGTH` characters. The values are estimates. They should show
+which data keys a faulty peer writes, without letting an unauthenticated peer fill the log.
+"""
 
 
 class CloseCode:
@@ -106,7 +110,7 @@ class Context:
         self.updates = 0
         """The number of updates applied, whether from clients, from peers or from the database."""
         self.sync_status = SyncStatus()
-        """The latest sync status, which is either in the database or queued to be written there."""
+        """The latest record of how complete our data is. It is saved, or queued to be saved."""
         self.phase = Phase.COMPLETE
         """How far this node is in downloading the cluster's data. Only `CatchUp` changes this."""
         self.stopping = False
@@ -126,7 +130,10 @@ class Context:
 
     @property
     def lossy(self) -> bool:
-        """Whether a recent late ack suggests packet loss. Always False while we are overloaded."""
+        """Whether the network seems to be losing packets, because a recent ping was acked late.
+
+        This is False while this node is overloaded, because it may have caused the delay itself.
+        """
         return self.now.monotonic < self.lossy_until and not self.late
 
     @property
@@ -135,11 +142,11 @@ class Context:
         return self.now.monotonic - self.stalled_at < LATE_FOR
 
     def waited(self, since: float) -> float:
-        """Return how long we have waited for a peer since `since`, allowing for our own stalls.
+        """Return the seconds that we have waited for a peer since the monotonic time `since`.
 
-        The count restarts whenever this node stalls, because that delay isn't the peer's fault. The
-        result is always at least a tenth of the real time (see `MOST_PATIENCE`), so that a node
-        that stalls constantly still closes dead links eventually.
+        If this node has stalled in the meantime, count from the last stall instead, because that
+        delay isn't the peer's fault. The result is always at least a tenth of the real wait (see
+        `MOST_PATIENCE`), so that a node that stalls constantly still closes dead links eventually.
         """
         now = self.now.monotonic
         return max(now - max(since, self.stalled_at), (now - since) / MOST_PATIENCE)
@@ -207,7 +214,7 @@ class Context:
         return bool(self._tasks)
 
     def remember(self, **changes: Any) -> None:
-        """Update fields of the sync status, and store it if it changed."""
+        """Update the record of how complete our data is (`sync_status`), and save any change."""
         sync_status = msgspec.structs.replace(self.sync_status, **changes)
         if sync_status != self.sync_status:
             self.sync_status = sync_status

@@ -4,8 +4,10 @@ import heapq
 from collections.abc import Iterator
 
 _SPARE = 1_000
-"""The number of outdated items that the heap may always contain, so that a small heap isn't rebuilt
-too often."""
+"""The heap is rebuilt once its outdated items outnumber the queued keys by more than this.
+
+The margin keeps a small heap from being rebuilt too often.
+"""
 
 
 class DueQueue:

@@ -18,9 +18,9 @@ class GossipError(Exception):
 
 
 class ConfigurationError(GossipError):
-    """A setting is missing or invalid.
+    """A setting is missing or invalid, or a file or directory that the node needs is unusable.
 
-    The message is a single line that includes the setting's name and its allowed values.
+    The message is a single line that describes the problem.
     """
 
 
@@ -51,7 +51,8 @@ class _Refusal(GossipError):
         super().__init__(detail or reason)
         self.reason = reason
         if key is not None:
-            # Instance attributes are included when the error is sent to another process.
+            # Set `key` on the instance, because `gossip.rpc` sends `vars(error)` to other
+            # processes.
             self.key = key
 
 

@@ -155,22 +155,25 @@ class KeyWrite(msgspec.Struct, frozen=True, gc=False):
     lifetime: int | None = None
     """Milliseconds until the entry expires, `KEEP_EXPIRY`, or None if it never expires."""
     skip_absent: bool = False
-    """If true, deleting a key that has no value adds no entry to the reply. It doesn't write a
-    tombstone either, unless `tombstone_absent` is set."""
+    """If true, skip the delete of a key that is known to have no value.
+
+    The reply then has no entry for the key. A tombstone is written only with `tombstone_absent`.
+    """
     tombstone_absent: bool = False
     """If true, deleting a missing key writes a tombstone even if `skip_absent` is set.
 
-    The reply still omits the tombstone. Workers up to release 0.8.0 ignore this field, so they send
-    the same reply but write no tombstone.
+    The tombstone is skipped if the quota has no room for it, or if another node owns the key. It
+    isn't included in the reply. Workers up to release 0.8.0 ignore this field, so they send the
+    same reply but write no tombstone.
     """
 
     @classmethod
     def delete(cls, key: str, only_if: Condition | None = None) -> "KeyWrite":
         """Return the write for a client's request to delete a key.
 
-        An unconditional delete writes a tombstone even if the key is missing, because an earlier
-        write may still be on its way from another node. A conditional delete applies only to the
-        entry that this node has.
+        An unconditional delete asks for a tombstone even if the key is missing, because an earlier
+        write may still be on its way from another node. A conditional delete of a missing key
+        doesn't, because its condition is checked only against this node's data.
         """
         return cls(key, None, only_if, skip_absent=True, tombstone_absent=only_if is None)
 
@@ -208,10 +211,11 @@ class CommitFailed(Event, frozen=True):
 
 
 class SendRequested(Event, frozen=True):
-    """Local clients send these messages, in order. Messages to the same recipient share frames.
+    """Local clients ask the node to send these application messages, in order.
 
-    The node drops messages that it can't send, so the caller should check `Node.unreachable` first,
-    and wait while both `Node.congested` and `Node.must_wait` are true.
+    Several messages to the same recipient may travel in one frame. The node drops messages that it
+    can't send, so the caller should first check the recipient with `Node.unreachable`. The caller
+    should also wait while both `Node.congested` and `Node.must_wait` are true.
     """
 
     messages: tuple[Outgoing, ...]
@@ -230,8 +234,10 @@ class SyncStatusStored(Event, frozen=True):
     """This sync status is on disk, and so are all entries that were queued before it."""
 
     sync_status: SyncStatus
-    """The same object that was passed in `StoreSyncStatus`. `Handover` compares by identity,
-    because several equal statuses may be pending."""
+    """The same object that was passed in `StoreSyncStatus`, not a copy.
+
+    Several equal statuses may be waiting to be saved, so `Handover` uses `is` to tell them apart.
+    """
 
 
 class ForgetRequested(Event, frozen=True):
@@ -241,7 +247,7 @@ class ForgetRequested(Event, frozen=True):
 
 
 class LinksWanted(Event, frozen=True):
-    """A user is viewing the cluster topology, so ask each peer for its list of connections."""
+    """A user is viewing the cluster topology, so the node may ask peers for their connections."""
 
 
 class RulesChanged(Event, frozen=True):

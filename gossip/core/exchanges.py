@@ -20,8 +20,9 @@ from gossip.core.wire.messages import Body, Envelope, Round
 class Exchanges:
     """Passes each exchange (a point-to-point message, such as a ping) to its handler.
 
-    `sets` maps the names `"data"` and `"members"` to the anti-entropy component of that set. `Node`
-    dispatches the `rows`, `challenge` and `proof` exchanges itself.
+    `sets` holds two anti-entropy components: `"data"` syncs the keys and values, and `"members"`
+    syncs the member table. `Node` itself dispatches membership updates (`rows`) and authentication
+    messages (`challenge` and `proof`).
     """
 
     def __init__(

@@ -68,7 +68,8 @@ class Frames:
             self._admission.refuse(link, f"it sent a frame that is wrong: {why}")
             return
         self._context.reject(link, fault.reason, str(fault))
-        # Legacy nodes relay malformed messages from other nodes, so don't count those against them.
+        # Count the error towards closing the connection, unless a legacy peer may only have relayed
+        # another node's malformed message.
         if link.native or not isinstance(fault, EnvelopeFault):
             link.faults += 1
             if link.faults >= self._context.config.limits.faults:
@@ -81,8 +82,9 @@ class Frames:
         duplicate.
         """
         context, limits = self._context, self._context.config.limits
-        # Allow the larger legacy frame size on a link that we opened, even before the peer has
-        # joined. A legacy node sends all its data before we can tell that it is a legacy node.
+        # A legacy (TypeScript) node sends all its data in one large frame, before we can tell what
+        # kind of node it is. So on a connection that we opened, allow that frame size even if the
+        # peer hasn't joined yet.
         legacy = not link.native and (link.joined or link.dialed is not None)
         unauthenticated = self._admission.awaits_proof(link)
         if unauthenticated:
@@ -100,7 +102,7 @@ class Frames:
         if context.encoder.is_own(message.id):
             context.stats.duplicates += 1
             if isinstance(message.body, Join) and link.peer is None:
-                # We sent this `join` when we dialed, so the other end is this node itself.
+                # We received our own `join` message, so this node has connected to itself.
                 self._reconnector.on_self_dial(link, message.id)
             return None
         self._mark_received(link)

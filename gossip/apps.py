@@ -24,8 +24,8 @@ class GossipConfig(AppConfig):
         # Set up the node's database here and not in `ready()`, because other apps may use the
         # databases while their models load.
         django_project.configure(settings)
-        # Install the lookup that serves `gossip.services` calls before the models load, because a
-        # models module may read a key.
+        # Tell `gossip.services` how to find the node or its database. Do this before the models
+        # load, because a project's `models.py` may read a key when it is imported.
         registry.set_fallback(Lookup())
 
     def ready(self) -> None:

@@ -36,8 +36,9 @@ def run_in_background(job: J) -> J:
     `manage.py rungossip`, and not if you pass `--no-web` or `--offline`.
 
     The job starts when the process begins to serve requests, and is cancelled before the node
-    stops. The node is normally running by then. However, the job also starts if a site's node has
-    failed to start or no worker was found, so its calls can raise `NoEngine` or `Unavailable`.
+    stops. The node is normally running when the job starts. However, the job also starts if a
+    site's node has failed to start or no worker was found, so calls to `gossip.services` can raise
+    `NoEngine` or `Unavailable`.
 
     If the job raises an exception, `job_failed` is logged and the job is restarted after a delay
     that doubles from 1 second up to 60 seconds. A job that returns isn't restarted.

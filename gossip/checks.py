@@ -79,7 +79,11 @@ def node_settings(**_: Any) -> list[CheckMessage]:
 
 
 def ignored_variables(**_: Any) -> list[CheckMessage]:
-    """Return I001 for each invalid variable that a site's node ignores, such as `HOST`."""
+    """Return I001 for each environment variable that the node ignores because it is invalid.
+
+    This applies to names without the `GOSSIP_` prefix, such as `HOST`, which the surrounding Django
+    project may use for its own purposes.
+    """
     hint = "To give the node its own value, set the variable in the GOSSIP dictionary."
     return [
         Info(
@@ -92,11 +96,11 @@ def ignored_variables(**_: Any) -> list[CheckMessage]:
 
 
 def host_header(**_: Any) -> list[CheckMessage]:
-    """Return E002 if nothing checks the `Host` header.
+    """Return E002 if a standalone project doesn't have the `HostCheck` middleware.
 
     Writes from localhost may need no token, so a web page could write by using DNS rebinding. A
-    site doesn't need our middleware: it has `ALLOWED_HOSTS`, and `gossip.api.permissions` checks
-    the header too.
+    node in the user's own Django project doesn't need the middleware: that project has
+    `ALLOWED_HOSTS`, and `gossip.api.permissions` checks the `Host` header too.
     """
     if HOST_CHECK in settings.MIDDLEWARE or settings.GOSSIP.embedded:
         return []
@@ -139,7 +143,7 @@ def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
 
 
 def _hidden_routes(patterns: Iterable[Any], start: str = "") -> Iterator[str]:
-    """Yield the project's routes that are shadowed by one of the node's, such as those in `v1/`."""
+    """Yield each of the project's routes that one of the node's URL patterns matches first."""
     for each in patterns:
         route = start + str(each.pattern).strip("^$")
         if isinstance(each, URLResolver):
@@ -185,9 +189,9 @@ def _shares_database(node: NodeSettings) -> bool:
 
 
 def cookie_sessions(**_: Any) -> list[CheckMessage]:
-    """Return W012 if a standalone project has an added app but keeps sessions in cookies.
+    """Return W012 if the user added an app to a standalone project that has cookie sessions.
 
-    The app may store secrets in the session, and users can read their cookies.
+    The app may store secrets in the session, and visitors can read their cookies.
     """
     if settings.GOSSIP.embedded or is_tested():
         return []
@@ -230,7 +234,8 @@ def wildcard_host(**_: Any) -> list[CheckMessage]:
 def _validates_origins() -> bool:
     """Return True if the WebSocket routes may use one of Channels' origin validators.
 
-    We look only for those, because other validators don't use `ALLOWED_HOSTS`.
+    This imports the routes, and then checks whether `channels.security.websocket` is loaded. That
+    module's `AllowedHostsOriginValidator` relies on `ALLOWED_HOSTS`.
     """
     # Ignore import errors. A server reports them itself, and other commands don't need the module.
     with suppress(ImportError):
@@ -268,7 +273,11 @@ def durable_sqlite(**_: Any) -> list[CheckMessage]:
 def sound_sqlite(
     *, version: tuple[int, ...] = sqlite3.sqlite_version_info, **_: Any
 ) -> list[CheckMessage]:
-    """Return W003 if SQLite has the WAL-reset bug, and `gossip.stores.sqlite` isn't avoiding it."""
+    """Return W003 if this SQLite version has the WAL-reset bug, which can corrupt the database.
+
+    Don't warn if the database has a `factory` option. We assume that the factory is
+    `gossip.stores.sqlite.Connection`, which works around the bug.
+    """
     database = connections.settings[settings.GOSSIP.database_alias]
     sound = version >= _SOUND[-1] or any(
         version[:2] == first[:2] and version >= first for first in _SOUND
@@ -375,7 +384,7 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
 
 
 def all_databases(**_: Any) -> list[CheckMessage]:
-    """Return W009 for each known app that works on all databases, including the node's."""
+    """Return W009 if django-cachalot would cache the node's database, or dbbackup back it up."""
     harms = {
         "cachalot": "caches the node's queries, so pages may show stale values or another node's",
         "dbbackup": "also backs up the node's database, and fails where no node has run",
@@ -398,7 +407,8 @@ def old_constance(**_: Any) -> list[CheckMessage]:
     except metadata.PackageNotFoundError:
         return []
     too_old = tuple(map(int, re.findall(r"\d+", installed)[:3])) < _OLDEST_CONSTANCE
-    # Compare the name, because the backend cannot be imported with the oldest versions.
+    # Compare the backend's dotted path instead of importing it, because the import fails with the
+    # oldest versions of django-constance.
     if not too_old or getattr(settings, "CONSTANCE_BACKEND", "") != _OUR_BACKEND:
         return []
     text = (

@@ -56,7 +56,10 @@ class AnyText(_TextField):
         return escaped(value) if isinstance(value, str) and refuses_nul(connection) else value
 
     def get_db_converters(self, connection: BaseDatabaseWrapper) -> list[Any]:
-        """Add the unescaping converter only if needed, because startup may read 100,000 rows."""
+        """Add a converter that unescapes loaded strings, if the database can't store NUL.
+
+        Other databases skip the converter for speed, because startup may read 100,000 rows.
+        """
         own = [_from_database] if refuses_nul(connection) else []
         return [*super().get_db_converters(connection), *own]
 

@@ -34,16 +34,18 @@ class Token(NamedTuple):
 
     name: str
     is_enforced: bool
-    """Whether the request is limited to the token's scope. True for an unscoped token.
+    """Whether the node applied the token's scope, if it has one, to this request.
 
-    This is False when a scoped token is sent with a read that is open to everyone.
+    This is False if a token with a scope is sent with a read that needs no token. The node then
+    ignores the scope, and allows reading every key.
     """
 
 
 def has_policies() -> bool:
     """Return True if a standalone project sets authentication, permission or throttle classes.
 
-    This is always False in a Django site, whose `REST_FRAMEWORK` is meant for its own views.
+    Return False if the node is installed in the user's own Django project, because that project's
+    `REST_FRAMEWORK` is meant for its own views.
     """
     given = getattr(settings, "REST_FRAMEWORK", None)
     return bool(given and not settings.GOSSIP.embedded and any(map(given.get, _POLICIES)))
@@ -56,8 +58,8 @@ def refusal(
 
     Call this function in a thread, because policies may use the database.
     """
-    # Load the body into memory first, so that the view can still read it after a policy has done
-    # so.
+    # Load the body into memory first. Otherwise, a permission class that reads the request stream
+    # would leave nothing for the view.
     _ = request.body
     view = APIView(
         authentication_classes=api_settings.DEFAULT_AUTHENTICATION_CLASSES,
@@ -99,14 +101,15 @@ def refusal(
 def _despite_token(
     authenticate: Callable[[Request], Any], original: HttpRequest, request: Request
 ) -> Any:
-    """Call an authenticator, which may mistake the node's token for wrong credentials.
+    """Call one of the project's authenticators for a request that has a valid API token.
 
-    If it fails, call it again without the `Authorization` header.
+    The token belongs to the node, so the authenticator may reject it as invalid credentials. In
+    that case, call the authenticator again without the `Authorization` header.
     """
     with suppress(AuthenticationFailed):
         return authenticate(request)
-    # Authentication failed, so retry without the node's token. If the failure had another cause,
-    # the second attempt raises it again.
+    # Retry without the `Authorization` header, because the authenticator may have rejected the
+    # node's API token. If it rejected other credentials, the retry fails too.
     bare = copy(original)
     bare.META = {name: it for name, it in bare.META.items() if name != "HTTP_AUTHORIZATION"}
     # Clear the cached `headers` property, so that it is rebuilt from the new `META`.

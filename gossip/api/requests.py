@@ -22,7 +22,10 @@ _UNPREFIXED = ("CONTENT_TYPE", "CONTENT_LENGTH")
 
 
 def parse_request(kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpResponse:
-    """Build a request, or return a 400 response where Django would raise or log a traceback."""
+    """Build a request, or return a 400 response for a malformed query string or `Content-Type`.
+
+    Without this check, Django would raise an exception or log a traceback.
+    """
     try:
         scope["query_string"].decode()
     except UnicodeDecodeError:
@@ -78,10 +81,10 @@ class _Headers(Mapping[str, str]):
 
 
 class CheckedRequest(ASGIRequest):
-    """A request that doesn't validate its `Host` header, because `HostCheck` does that."""
+    """A request that leaves the validation of its `Host` header to the `HostCheck` middleware."""
 
     def get_host(self) -> str:
-        """Return the host, even if it has an underscore, which Django's own method refuses."""
+        """Return the host even if Django would reject it, for example because of an underscore."""
         with suppress(DisallowedHost):
             return super().get_host()
         host: str = self.META.get("HTTP_HOST", "")

@@ -62,7 +62,10 @@ def success(
 
 
 def acknowledged(written: Written[Any], *, status: int = 200, **fields: object) -> HttpResponse:
-    """Return the success response to a write, with a `copies` count if copies were requested."""
+    """Return the success response to a write.
+
+    If the write waited for a number of nodes to store it, the `copies` field reports how many did.
+    """
     if written.copies is not None:
         fields["copies"] = written.copies
     return json_text(_encode({"success": True, **fields}), status)

@@ -6,7 +6,7 @@ Each view shares one serializer instance between all requests, and calls only it
 Creating an instance copies all its fields, which takes longer than the rest of a request.
 """
 
-# ruff: noqa: N815  (the fields have the names of the JSON)
+# ruff: noqa: N815  (field names are in camelCase, to match the JSON)
 
 import re
 from collections.abc import Callable
@@ -30,7 +30,10 @@ DIGITS: Final = 18
 HISTORY_DEFAULT_LIMIT: Final = 100
 """The number of records that `GET /gossip/history` returns if the request has no `limit`."""
 HISTORY_MAX_LIMIT: Final = 1_440
-"""The maximum `limit` for the history. It is enough for one day of samples, at one per minute."""
+"""The maximum `limit` of `GET /gossip/history`.
+
+The node records its statistics once a minute, so this is enough for one day of those records.
+"""
 
 MEMBER_STATUSES: Final = tuple(map(str, Status))
 HEALTH_STATUSES: Final = ("healthy", "degraded", "isolated")
@@ -96,7 +99,7 @@ class QueryParamsSerializer(serializers.Serializer[Any]):
     """
 
     def read(self, request: Request) -> dict[str, Any]:
-        """Return the parameters of this request. Raises `ValidationError`."""
+        """Return the request's query parameters, or raise `ValidationError` if one is invalid."""
         # Convert the `QueryDict` to a plain dict. DRF would treat a `QueryDict` as form input, and
         # would then handle an empty `?limit=` as if it were missing.
         given: dict[str, Any] = {
@@ -215,7 +218,9 @@ class SchemaQuerySerializer(QueryParamsSerializer):
 
 
 class ObjectSerializer(serializers.Serializer[T]):
-    """A fast serializer for plain attributes, which omits empty fields with `required=False`.
+    """A fast serializer whose fields read plain attributes of an object.
+
+    A field that is declared with `required=False` is left out if its value is falsy.
 
     DRF's own loop checks each value for mappings, callables and relations, which makes a list of
     members three times slower to render.

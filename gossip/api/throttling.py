@@ -13,7 +13,10 @@ from gossip.services import SendRefused, WriteRefused
 SMALL: Final = 16_384
 """Bodies of up to this many bytes aren't throttled, as they take only milliseconds to process."""
 THROTTLE_TIMEOUT: Final = 3.0
-"""The most seconds that a request waits for the throttle. This is well below clients' timeouts."""
+"""How long a large request waits for its turn before it is rejected, in seconds.
+
+This is well below the Python client's default timeout of 10 seconds.
+"""
 
 _locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
 

@@ -21,7 +21,7 @@ Stalled large uploads therefore can't block ordinary writes. The connection limi
 that small bodies use.
 """
 LINGER: Final = 2.0
-"""The most seconds for which the rest of a rejected body is read and discarded.
+"""The time limit, in seconds, for reading and discarding the rest of a rejected request's body.
 
 Closing a socket with unread data resets the connection, so a client that is still sending would
 never see the error response.
@@ -29,7 +29,7 @@ never see the error response.
 LINGER_BYTES: Final = 16 * 1_048_576
 """The maximum number of bytes that are read and discarded after a request is rejected.
 
-This is enough for a client that uploads a file by mistake to finish and see the error response.
+This lets a client that sends a few megabytes by mistake finish its upload and see the error.
 """
 
 

@@ -11,7 +11,8 @@ from gossip.core.replica.canonical_json import Reason, losses
 MAX_WARNINGS: Final = 100
 """The maximum number of individual warnings in a response.
 
-Any further warnings are summarized in one extra warning for each reason, which has no key.
+Further warnings are only counted. The response gets one summary for each reason (such as
+`rounded`), without the names of the affected keys.
 """
 
 
@@ -29,7 +30,10 @@ class Unconfirmed(WriteUnconfirmed):
 def warnings_field(
     values: Iterable[tuple[str | None, msgspec.Raw, bytes | None]],
 ) -> dict[str, Any]:
-    """Return `{"warnings": [...]}`, or an empty dict if no value was changed.
+    """Return `{"warnings": [...]}` for these values, or an empty dict if there are no warnings.
+
+    A value gets a warning if normalizing its JSON rounds a large integer, or drops a duplicate name
+    in an object.
 
     Each item of `values` contains the key (None for a message), the validated value as the client
     sent it, and the stored value (None if it isn't available).

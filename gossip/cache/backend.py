@@ -43,7 +43,7 @@ class GossipCache(BaseCache):
         self._copies = _copies(params.get("OPTIONS", {}))
 
     def validate_key(self, key: Any) -> None:
-        """Raise `InvalidCacheKey` if the node wouldn't accept this key."""
+        """Raise `InvalidCacheKey` if the key is empty, too long or not a valid Unicode string."""
         try:
             services.checked_key(key)
         except services.EntryFault as fault:
@@ -139,7 +139,11 @@ class GossipCache(BaseCache):
             await _run(batch)
 
     def clear(self) -> None:
-        """Delete all versions of all keys under `KEY_PREFIX`, on all nodes."""
+        """Delete the keys under `KEY_PREFIX`, whatever their cache version.
+
+        The deletes replicate to the other nodes. A key can survive if it hasn't reached this node
+        yet, or if it is written during the call.
+        """
         prefix = self._namespace()
         dispatch.refuse_own_loop(dispatch.serving_port(), "aclear")
         services.delete_prefix(prefix, copies=self._copies)

@@ -28,8 +28,8 @@ EXPIRED: Final = -1
 ATTEMPTS: Final = 150
 """The maximum number of compare-and-swap attempts.
 
-With the pauses between them, they take about four seconds. That is well within the time for which
-`gossip.services` waits for the node.
+The pauses between all these attempts add up to about four seconds, which is well within the
+10-second timeout of `gossip.services`.
 """
 _FIRST_PAUSE: Final = 0.002
 """The maximum pause before the first retry, in seconds. One commit takes about this long."""

@@ -33,8 +33,8 @@ Members: TypeAlias = frozenset[tuple[str, str]]
 KEYS: Final = 16
 """The maximum number of cluster keys.
 
-The limit is low because every handshake includes the names of all keys. Rotating a key needs only
-two.
+The limit is low because every handshake includes a short identifier of each key. Rotating a key
+needs only two.
 """
 MEMBERS: Final = 2 * Limits().members
 """The maximum number of member lines. A node is listed twice while its key pair is replaced."""
@@ -43,7 +43,8 @@ _KEY_LINE: Final = re.compile(r"(\S+)(\s+#.*)?")
 # A node ID may contain spaces and `#`, but can't begin with them. The length limits keep matching
 # fast.
 _MEMBER_LINE: Final = re.compile(r"(.{1,256}?)\s{1,256}(?:0x)?([0-9a-fA-F]{64})(\s+#.*)?")
-# Detects two member lines that `>>` has joined because the file had no final newline.
+# Matches a public key inside a node ID. This happens if a member is appended to a file that has no
+# final newline, so that two members end up on one line.
 _KEY_WITHIN: Final = re.compile(r"\s(?:0x)?[0-9a-fA-F]{64}")
 _KEY: Final = re.compile(rf"{PREFIX}[\w-]{{48}}(?!\S)")
 # Matches a member inside a comment. Only generated node IDs (`0x…`) are recognized, because with
@@ -72,7 +73,11 @@ class AdmissionFiles:
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """One health warning for each file that has an invalid change or an ignored item."""
+        """A health warning for each of the cluster keys and members files that has a problem.
+
+        Either the file can no longer be loaded, or one of its keys or members is ignored because it
+        was appended to a comment.
+        """
         files = {"GOSSIP_CLUSTER_KEYS_FILE": self._keys, "GOSSIP_MEMBERS_FILE": self._members}
         return tuple(
             Problem.ADMISSION_FILES.reason(file.problem or f"{name}: {file.content.warning}")
@@ -200,8 +205,8 @@ def _members(text: str) -> _Content[Members]:
 def _joined_to_comment(text: str, item: re.Pattern[str], noun: str) -> str:
     """Return a warning if a key or member is stuck to the end of a comment, or else "".
 
-    For example, appending a key to a file without a final newline can produce `# our
-    keysgossipkey_…`. Only the first such line is reported.
+    For example, if a file ends with `# production` and no newline, appending a key produces
+    `# productiongossipkey_…`. Only the first such line is reported.
     """
     for number, line in enumerate(text.splitlines(), 1):
         # Strip the leading `#`, so that we don't warn about a key or member that was commented out

@@ -17,12 +17,14 @@ from gossip.conf.settings import ALIAS, NodeSettings
 from gossip.core.errors import ConfigurationError
 
 NODE_CACHE: Final = "node"
-"""The alias of the cache that holds the worker's snapshot of the cluster."""
+"""The alias of the cache in which the process that runs the node publishes the cluster's status."""
 SERVER_TIMEOUT: Final = 1.0
 """The timeout in seconds for connecting to Redis, and for the response to each command."""
 SENTINEL_TIMEOUT: Final = 0.4
-"""The timeout in seconds for connecting to a Sentinel, and for its response. It is short so that
-one call has time to try three Sentinels.
+"""The timeout in seconds for connecting to a Sentinel, and for its response.
+
+It is short so that a Redis call, which is limited to two seconds, can move on to the next Sentinel
+if one or two are down.
 """
 
 _IN_MEMORY: Final = "django.core.cache.backends.locmem.LocMemCache"
@@ -56,8 +58,8 @@ def separate(
         except InvalidValue:
             # Don't show the URL or the original exception, because the URL may contain a password.
             raise ConfigurationError(f"`node_url` must be {parser.allowed}") from None
-    # Record the alias in the node's settings instead of inferring it from `DATABASES`, where a
-    # later edit could silently undo the separation.
+    # Record the database alias in the node's settings. If we inferred the alias from `DATABASES`, a
+    # later edit of that setting could silently switch the node back to the `default` database.
     return replace(node, database_alias=ALIAS), separated
 
 
@@ -71,7 +73,7 @@ def caches_of(settings: NodeSettings) -> dict[str, dict[str, Any]]:
 
 
 def node_cache_of(settings: NodeSettings) -> dict[str, Any]:
-    """Return the `CACHES` entry that holds the worker's snapshot of the cluster."""
+    """Return the `CACHES` entry for the cache in which the node publishes the cluster's status."""
     if settings.redis_url is None:
         return {"BACKEND": _IN_MEMORY, "LOCATION": NODE_CACHE}
     url = parse_redis_url(settings.redis_url)

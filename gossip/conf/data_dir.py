@@ -2,15 +2,16 @@
 
 The default directory is `data/<PORT>`, so two nodes in one checkout need only different ports.
 However, Django users expect a server to use the same database as `migrate` and `shell`, whatever
-its port. So a `runserver` that isn't a separate node, and a standalone `daphne` without a port, use
-the same directory as the other `manage.py` commands.
+its port. So `runserver` and `daphne` sometimes use the directory of those commands instead of their
+own port's. `borrow` and `share_in` implement this.
 
 The default directory is inside the project, so a deployment may copy it to production. A
-developer's test values would then replace the cluster's values. To prevent that, a site's default
-directory gets a marker file if it is created in development. The marker stops its node from joining
-a cluster. A standalone node never creates one.
+developer's test values would then replace the cluster's values. To prevent that, a marker file is
+added to a default directory that is created in development, and a node with that marker refuses to
+join a cluster. The marker is created only in the user's own Django project, not for a standalone
+node.
 """
-# ruff: noqa: PTH110  # `Path.exists` would raise for the directory of another user
+# ruff: noqa: PTH110  # `Path.exists` can raise `PermissionError`, so use `os.path.exists`
 
 import os
 from collections.abc import Mapping, MutableMapping
@@ -57,7 +58,7 @@ def borrow(node: NodeSettings, theirs: Path) -> NodeSettings:
 
 
 def local_peer_ports(node: NodeSettings) -> set[int]:
-    """Return the ports of the bootstrap peers on this machine, which must be other nodes."""
+    """Return the ports of the bootstrap peers whose host is localhost or this node's own host."""
     own_host = place(node.gossip_public_url or node.public_url).host
     peers = node.bootstrap_peers
     return {place(url).port for url in peers if names_loopback(url) or place(url).host == own_host}
@@ -66,14 +67,14 @@ def local_peer_ports(node: NodeSettings) -> set[int]:
 def share_in(environ: MutableMapping[str, str]) -> None:
     """Make a standalone server use the same data directory as the other `manage.py` commands.
 
-    The server keeps the directory for its own port if that directory exists, or if a bootstrap peer
-    on this machine uses the default port. This does nothing if `GOSSIP_DATA_DIR` is set.
+    Those commands use the directory of the default port. The server keeps its own `data/<PORT>`
+    instead if that already exists, or if the default port belongs to a bootstrap peer on this
+    machine. This does nothing if `GOSSIP_DATA_DIR` is set.
 
     Call this before the settings are loaded. Raises `ConfigurationError`.
     """
-    # Load only the variables that determine the directory. The others may be incomplete, because
-    # Django's settings may still load a `.env` file. Store the chosen directory in a private
-    # variable: if we set `GOSSIP_DATA_DIR`, `load_dotenv()` would ignore the value in `.env`.
+    # Validate only the environment variables that determine the data directory. Others may still be
+    # missing, because Django's settings may load a `.env` file later.
     names = ("PORT", "GOSSIP_DATA_DIR", "PUBLIC_URL", "GOSSIP_PUBLIC_URL")
     peers = ("GOSSIP_BOOTSTRAP_PEERS", "P2P_BOOTSTRAP_PEERS")
     node = load({name: environ.get(name, "") for name in (*names, *peers)}, Path())
@@ -82,6 +83,8 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     theirs = node.data_dir.with_name(str(DEFAULT_PORT))
     has_own = os.path.exists(node.data_dir) or DEFAULT_PORT in local_peer_ports(node)
     chosen = node.data_dir if has_own else theirs
+    # Store the directory in an internal variable. If we set `GOSSIP_DATA_DIR` itself, a later
+    # `load_dotenv()` would ignore the user's value for it in `.env`.
     environ[BORROWED_DIR.format(port=node.port)] = str(chosen)
     if chosen != theirs and _has_store(theirs):
         detail = f"`manage.py` has another node, in {theirs}: PORT={node.port} gives it this one"
@@ -115,7 +118,9 @@ def warn_of_port_in_dotenv(environ: Mapping[str, str]) -> None:
 
 
 def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
-    """Warn if `runserver`, which ignores `PORT`, doesn't share other commands' data directory.
+    """Warn if `runserver` and the other `manage.py` commands use different data directories.
+
+    The default directory is `data/<PORT>`, but `runserver` ignores the `PORT` variable.
 
     Args:
         node: The settings of `runserver`, which listens on its default port.
@@ -131,10 +136,10 @@ def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
 
 
 def prepare(node: NodeSettings) -> None:
-    """Create the data directory, and mark it as development data where that applies.
+    """Create the data directory. In development, add a marker file that keeps it out of clusters.
 
-    The marker file is only for a node that runs in development mode inside the user's own Django
-    project. It is added if the node uses its default directory, and that has no data yet.
+    The marker is added only to a default directory (`data/<PORT>`) that has no data yet. The node
+    must be in the user's own Django project, run alone, and have `DEBUG` on.
 
     Raises `ConfigurationError` if the directory can't be written.
     """
@@ -158,9 +163,9 @@ def refusal(node: NodeSettings) -> str | None:
     If there is a message, this process must neither run the node nor read its database.
     """
     joins = node.bootstrap_peers or node.found_after is None
-    # The first node of a cluster has no bootstrap peers, so also look for a cluster name, keys file
-    # or members file. Ignore these three if `DEBUG` is on, because a developer's machine may have
-    # them as well.
+    # A cluster's first node has no bootstrap peers. So a cluster name, keys file or members file
+    # also shows that the node belongs to a cluster. These settings count only if `DEBUG` is off,
+    # because a developer's machine may have them too.
     names_cluster = node.cluster or node.cluster_keys_file or node.members_file
     if not (joins or (names_cluster and not settings.DEBUG)) or not _is_marked(node):
         return None
@@ -213,7 +218,7 @@ def _is_marked(node: NodeSettings) -> bool:
 
 
 def _is_empty_default(node: NodeSettings) -> bool:
-    """Return True if the node uses its default data directory, and that has no node data yet."""
+    """Return True if `GOSSIP_DATA_DIR` is unset and the default directory has no node data yet."""
     return not (node.data_dir_given or _has_store(node.data_dir))
 
 

@@ -35,7 +35,7 @@ CONNECTION: Final = {
     "application_name": "gossipnode",
     "options": SESSION,
     # Use prepared statements to speed up batches of writes: the SQL is sent once, and after that
-    # only the values. Poolers that switch connections between transactions don't support this.
+    # only the values. This is one reason why we don't support connection poolers such as PgBouncer.
     "server_side_binding": True,
     "prepare_threshold": 2,
     # Detect within about 10 seconds that the server is unreachable or has silently disappeared.
@@ -119,7 +119,8 @@ def _refuse_lost_url(environ: Mapping[str, str]) -> None:
 
     Otherwise, the node would fall back to a local SQLite file that is empty or outdated.
     """
-    # Without quotes, DATABASE_URL=…?a=b&c=d makes a shell set `c`, but not `DATABASE_URL`.
+    # Look for a URL option that has become an environment variable. A shell splits an unquoted
+    # `DATABASE_URL=…?a=b&sslmode=require` at the `&`, and ends up setting only `sslmode`.
     if rest := next((name for name in OPTIONS if name != "host" and name in environ), None):
         raise ConfigurationError(
             f"DATABASE_URL is not set, and {rest} is, as where a shell read a URL with `&`: write"

@@ -40,8 +40,10 @@ class Variable(Generic[T_co]):
     secret: bool = False
     """Whether the value must be hidden in error messages and in `repr()`."""
     engine: bool = False
-    """Whether the variable configures the engine. The process that runs the engine applies its own
-    value to the whole node, so all of the node's processes should have the same value.
+    """Whether all processes of a node should have the same value for this variable.
+
+    Such a variable configures the gossip engine. Only one process runs the engine, and that
+    process's value applies to the whole node.
     """
 
     @property
@@ -51,7 +53,10 @@ class Variable(Generic[T_co]):
         return f"`{self.default}` {unit}".strip() if self.default else self.unset
 
     def is_set(self, environ: Mapping[str, str]) -> bool:
-        """Return whether the variable is set. `auto` counts as unset if it is the default."""
+        """Return whether the variable has a non-empty value in `environ`.
+
+        For a variable whose default is `auto`, the value `auto` counts as unset.
+        """
         text = text_of(environ, self.name)
         return bool(text) and not (self.default == AUTO and text == AUTO)
 

@@ -16,7 +16,11 @@ POLL_INTERVAL: Final = 2.0
 consecutive polls see it.
 """
 LONGEST: Final = 16 * 1024 * 1024
-"""The maximum file size in bytes. It fits a full members file with long IDs and short comments."""
+"""The maximum size of a watched text file, in bytes.
+
+This leaves room for the maximum number of members in a members file, each with a long node ID and a
+short comment.
+"""
 
 
 class UnusableFile(Exception):
@@ -41,8 +45,8 @@ class WatchedFiles(Generic[T]):
     def poll(self) -> bool:
         """Reload the files if needed, and return True if the content has changed.
 
-        The files are reloaded only if they haven't been modified since the previous poll, because a
-        write may still be in progress.
+        The first poll that sees a modification doesn't reload, because the write may still be in
+        progress. The next poll reloads the files, unless they have been modified again.
         """
         before, self._seen = self._seen, [_stamp(path) for path in self._paths]
         if self._seen != before or (before == self._read and not self.problem):

@@ -21,9 +21,10 @@ from gossip.core.wire.addresses import names_loopback, place
 from gossip.utils.loopback import is_loopback
 
 BORROWED_DIR: Final = "_GOSSIP_DATA_DIR_OF_{port}"
-"""The name of a private variable that overrides the default data directory for one port.
+"""The name of an internal environment variable that replaces the default `data/<PORT>` directory.
 
-`data_dir.share_in` sets it before the settings are loaded.
+`data_dir.share_in` sets the variable before the settings are loaded, so that a server can share the
+directory of the other `manage.py` commands.
 """
 _SHORT_TOKEN: Final = 16
 _PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-by-a-long-token"})
@@ -89,7 +90,7 @@ def load_given(given: Mapping[str, object], environ: Mapping[str, str], cwd: Pat
 
 
 def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int) -> Iterator[str]:
-    """Yield a warning for each variable that has another value in `given` than in `environ`."""
+    """Yield a warning for each environment variable that `given` overrides with another value."""
     for variable in FIELDS.values():
         name = variable.name
         # Warn only about `GOSSIP_` and `P2P_` variables. The project may use other names, such as
@@ -244,7 +245,10 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
 
 
 def fixed_limits(node: NodeSettings) -> Iterator[str]:
-    """Yield a description, for the startup log, of each limit that is a number and not `auto`."""
+    """Yield a startup log line for each of `GOSSIP_SUSPICION_TIMEOUT` and `GOSSIP_MAX_TTL`, if set.
+
+    Each line compares the configured number with the default, `auto`.
+    """
     if node.suspicion_timeout_given:
         yield (
             f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so a member must be silent for"
@@ -309,8 +313,9 @@ def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
 def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
     borrows_directory = node.data_dir.name == str(DEFAULT_PORT) and node.port != DEFAULT_PORT
     if node.redis_url and borrows_directory and not text_of(environ, "GOSSIP_PUBLIC_URL"):
-        # This process and the worker may announce different ports. Warn here only if they use
-        # Redis. Without Redis, their actual URLs are compared when the worker is elected.
+        # This server shares its data directory with a worker that uses the default port, so the two
+        # may give peers different URLs for the same node. Warn only if Redis is used. Otherwise,
+        # `gossip.host.same_node` compares the actual URLs of the two processes.
         yield (
             f"this process listens on port {node.port}, but a worker announces port {DEFAULT_PORT}"
             " by default: give all processes the same PUBLIC_URL and GOSSIP_PUBLIC_URL"

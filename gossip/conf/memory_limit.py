@@ -17,7 +17,9 @@ _INHERITED: Final = re.compile(r"^hierarchical_memory_limit (\d+)$", re.MULTILIN
 
 
 def memory_limit(root: Path = Path("/")) -> int | None:
-    """Return the lowest limit in bytes; None if the system reports none.
+    """Return how many bytes of memory this process may use, or None if that is unknown.
+
+    This is the machine's RAM or the lowest cgroup limit, whichever is smaller.
 
     `root` is the directory that holds `proc` and `sys`.
     """

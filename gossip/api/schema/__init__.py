@@ -7,7 +7,7 @@ Run this after a change of any of them; a test fails until you do:
         --format openapi-json --file gossip/api/schema/openapi.json
 
 A node only reads that file. drf-spectacular has one set of settings and extensions for the whole
-process, so in a host project our document and the project's own would change each other.
+process, so generating our document at runtime would interfere with a project's own document.
 """
 
 import re

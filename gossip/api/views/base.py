@@ -22,7 +22,10 @@ from gossip.services.cluster import mark
 Handler: TypeAlias = Callable[..., Awaitable[HttpResponseBase]]
 
 FRESH: Final = 2.0
-"""Responses get an `Age` header if the node's last status report is older than this, in seconds."""
+"""The threshold in seconds for the `Age` header.
+
+A web process adds the header to reads once it has been out of contact with the node for this long.
+"""
 
 _RENDERER: Final = JSONRenderer()
 _NEGOTIATOR: Final = FirstRenderer()
@@ -38,8 +41,8 @@ def outside_transactions(view: Callable[..., Any]) -> Callable[..., Any]:
 class NodeView(APIView):
     """An `APIView` whose handler methods are coroutines.
 
-    A request that is waiting for its commit therefore doesn't occupy a thread. The docstring of
-    each handler method becomes its summary in the OpenAPI document.
+    A request therefore doesn't occupy a thread while it waits for a write to be committed. The
+    docstring of each handler method becomes its summary in the OpenAPI document.
     """
 
     # Set every policy explicitly, so that the site's `REST_FRAMEWORK` defaults don't apply.
@@ -59,16 +62,20 @@ class NodeView(APIView):
     `HEAD` requires the same as `GET`. `gossip.api.urls` adds `OPTIONS` to its routes.
     """
     parameters: ClassVar[Mapping[str, Collection[str]]] = {}
-    """The query parameters that each HTTP method accepts. `GET` uses the fields of `query`."""
+    """The query parameters that each HTTP method accepts.
+
+    For `GET`, set the view's `query` attribute to a serializer instead. Its fields are the accepted
+    parameters.
+    """
     checks_query = True
     """Whether to reject misspelt query parameters. Health probes accept any query string."""
     checks_data_options = False
-    """Whether `GET` rejects options that belong to other data endpoints, such as `limit`.
+    """Whether `GET` rejects, rather than ignores, query parameters meant for other endpoints.
 
-    If False, it ignores them.
+    For example, `?limit=` is meant for listings, so it is rejected when reading a single key.
     """
     sends_age = True
-    """Whether to send `Age` when a web process responds from an old status report of the node."""
+    """Whether reads get an `Age` header while this process is out of contact with the node."""
     sends_stale = True
     """Whether to send `Gossip-Stale` when the node's keys or members may be out of date."""
     lists_keys = False
@@ -170,7 +177,11 @@ async def _deliverable(request: HttpRequest, response: StreamingHttpResponse) ->
 
 
 def _add_age(response: HttpResponseBase) -> None:
-    """Add an `Age` header (RFC 9111, 5.1) if the node's last report is older than `FRESH`."""
+    """Add an `Age` header (RFC 9111, 5.1) if this process has lost contact with the node.
+
+    The value is the number of seconds without contact. No header is added for up to `FRESH`
+    seconds.
+    """
     age = services.stale_for()
     if age > FRESH:
         response.headers["Age"] = str(int(age))

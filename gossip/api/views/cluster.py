@@ -35,7 +35,7 @@ _META: Final = "__meta_gossip_"
 _WITH_METRICS: Final = frozenset({NATIVE, "gx1"})
 """A member serves `/metrics` if it announces one of these capabilities.
 
-Current gossipnode releases announce `NATIVE`, and early versions of 0.1 announce `gx1`.
+Current gossipnode releases announce `NATIVE`, and nodes of version 0.1 announce `gx1`.
 """
 _PORTS: Final = {"http": 80, "https": 443}
 
@@ -56,8 +56,8 @@ class PeersView(NodeView):
         members = await _members(query.get("status", "all" if for_prometheus else "active"), tags)
         if for_prometheus:
             if "status" not in query:
-                # Keep suspected and lost members as targets, so that Prometheus can alert that they
-                # are down.
+                # Omit members that left or were removed. Keep those that stopped responding, so
+                # that Prometheus can alert that they are down.
                 members = [member for member in members if member.status != "inactive"]
             return Response(target_groups(members))
         return Response({"success": True, "peers": await _many(self.serializer, members)})
@@ -68,7 +68,7 @@ class PeerView(NodeView):
 
     needs: ClassVar = {"DELETE": AccessLevel.WRITE_ALL}
 
-    async def delete(self, request: Request, id: str) -> Response:  # noqa: A002  (as in the path)
+    async def delete(self, request: Request, id: str) -> Response:  # noqa: A002  (URL parameter)
         """Forget a member that will not come back."""
         parsers.refuse_conditions(request, "Forgetting a member doesn't support condition headers")
         node_id = parsers.key_in_path(request, id)
@@ -193,8 +193,8 @@ async def _members(status: str, tags: Sequence[str]) -> list[MemberView]:
         return members
     me = await _this_node()
     others = [member for member in members if member.record.node_id != me.record.node_id]
-    # Put this node first, unless it fails the tag filter. With a tag filter, `amembers` includes
-    # this node if it matches, so equal lengths mean that it didn't match.
+    # Put this node first, but leave it out if it doesn't have the requested tags. When `tags` is
+    # given, `members` contains this node only if it has them.
     return others if tags and len(others) == len(members) else [me, *others]
 
 
@@ -211,8 +211,8 @@ def _deprecated(successor: str) -> dict[str, str]:
 
 def _without_keys(reason: str) -> str:
     kind = kind_of(reason)
-    # The text of a `damaged`, `future` or `withheld` health problem contains key names, so return
-    # only the problem's kind. `withheld` comes from workers that still run version 0.3.
+    # The descriptions of these three health problems can contain key names, so return only the
+    # problem's name, such as `damaged`. `withheld` comes from workers that still run version 0.3.
     return kind if kind in {Problem.DAMAGED, Problem.FUTURE, "withheld"} else reason
 
 

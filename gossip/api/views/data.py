@@ -141,8 +141,8 @@ class BatchView(NodeView):
             merged = await _merge(batch.entries or (), copies)
             changed = warnings.warnings_field(batches.merged_values(batch.entries or ()))
             return acknowledged(merged, newer=merged.result, **changed)
-        # Decode at most one write more than the limit, which is enough to reject an oversized
-        # batch.
+        # Stop decoding as soon as the batch exceeds the maximum number of writes, because it will
+        # be rejected anyway.
         writes = list(batches.writes(batch.writes[: services.LIMITS.batch_keys + 1]))
         for write in writes:
             require_right(request, "write", write.key)
@@ -206,7 +206,7 @@ class ExportView(NodeView):
 
 
 class AsideView(NodeView):
-    """The deprecated `/gossip/aside`, which used to list deferred updates."""
+    """Serves the deprecated `/gossip/aside` for older clients. The list is always empty."""
 
     needs: ClassVar = {"GET": AccessLevel.READ}
     checks_data_options = True
@@ -217,7 +217,7 @@ class AsideView(NodeView):
 
 
 class AsideKeyView(NodeView):
-    """The deprecated `/gossip/aside/:key`, which used to discard a deferred update."""
+    """Serves the deprecated `/gossip/aside/:key` for older clients. It deletes nothing."""
 
     needs: ClassVar = {"DELETE": AccessLevel.WRITE}
 
@@ -265,8 +265,8 @@ async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
 def _require_all_keys(node: Overview) -> None:
     if node.damaged:
         raise services.Unavailable(f"the export would lack keys that are damaged: {node.damaged}")
-    # `node.complete` isn't enough. When a node serves an incomplete backup with `--offline`, the
-    # health problem `BEHIND` is the only sign that keys are missing.
+    # Check for the health problem `BEHIND` too. When a node serves a backup with `--offline`,
+    # `node.complete` can be True even though keys are missing from that backup.
     if not node.complete or Problem.BEHIND in node.problems:
         raise services.Unavailable("the export would lack keys: this node is behind its cluster")
 
@@ -298,8 +298,9 @@ async def _merge(lines: Sequence[msgspec.Raw], copies: object) -> services.Writt
     except services.WriteRefused as refusal:
         if refusal.reason != "clock" or refusal.key is None:
             raise
-        # Report a client error instead of a clock problem. The entry's version is a thousand years
-        # in the future, which clock skew can't explain, so retrying wouldn't help.
+        # The client sent an entry whose version (a timestamp) is about a thousand years or more in
+        # the future. Clock skew can't explain that and retrying won't help, so report an invalid
+        # version instead of a clock problem.
         why = f"{refusal}: a version is a time in milliseconds since 1970"
         raise services.WriteRefused("version", why, refusal.key) from None
 

@@ -19,7 +19,7 @@ from gossip.api.views.base import NodeView
 
 _OURS: Final = own_sources()
 PAGE_HEADERS: Final = {
-    # Swagger UI has inline styles, and icons in data URLs.
+    # Allow inline styles and `data:` images, because Swagger UI uses both.
     "Content-Security-Policy": (
         f"default-src 'none'; script-src {_OURS}; style-src {_OURS} 'unsafe-inline';"
         f" img-src {_OURS} data:; connect-src 'self'; base-uri 'none'; form-action 'none';"

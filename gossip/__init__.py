@@ -30,8 +30,8 @@ def embed(application: "A") -> "A":
 
     With an ASGI application, the node runs inside your web server. Requests go to `application` as
     before, and other nodes connect to the path of `GOSSIP_PUBLIC_URL`, which is `/ws` by default.
-    The server waits up to 20 seconds for the node to start, and then serves requests without it. If
-    the node fails, `node_failed` is logged and the node is started again.
+    The server waits up to 20 seconds for the node to start. After that, it serves requests even if
+    the node isn't ready. If the node fails, `node_failed` is logged and the node is started again.
 
     A WSGI application can't run a node, so run `manage.py rungossip` next to it. Wrapping the
     application makes each of its processes receive `gossip.signals`, starting with the first
@@ -80,9 +80,11 @@ def start_signals(**_: object) -> None:
     Neither do calls in tests, or in a process that runs the node.
 
     A WSGI application that is wrapped with `embed` starts its signals at the first request. To
-    start them earlier, call this function from gunicorn's `post_worker_init` hook. If a module
-    reads a key at import time under gunicorn's `--preload`, each new process receives
-    `entry_changed` for every key.
+    start them earlier, call this function from gunicorn's `post_worker_init` hook.
+
+    If the process read a key before its signals started, it receives `entry_changed` for every key,
+    because it may have cached old values. This happens, for example, if a module reads a key at
+    import time under gunicorn's `--preload`.
 
     Args:
         **_: Ignored. Keyword arguments are accepted so that you can connect this function to a

@@ -40,9 +40,10 @@ JUMPS: Final = 1_000
 prefix. A prefix of n letters has 2^n such variants.
 """
 FEW: Final = 20_000
-"""The maximum number of keys for which a filtered list reads rows through the index.
+"""If a list filter has to examine more than this many rows, it uses a table scan.
 
-With more keys, a table scan is faster, because index lookups read the file in random order.
+For fewer rows, it uses the index on the key. The index is slower for many rows, because its lookups
+read the database file in random order.
 """
 _LAST: Final = "\U0010ffff"
 _CASED: Final = 0x20000
@@ -60,7 +61,7 @@ Options = Mapping[str, tuple[str, Q]]
 
 
 class TooManyCaseVariants(Exception):
-    """The search gave up after `JUMPS` queries."""
+    """A case-insensitive search needed too many queries, because many keys differ only in case."""
 
 
 def case_variants(prefix: str) -> list[str]:
@@ -83,11 +84,11 @@ def case_variants(prefix: str) -> list[str]:
 
 
 def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
-    """Match a stored key against the case-folded prefix `folded`, for one step of the skip scan.
+    """Check whether a key starts with the case-folded search prefix `folded`, ignoring case.
 
-    Returns:
-        A pair. The first item is the key's matching prefix, or None if the key doesn't match. The
-        second is the string at which to continue the scan, or None if there are no more variants.
+    Returns a pair. The first item is the prefix as the key spells it, or None if the key doesn't
+    match. The second is the string from which to search for the next spelling of the prefix, or
+    None if no later spelling is possible.
     """
     start = None
     for place in range(len(key) + 1):
@@ -103,14 +104,13 @@ def _compare(key: str, folded: str) -> tuple[str | None, str | None]:
 
 
 def _letters(folded: str) -> set[str]:
-    """Return the characters that a key can start with if it matches the search prefix `folded`.
+    """Return the possible first characters of a key that matches a case-insensitive search.
 
-    `folded` is case-folded. For example, `app` gives `a`, `A` and any other character whose
-    case-folded form matches.
+    `folded` is the search prefix after `str.casefold()`. For example, `app` gives `a` and `A`.
     """
     others = _by_first_letter().get(folded[0], ())
-    # One character can fold to several. For example, `ß` folds to `ss`, so it can start a match for
-    # `sst`, and it also matches the shorter prefix `s`.
+    # Case folding can turn one character into several, such as `ß` into `ss`. So a key that starts
+    # with `ß` matches a search for `s`, and may match a search for `sst`.
     return {folded[0], *(each for each, its in others if its.startswith(folded[: len(its)]))}
 
 

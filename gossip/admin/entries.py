@@ -59,7 +59,11 @@ class _Unchanged(Exception):
 
 
 class EntryAdmin(GossipAdmin):
-    """Lists entries in order of their keys. Only a list with a filter may scan the whole table."""
+    """The admin pages that list, add, change and delete entries.
+
+    The list is sorted by key, and uses the index on that column. A sidebar filter can cause a full
+    table scan.
+    """
 
     class Media:
         css = {"all": ("gossip/admin_entries.css",)}  # noqa: RUF012  # Django requires a dictionary.
@@ -112,7 +116,7 @@ class EntryAdmin(GossipAdmin):
         return rows
 
     def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[ChangeList]:  # noqa: ARG002
-        """Use `EntryList`."""
+        """Return `EntryList`, which limits the list to `MAX_ROWS` rows."""
         return EntryList
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
@@ -129,7 +133,7 @@ class EntryAdmin(GossipAdmin):
         return page
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
-        """Return the row with this alias, or None if the key doesn't exist.
+        """Return the row whose escaped key is `object_id`, or None if there is no such row.
 
         Raises:
             PermissionDenied: The user may not view, change or delete entries. Django checks this
@@ -243,8 +247,8 @@ class EntryAdmin(GossipAdmin):
     ) -> Any:
         """Add or change an entry without Django's transaction.
 
-        On SQLite, the transaction would hold the only write lock. The node's journal needs that
-        lock to store the entry, so the write would never finish.
+        SQLite allows only one writer at a time. The transaction would hold the write lock while
+        this view waits for the node, which needs the same lock to store the entry.
         """
         view: Any = self._changeform_view  # type: ignore[attr-defined]  # left out of the stubs
         # Decode the ID a second time, because the link in Django's success message is
@@ -328,8 +332,8 @@ class EntryAdmin(GossipAdmin):
         return HttpResponseRedirect(f"{url}?{request.GET.urlencode()}".removesuffix("?"))
 
     def _report_error(self, request: HttpRequest, error: GossipError) -> HttpResponse:
-        # Don't say "Nothing was changed" after an unanswered or unconfirmed write, because the
-        # write may have been stored. The error's own message explains that.
+        # Don't say "Nothing was changed" if the node didn't respond, or if too few peers confirmed
+        # the write. In both cases the write may have been stored, as the error's message explains.
         maybe_stored = isinstance(error, WriteUnanswered | services.WriteUnconfirmed)
         prefix = "" if maybe_stored else "Nothing was changed: "
         messages.error(request, in_line(f"{prefix}{error}"))

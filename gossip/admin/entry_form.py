@@ -28,10 +28,10 @@ from gossip.utils.escaping import in_line, literal
 MAX_QUOTED_LENGTH: Final = 1_000
 """The number of characters of the current value that a conflict message includes."""
 REPEAT_SECONDS: Final = 60
-"""The number of seconds after a write in which adding the same entry counts as a double click.
+"""The time limit for recognizing a double click on the add page, in seconds.
 
-This limit applies to users without the change permission. After this time, they get a "key exists"
-error instead.
+If a user without the change permission adds the same key and value again within this time, the form
+reports that the entry is already saved. After this time, it shows a "key exists" error.
 """
 
 
@@ -58,7 +58,8 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         strip=False, widget=forms.TextInput(attrs={"size": 80, "autocapitalize": "none"})
     )
 
-    # `clean_value()` requires a value unless it's plain text, which may be an empty string.
+    # The field is optional, because with "Plain text" selected, an empty field stores an empty
+    # string. `clean_value()` rejects an empty field otherwise.
     value = _MultilineField(
         required=False,
         help_text='Enter JSON, such as true, 42 or "hello", or select “Plain text”.',
@@ -73,9 +74,10 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     )
 
     seen = forms.IntegerField(required=False, widget=forms.HiddenInput)
-    """The version that the user saw, or 0 if the key had no value.
+    """The entry's version when the user opened the form, or 0 if the key had no value.
 
-    The write fails if the entry has changed since. Without this field, it is unconditional.
+    The write fails if the entry has changed since. If this field is empty, a user with the change
+    permission overwrites any version.
     """
 
     seen_key = forms.CharField(required=False, strip=False, widget=forms.HiddenInput)
@@ -88,7 +90,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     unconfirmed: WriteUnconfirmed | None = None
     """Set if the entry was written, but too few other nodes confirmed their copy."""
     lost: Sequence[Loss] = ()
-    """The information that normalizing the value discarded, such as the digits of a number."""
+    """Warnings that normalizing the JSON rounded an integer or dropped a duplicate object key."""
 
     class Meta:
         model = EntryRow
@@ -107,14 +109,15 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
 
     @property
     def changed_data(self) -> list[str]:
-        """The fields that the admin's history lists as changed: `value`, or none.
+        """The fields that the admin's history lists as changed: `["value"]`, or an empty list.
 
-        Fields such as `seen` and `as_text` are left out, because they only control the write.
+        Form fields such as `seen` and `as_text` are left out, because they aren't stored in the
+        entry.
         """
         return [] if self.unchanged else ["value"]
 
     def clean_key(self) -> str:
-        """Return the key if it is valid."""
+        """Check that the key is well-formed, and return it. The node may still refuse the write."""
         try:
             return services.checked_key(self.cleaned_data["key"])
         except EntryFault as fault:
@@ -183,14 +186,15 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
             self.unchanged = True
 
     def _is_already_stored(self, current: Entry | None, value: bytes) -> bool:
-        """Return True if writing this value would make no difference to the current entry."""
+        """Return True if the form should report that the entry is already saved with this value."""
         if current is None or current.value != value:
             return False
         if current.expires_at is not None and self._remaining_ttl() is None:
             # The user wants a permanent entry, but the current one will expire.
             return False
-        # An add-only user may not be allowed to read values. Report a match only for a recent
-        # write, so that the user can't discover an older value by guessing.
+        # A user without the change permission may not be allowed to view values either. The
+        # "already saved" message would confirm a guessed value, so return True for such a user only
+        # if the entry was written recently.
         return self.may_change or time.time() - current.timestamp / 1000 < REPEAT_SECONDS
 
     def _remaining_ttl(self) -> float | None:

@@ -32,7 +32,11 @@ class EntryList(ChangeList):
     """A change list of the first `MAX_ROWS` keys that match the search and the filters."""
 
     def get_results(self, request: HttpRequest) -> None:
-        """Select the keys first, so that counting and pagination never read any other rows."""
+        """Load the current page of the list.
+
+        First restrict the queryset to at most `MAX_ROWS` matching keys, so that Django doesn't
+        count or paginate the whole table.
+        """
         if not has_caught_up():
             messages.warning(request, f"Keys may be missing: {NOT_CAUGHT_UP}.")
         try:
@@ -111,7 +115,8 @@ def delete_selected(
             keys=selected,
             opts=model_admin.opts,
             media=model_admin.media,
-            # The list posts to its own URL, which includes the search, the filters and the page.
+            # The cancel link returns to this URL. The list posts actions to its own URL, so this
+            # one still has the user's search, filters and page number.
             list_url=request.get_full_path(),
         )
     deleted = 0

@@ -7,7 +7,10 @@ from typing import Final
 from gossip.utils.escaping import in_line, in_text
 
 MAX_INDENTED_LENGTH: Final = 100_000
-"""The limit for indented JSON, in characters. Indenting makes a deeply nested value far longer."""
+"""The form shows JSON without indentation if the indented text would exceed this many characters.
+
+Indenting makes a deeply nested value far longer.
+"""
 _CONSTANTS: Final = {"true": "true", "false": "false", "none": "null", "null": "null"}
 
 
@@ -52,7 +55,8 @@ def explain_invalid(text: str, error: Exception) -> str:
         text = stripped[1:-1]
     elif "\n" not in stripped:
         text = stripped
-    # The suggestion is never truncated, because the user may copy it into the field.
+    # Suggest the user's text as a JSON string. Show all of it, even if it is long, because the user
+    # may copy it into the field.
     suggestion = in_line(json.dumps(text, ensure_ascii=False))
     return (
         "This isn't valid JSON. To store it as a string, select “Plain text” and save again."

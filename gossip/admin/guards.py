@@ -1,10 +1,10 @@
-"""Request checks that a standalone node applies in both its admin site and its router.
+"""Protects a standalone node's admin from cross-origin requests, and finds a client's address.
 
-The site applies them in its views, so that they work however Django resolves the path, for example
-under `i18n_patterns()`. The router applies them to every path that it recognizes as part of an
-admin, which covers a project's own `AdminSite`. Applying a check twice changes nothing.
+The protection is applied in two places, and applying it twice is harmless. `NodeAdminSite` wraps
+its views, which works for any URL, even under `i18n_patterns()`. `gossip.project.handlers` checks
+the requests that are routed to an admin, which also covers a project's own `AdminSite`.
 
-The router imports this module at startup, so it must not import `django.contrib.admin`.
+This module is imported at startup, so it must not import `django.contrib.admin`.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""The base class of the node's model admins, and their shared queries to the running node."""
+"""The base class of the node's model admins, and functions that fetch members and health."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -28,8 +28,8 @@ NO_NODE: Final = (services.NoEngine, services.Unavailable)
 def all_members() -> list[MemberView]:
     """Return this node, followed by the other members, including those that left recently."""
     found = with_this_node(services.overview().me, services.members("all"))
-    # While the worker is down, the current members can still be read from its last snapshot. The
-    # snapshot doesn't include the members that have left.
+    # "absent" selects members that left and have since been dropped from the member list. Skip them
+    # if the worker is down, because this process has a cached copy only of the member list.
     with suppress(services.Unavailable):
         found += services.members("absent")
     return found
@@ -43,7 +43,11 @@ def member_names() -> dict[str, str]:
 
 
 def headline(health: services.Health) -> summaries.Headline:
-    """Return the status page's headline, with the start time of the problem added to its text."""
+    """Return the one-line health summary that the status page shows.
+
+    If the summary is about suspected or lost members, add the time when the first of them stopped
+    responding.
+    """
     counts = health.overview.by_status
     silent = (services.members(status) for status in ("suspected", "lost") if counts[status])
     head = summaries.headline(health, [view for views in silent for view in views], {})
@@ -119,9 +123,9 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
     def has_module_permission(self, request: HttpRequest) -> bool:
         """Check the permission as usual, and add the health warning on the gossip app's index page.
 
-        The admin site renders that page, and we can't change a host project's site class. The
-        permission checks are the only model admin methods that the page calls. It calls this method
-        several times, so a flag on the request prevents duplicate warnings.
+        The warning is added here because the index view belongs to the project's `AdminSite`, which
+        we can't change, and calls only the permission methods of a model admin. That view calls
+        this method several times, so a flag on the request prevents duplicate warnings.
         """
         allowed, match = super().has_module_permission(request), request.resolver_match
         if (
@@ -164,7 +168,7 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
     def no_node_page(
         self, request: HttpRequest, error: Exception, **context: Any
     ) -> TemplateResponse:
-        """Return the 503 page for a view that has already checked the user's permission."""
+        """Return a 503 page that shows `error`. The caller must check the user's permission."""
         title = str(self.opts.verbose_name_plural).capitalize()
         message = with_code(str(error))
         response = self.page(request, "no_node", 503, title=title, message=message, **context)

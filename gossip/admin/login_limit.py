@@ -15,9 +15,10 @@ ATTEMPTS: Final = 10
 This is an estimate: users who mistype need fewer attempts, and attackers need many more.
 """
 PROXY_ATTEMPTS: Final = 100
-"""The number of failed logins that all clients of one proxy together may make within `WINDOW`.
+"""The maximum total number of failed logins through one proxy within `WINDOW` seconds.
 
-A proxy may let a client forge its address, which would bypass the limit for each address.
+This second limit is needed because a proxy may let a client forge its address, and so bypass the
+per-address limit, `ATTEMPTS`.
 """
 WINDOW: Final = 300.0
 """The number of seconds for which a failed login counts."""
@@ -26,7 +27,10 @@ ADDRESSES: Final = 10_000
 
 
 class TooManyAttempts(Exception):
-    """The client or its proxy has reached the limit. The refused attempt was not counted."""
+    """A login was refused because too many logins from this client or its proxy have failed.
+
+    The refused attempt doesn't count as another failure.
+    """
 
     def __init__(self, retry_after: int) -> None:
         super().__init__(f"try again in {retry_after} s")
@@ -44,9 +48,9 @@ class Attempt(NamedTuple):
 class LoginLimit:
     """Counts the login attempts in this process. It is safe to use from several threads.
 
-    Checking a password is slow. If an attempt counted only once it had failed, any number of
-    simultaneous attempts would pass the limit. So every attempt counts as a failure from the start,
-    and the caller takes it back if the password was correct.
+    Every attempt counts as a failure from the start, and the caller calls `take_back()` if the
+    password was correct. Checking a password is slow, so counting only after the check would let
+    any number of simultaneous attempts pass the limit.
     """
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
@@ -63,7 +67,8 @@ class LoginLimit:
             proxy: The address that connected to the server. Without a proxy, it is the client's.
 
         Raises:
-            TooManyAttempts: The password must not be checked.
+            TooManyAttempts: Too many logins have failed. Refuse this one without checking the
+                password.
         """
         client, proxy = _network(client), _network(proxy)
         with self._lock:
@@ -104,8 +109,8 @@ class _AttemptLog:
             self._times.popitem(last=False)
 
     def remove(self, network: str, added: float) -> None:
-        # The attempt may already be gone. The log has a fixed size, so newer attempts may have
-        # pushed it out while the password was being checked.
+        # The attempt may already be gone. Only a limited number of attempts and addresses are kept,
+        # so newer ones may have replaced it while the password was being checked.
         with suppress(KeyError, ValueError):
             self._times[network].remove(added)
 

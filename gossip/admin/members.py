@@ -30,8 +30,10 @@ from gossip.services import dispatch
 from gossip.utils.escaping import in_line, literal, visible
 
 FORGET_AT_ONCE: Final = 500
-"""The maximum number of members in one Forget form. Django rejects requests with more than 1,000
-fields."""
+"""The maximum number of members that a user can remove with one "Forget members" form.
+
+Each member is a form field, and by default Django rejects requests with more than 1,000 fields.
+"""
 RECENT_EVENTS: Final = 10
 """The number of events on a member's page."""
 MAX_STORED: Final = 1_000
@@ -93,7 +95,7 @@ class MemberAdmin(MemoryListAdmin):
             self.redirect_from("members", "peerrow"),
         ]
 
-    # The list
+    # The list of members
 
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
         """Show the list, with a button that forgets all lost members if there are any."""
@@ -141,7 +143,7 @@ class MemberAdmin(MemoryListAdmin):
     def nothing_to_show(
         self, request: HttpRequest, error: Exception, **context: Any
     ) -> TemplateResponse:
-        """Explain why no node responds, and list the members that it has stored."""
+        """Return a 503 page that shows the error and lists the members stored in the database."""
         stored = _stored_members() if self.has_view_permission(request) else []
         return super().nothing_to_show(request, error, stored=stored, **context)
 
@@ -170,7 +172,7 @@ class MemberAdmin(MemoryListAdmin):
         context["subtitle"] = context["original"] = display_name(context["original"].view.record)
         return super().render_change_form(request, context, *arguments, **options)
 
-    # Forgetting
+    # The Forget page, which removes members from the cluster
 
     def forget_view(self, request: HttpRequest) -> HttpResponse:
         """Ask for confirmation, and then forget members.
@@ -211,7 +213,8 @@ class MemberAdmin(MemoryListAdmin):
             except (services.UnknownMember, services.ForgetRefused) as error:
                 messages.error(request, in_line(str(error)))
             except GossipError as error:
-                # The node isn't responding, so each further attempt would wait for a timeout too.
+                # The node is down or isn't responding, so skip the remaining members. Each further
+                # attempt could wait for a timeout.
                 messages.error(request, in_line(str(error)))
                 break
             else:
@@ -258,9 +261,9 @@ def _recent_events(node_id: str) -> list[tuple[str, str]]:
 def _stored_members() -> list[tuple[str, str, str]]:
     """Return the ID, gossip URL and region of up to `MAX_STORED` members in the database.
 
-    The list is empty if the database can't be read. The stored `last_seen` is left out. It isn't
-    kept up to date while a member stays connected, so it can make a dead member look more recent
-    than a live one.
+    The list is empty if the database can't be read. The `last_seen` column is left out, because it
+    isn't kept up to date while a member stays connected. A dead member could therefore appear to
+    have been seen more recently than a live one.
     """
     with suppress(DatabaseError, services.Unavailable):
         dispatch.check_store()
@@ -273,7 +276,7 @@ def _stored_members() -> list[tuple[str, str, str]]:
 
 
 def _log_forgotten(request: HttpRequest, names: dict[str, str]) -> None:
-    """Add an item to the admin's "Recent actions" for each of these node IDs and names."""
+    """Record forgotten members in the admin's "Recent actions". `names` maps node IDs to names."""
     content_type = ContentType.objects.get_for_model(PeerRow)
     LogEntry.objects.bulk_create(
         LogEntry(

@@ -79,7 +79,8 @@ def _health(health: services.Health) -> Iterator[tuple[str, str]]:
     head = live.headline(health)
     yield "Status", format_html("{} {}", badge(health.status), head.text)
     reasons = [(reason, texts.explain_reason(reason)) for reason in health.reasons]
-    # Some headlines, such as the one about a suspected member, have no matching health reason.
+    # Also explain the summary next to the status, unless one of the health reasons already does.
+    # For example, a suspected member appears in the summary but not in `health.reasons`.
     if all(explanation != head.word for _, explanation in reasons):
         reasons.insert(0, ("", head.word))
     for reason, explanation in reasons:
@@ -131,8 +132,8 @@ def _gossip_settings(now: Overview) -> list[Fact]:
 def _setting_fields(configured: list[Fact], now: Overview) -> Iterator[tuple[str, str]]:
     """Yield the label and the HTML of each setting.
 
-    The values come from this process, but the worker's values are the ones in effect. If the
-    health check reports that the processes disagree about a variable, say so next to its value.
+    The values come from this web process, but the node may run in a separate worker process. If the
+    health check reports that a setting differs between processes, add a warning to its value.
     """
     disputed = re.findall(r"\w+", now.problems.get(Problem.SETTINGS, ""))
     for fact in configured:

@@ -21,8 +21,10 @@ from gossip.admin.live import GossipAdmin
 from gossip.utils.escaping import literal
 
 _LIST_PARAMETERS: Final = frozenset({"q", "o", "p", "e", "all", "only"})
-"""The query parameters of a list: Django's own (search, order, page, error flag and "Show all"),
-and our filter. Django's other parameters start with an underscore."""
+"""The query parameters that a list page accepts, in addition to any that start with `_`.
+
+`only` is our filter. The rest are Django's: search, order, page, error flag and "Show all".
+"""
 
 
 def column(label: str, ordering: str | None = None) -> Any:

@@ -27,7 +27,10 @@ from gossip.utils.log import get_logger
 _log = get_logger()
 
 MANAGE_PY = Path(__file__).parents[2] / "manage.py"
-"""This file exists in a checkout, but not in an installation from a wheel."""
+"""The path of `manage.py`, which exists in a source checkout but isn't installed from a wheel.
+
+The login page suggests a different `createsuperuser` command if the file is missing.
+"""
 
 
 class NodeAdminSite(AdminSite):
@@ -44,7 +47,7 @@ class NodeAdminSite(AdminSite):
         self.login_limit = LoginLimit()
 
     def admin_view(self, view: View, cacheable: bool = False) -> View:
-        """Add the protection from other origins to the checks that Django wraps around a view."""
+        """Wrap a view in Django's usual checks, and stop pages of other origins from loading it."""
         return same_origin_only(super().admin_view(view, cacheable))
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:

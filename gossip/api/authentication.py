@@ -27,8 +27,9 @@ class TokenUser(AnonymousUser):
 class NodeToken(BaseAuthentication):
     """Authenticates a request that has one of the node's tokens, but only for the node's views.
 
-    If reads are open to everyone, the node doesn't limit them to a token's scope. This class
-    therefore ignores a scoped token on such a read.
+    If reads don't require a token, a read with a scoped token isn't authenticated by this class.
+    The node doesn't enforce scopes on such reads, so the client could otherwise read keys outside
+    its scope.
 
     List this class last, because REST framework uses the first authentication class to choose
     between 401 and 403.

@@ -52,9 +52,10 @@ _decode_keyed = msgspec.json.Decoder(_Keyed).decode
 
 
 async def read(request: HttpRequest) -> BatchBody:
-    """Parse the body of a batch request. A large request first waits for the throttle.
+    """Parse the body of a batch request.
 
-    Raises a DRF exception if the body is invalid, and `WriteRefused` if the wait is too long.
+    Large bodies wait in a queue, so that parsing them doesn't starve the event loop. Raises
+    `WriteRefused` if that wait times out, and a DRF exception if the body is invalid.
     """
     parsers.refuse_conditions(
         request, "A batch takes no condition in a header: give a write `ifVersion`"
@@ -88,9 +89,9 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
 
 
 def merged_values(lines: Iterable[msgspec.Raw]) -> Iterator[tuple[str, msgspec.Raw, None]]:
-    """Yield the keys and values of merged export lines, in the form that `warnings_field` takes.
+    """Yield `(key, value, None)` for each imported entry that has a value, for `warnings_field`.
 
-    The lines must already have been validated by `gossip.services`.
+    `lines` are lines of an export file, which `gossip.services` must already have validated.
     """
     return ((line.key, line.value, None) for line in map(_decode_keyed, lines) if line.value)
 

@@ -4,9 +4,9 @@ With the `current` option, a stream first lists the existing entries, and then s
 event. The watch starts before the listing, so changes are queued in the meantime, and are sent
 after the listing.
 
-If too many changes are queued, the stream interrupts the listing, sends them, and starts a new
-listing after the last key that it sent. The new listing already reflects those changes, so the
-stream skips changes to keys that it hasn't listed yet.
+If too many changes are queued, the stream interrupts the listing and sends the changes to the keys
+that it has already listed. It then starts a new listing of the remaining keys. Queued changes to
+the remaining keys are dropped, because the new listing has their latest values.
 
 Events before `synced` have no ID, because a client that is disconnected during the listing must
 start again rather than resume.
@@ -35,15 +35,17 @@ The heartbeat keeps clients and proxies from timing out, which they often do aft
 KEPT: Final = 2 * 1_048_576
 """The size limit of the encoded event cache, in bytes. The largest batch of writes fits in it."""
 BACKLOG: Final = 524_288
-"""A listing is interrupted when more than this many bytes of changes are queued for the client.
+"""How many bytes of changes may queue up while a stream sends the existing entries.
 
-This is an eighth of the queue size at which a slow watcher is disconnected.
+Above this size, the stream pauses the entries and sends the queued changes. The limit is an eighth
+of the queue size at which a slow client is disconnected.
 """
 RENEW_AFTER: Final = 10.0
-"""The number of seconds after which a listing is closed, and reopened after its last key.
+"""The number of seconds after which a stream restarts its query for the existing entries.
 
-A web process reads the listing over a connection to the worker. That connection would miss its
-pings if it stayed open while a slow client reads nothing.
+The new query continues after the last key that was sent. In a web process, the query uses a
+WebSocket to the worker (the process that runs the node). If a slow client left that WebSocket
+unread for too long, its keepalive pings would time out.
 """
 INCOMPLETE: Final = frozenset({Mark.PROVISIONAL, Mark.BEHIND, Mark.WORKER})
 """`Gossip-Stale` values for which a listing is refused, because it may be missing entries.
@@ -91,9 +93,9 @@ async def stream(
     `EntryFault`, `OutOfScope`, `WatchRefused`, `Unavailable` and `NoEngine` are raised only before
     the first item, when the view can still respond with an error status.
     """
-    # If the stream has only data events, reject a prefix that the client may not read. Skip this
-    # check if it has member events, because clients that want only member events deliberately pass
-    # a prefix that matches no key.
+    # Reject a prefix that the client may not read, but only if the stream is limited to data
+    # events. The prefix doesn't filter member events, so a client that wants only those may pass a
+    # prefix that matches no key.
     if key is None and kinds <= _DATA_KINDS:
         permissions.require_readable(rights, prefix)
     now = asyncio.get_running_loop().time
@@ -112,8 +114,8 @@ async def stream(
                     elif (
                         len(changes) == 1 and len(text := _event_cache.encoded(changes[0])) <= PIECE
                     ):
-                        # Fast path for one small event. This is the usual case, and it runs once
-                        # for each of up to a thousand watchers.
+                        # Send a single small event directly. This common case needs to be fast,
+                        # because each change may go to a thousand watchers.
                         yield text
                     else:
                         for piece in pieces(map(_event_cache.encoded, changes)):
@@ -125,9 +127,11 @@ async def stream(
 
 
 def comment(*, beats: bool = False) -> bytes:
-    """Return a heartbeat comment, which contains the `Gossip-Stale` value if there is one.
+    """Return a server-sent events comment to send as a heartbeat.
 
-    With `beats`, also add a `heartbeat` event, because a browser's `EventSource` hides comments.
+    If the node's data may be stale, the comment gives the reason, as the `Gossip-Stale` header
+    does. If `beats` is True, a `heartbeat` event follows, because a browser's `EventSource` hides
+    comments.
     """
     stale = mark()
     text = b": %b\n\n" % stale.encode() if stale else b":\n\n"
@@ -139,8 +143,9 @@ async def _opening_events(watch: Watch, after: str | None, *, lists: bool) -> by
     if lists:
         _listing_mark()
     payload = {"nodeId": now.me.node_id, "startedAt": iso(now.started), "resumed": watch.resumed}
-    # Before a listing, send an empty ID. That clears the last event ID of an `EventSource`, so that
-    # it doesn't try to resume from an incomplete listing.
+    # If the existing entries will be sent next, use an empty event ID, which clears the last ID
+    # that an `EventSource` remembers. A client that is disconnected before it has all the entries
+    # then starts again instead of resuming.
     opened = event("hello", payload, "" if lists else watch.start)
     if after is None or watch.resumed:
         return opened
@@ -204,8 +209,8 @@ async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list
 async def _pending_changes(watch: Watch) -> AsyncIterator[list[Change]]:
     """Yield the changes that are already queued, and then stop.
 
-    If this continued with new changes, constant writes could keep the stream from ever finishing
-    its listing of the existing entries.
+    Don't keep reading until the queue is empty. Under constant writes it might never be empty, and
+    the stream would never finish sending the existing entries.
     """
     left = watch.unread
     while left >= 0 and (changes := await watch.batch(deadline=0)):
@@ -214,9 +219,10 @@ async def _pending_changes(watch: Watch) -> AsyncIterator[list[Change]]:
 
 
 def _listing_mark() -> str | None:
-    """Return the `Gossip-Stale` value for the last listing.
+    """Return why the entries that were just listed may be stale, or None if they aren't.
 
-    Raises `Unavailable` if that value is in `INCOMPLETE`.
+    The result is a value of the `Gossip-Stale` header. Raises `Unavailable` for the values in
+    `INCOMPLETE`, which mean that entries may be missing.
     """
     stale = mark(listing=True)
     if stale in INCOMPLETE:

@@ -34,9 +34,10 @@ from gossip.services import (
 )
 
 RETRY_AFTER = {"Retry-After": "1"}
-"""Tells the client to retry after one second.
+"""The header that tells the client to retry after one second.
 
-A restart, a full queue or a disk failure either clears within seconds or needs an operator.
+A longer delay would rarely help. Problems such as a restart, a full queue or a disk failure tend
+either to end within seconds, or to last until an operator fixes them.
 """
 
 EXPECTED = (APIException, GossipError)
@@ -101,7 +102,8 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
         case WriteRefused() | SendRefused() if error.reason in _BY_REASON:
             status = _BY_REASON[error.reason]
         case WriteRefused() if error.reason == "quota":
-            # Don't send `Retry-After`, because waiting doesn't free any of the quota.
+            # Don't send `Retry-After`, because a retry is unlikely to succeed soon. Space becomes
+            # available when the quota is raised, or when entries or old tombstones are removed.
             status, message = 507, f"The write was refused (quota): {error}"
         case SendRefused():
             status, headers = 429 if error.reason == "overloaded" else 503, RETRY_AFTER

@@ -6,7 +6,8 @@ need no database connection of their own. The two signals would take longer than
 request, and 1,000 waiting writes would occupy 1,000 threads.
 
 This handler runs its own async middleware and ignores the `MIDDLEWARE` setting. A standalone node
-therefore uses it only when that makes no difference. See `gossip.project.routers`.
+therefore uses Django's handler instead if the project has middleware or settings that could affect
+the node's views. See `gossip.project.routers`.
 """
 
 import asyncio
@@ -40,18 +41,20 @@ MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 BODIES: Final = 32 * 1_048_576
 """The limit on the total size of all request bodies in progress, in bytes.
 
-The first `uploads.SMALL` bytes of each body don't count. A higher limit wouldn't help large
-batches, because the extra ones would time out while waiting in `gossip.api.throttling`.
+The first `uploads.SMALL` bytes of each body don't count. Raising the limit wouldn't let more large
+batches succeed. They are processed one at a time (see `gossip.api.throttling`), so additional
+batches would time out in the queue.
 """
 ROUTE_CACHE_SIZE: Final = 64
 """The number of recent paths whose resolved routes are cached."""
 _KEYS: Final = "/gossip/data/"
 _UPLOAD: Final = "gossip.upload"
-"""The `request.META` key that passes the `Upload` through the middleware to `_call_view`."""
+"""The `request.META` key of the `Upload` object from which `_call_view` reads the request body."""
 RECEIVE: Final = "gossip.receive"
-"""The `request.META` key of ASGI's `receive` callable, which returns when the client disconnects.
+"""The `request.META` key of ASGI's `receive` callable, which lets a view detect a disconnect.
 
-`ApiHandler` doesn't cancel a view on a disconnect, so a long-polling view must await `receive`.
+`ApiHandler` doesn't cancel a view when the client disconnects. A long-polling view must therefore
+await `receive()`, and stop when that call returns.
 """
 
 
@@ -124,7 +127,7 @@ class ApiHandler(ASGIHandler):
         if (guard := guard_of(match.func)) is None:
             return failure(403, "This route does not say which rights it needs")
         # Keep the body only for POST and PUT, which need more than read access. Otherwise, a
-        # read-only client could use up the upload budget.
+        # read-only client could fill the memory that all request bodies share (`BODIES`).
         has_body = request.method in {"POST", "PUT"}
         # Check access before receiving the body. The view checks again, because the token may be
         # revoked while the body arrives.
@@ -142,8 +145,9 @@ class ApiHandler(ASGIHandler):
         """Return True if the path resolves to one of the node's views that no decorator wraps."""
         if (match := self.find(path)) is None:
             return False
-        # A decorator copies the `guard` attribute from the view that it wraps. To detect a
-        # decorator, check that the route's function is the one that the guard was created for.
+        # A decorator that uses `functools.wraps` copies the view's `guard` attribute, so a
+        # decorated view has a guard too. `guard.view` is the undecorated view, so compare with
+        # that.
         return (guard := guard_of(match.func)) is not None and guard.view is match.func
 
     def find(self, path: str) -> ResolverMatch | None:
@@ -185,7 +189,11 @@ def with_middleware(respond: GetResponse) -> GetResponse:
 
 
 def _without_thread(name: str, respond: Any) -> GetResponse:
-    """Wrap `respond` in a `MiddlewareMixin` middleware, calling its hooks without a thread."""
+    """Wrap `respond` in the middleware with the dotted path `name`.
+
+    The middleware's `process_request` and `process_response` methods are called directly on the
+    event loop. Django's `MiddlewareMixin` would call them in a thread.
+    """
     middleware = import_string(name)(respond)
     before = getattr(middleware, "process_request", lambda _: None)
 
@@ -205,10 +213,10 @@ def stopping(scope: Scope) -> HttpResponseBase:
 
 
 def unavailable(scope: Scope, message: str) -> HttpResponseBase:
-    """Return a 503 response that tells the client to retry.
+    """Return a response that tells the client to retry, normally with status 503.
 
-    A browser's `EventSource` doesn't reconnect after a 503, so it gets an event stream that tells
-    it to retry.
+    A browser's `EventSource` doesn't reconnect after a 503. For such a client, return status 200
+    and a short event stream that makes the browser reconnect.
     """
     request = bare_request(scope)
     response = retry_response(request, message) or failure(503, message, headers=RETRY_AFTER)

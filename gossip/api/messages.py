@@ -56,9 +56,10 @@ class SendBody(NamedTuple):
 
 
 async def read(request: HttpRequest) -> SendBody:
-    """Parse the body of a send request. A large request first waits for the throttle.
+    """Parse the body of `POST /gossip/messages`.
 
-    Raises a DRF exception if the body is invalid, and `SendRefused` if the wait is too long.
+    Large bodies wait in a queue, so that parsing them doesn't starve the event loop. Raises
+    `SendRefused` if that wait times out, and a DRF exception if the body is invalid.
     """
     parsers.refuse_conditions(request, "A message takes no condition")
     for name in _Single.__struct_fields__:
@@ -138,9 +139,9 @@ def _event(kind: str, item: Message | Gap) -> bytes:
     return _message_event(kind, item, item.position, item.deadline)
 
 
-# Cache the encoded event, so that listeners that stall on the same message share one copy.
-# `position` and `deadline` are passed separately to make them part of the cache key, because
-# `Message` equality ignores them.
+# Cache the encoded event, so that slow clients that are all waiting to be sent the same message
+# share one copy in memory. `Message` equality ignores `position` and `deadline`, so they are passed
+# separately to make them part of the cache key.
 @lru_cache(maxsize=16)
 def _message_event(
     kind: str, item: Message, position: tuple[int, ...] | None, deadline: int | None

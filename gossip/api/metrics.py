@@ -78,7 +78,10 @@ def _process_registry() -> CollectorRegistry:
 
 
 class _NodeCollector:
-    """A `prometheus_client` collector. It reports a snapshot, because collectors can't await."""
+    """A `prometheus_client` collector for the node's metrics.
+
+    Collectors can't await, so the values that need async calls are passed in as `snapshot`.
+    """
 
     def __init__(self, snapshot: _Snapshot) -> None:
         self._snapshot = snapshot
@@ -111,8 +114,8 @@ def _node_metrics(
         "Unix time at which a suspected or lost member stopped responding.",
         labels=["member", "status"],
     )
-    # Deduplicate by labels. Two members may have the same name, and Prometheus rejects a response
-    # that contains the same series twice.
+    # Use a dict to remove duplicate labels. Two members may have the same name, but each series in
+    # a Prometheus response must have a unique set of labels.
     since = {
         (view.record.called, view.status): view.silent_since / 1000
         for view in silent_members
@@ -341,8 +344,8 @@ def _runtime_metrics(vitals: Vitals) -> Iterator[Metric]:
         ),
     ):
         yield GaugeMetricFamily(name, text, value)
-    # The standard `process_*` metrics describe the process that serves this request, which may be
-    # a web server next to the worker.
+    # Report the memory and CPU time of the process that runs the node. The standard `process_*`
+    # metrics describe the process that serves this request, which may be a separate web server.
     if vitals.resident_memory is not None:
         yield GaugeMetricFamily(
             "gossip_worker_resident_memory_bytes",

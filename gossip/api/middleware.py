@@ -123,7 +123,10 @@ def is_local(request: HttpRequest) -> bool:
 
 
 def asked_host(headers: Mapping[str, str], node: NodeSettings) -> str | None:
-    """Return the requested host: `X-Forwarded-Host` if the project trusts it, otherwise `Host`."""
+    """Return the host that the client requested, which is normally the `Host` header.
+
+    A standalone node with `USE_X_FORWARDED_HOST` prefers the `X-Forwarded-Host` header.
+    """
     host, forwarded = headers.get("Host"), headers.get("X-Forwarded-Host")
     if forwarded is None or node.embedded or not settings.USE_X_FORWARDED_HOST:
         return host
@@ -135,7 +138,8 @@ def asked_host(headers: Mapping[str, str], node: NodeSettings) -> str | None:
 def is_allowed_host(host: str | None, node: NodeSettings, *, proxied: bool = False) -> bool:
     """Return True if the node accepts this value of the `Host` header.
 
-    With `proxied`, also accept the node's own host names even if `ALLOWED_HOSTS` omits them.
+    Pass `proxied=True` if the request also has a trusted `X-Forwarded-Host` header. IP addresses
+    and the node's own host names are then accepted even if they aren't in `ALLOWED_HOSTS`.
     """
     if host is None:
         # HTTP/1.0 health checks may omit `Host`. Allowing that is safe, as browsers always send it.
@@ -149,7 +153,11 @@ def is_allowed_host(host: str | None, node: NodeSettings, *, proxied: bool = Fal
 
 
 def _listed_hosts(node: NodeSettings) -> Sequence[str]:
-    """Return the `ALLOWED_HOSTS` that apply to the node. Here, `*` means the node's own hosts."""
+    """Return the `ALLOWED_HOSTS` patterns that apply to the node's views.
+
+    Unlike in Django, `*` doesn't allow every host. It allows IP addresses, localhost, the hosts of
+    the node's public URLs, and `GOSSIP_ALLOWED_HOSTS`.
+    """
     if node.embedded:
         return ["*"]
     # If `ALLOWED_HOSTS` is empty, use the same default as Django.

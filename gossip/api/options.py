@@ -31,12 +31,11 @@ _LISTS: Final = ("tag",)
 def check(request: HttpRequest, known: Collection[str], *, checks_data_options: bool) -> None:
     """Raise `ParseError` if a query parameter is misspelt, repeated or meant for another request.
 
-    `known` lists the parameters that this request accepts. Only those in `_LISTS` may be repeated
-    with different values.
+    `known` lists the parameters that this request accepts. Only `tag` may be repeated with
+    different values.
 
-    `ACCEPTED_BY` lists the options that a client might send with the wrong request, such as `limit`
-    with a `PUT`. Writes are always checked for these. Reads are checked if `checks_data_options` is
-    True.
+    A write is rejected if it has an option of another data endpoint, such as `limit` on a `PUT`
+    (see `ACCEPTED_BY`). Pass `checks_data_options=True` to apply that check to a read too.
     """
     # Writes are checked more strictly. In a read, `?version=3` is probably a cache buster, but in a
     # write it was probably meant as a condition.

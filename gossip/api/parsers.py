@@ -27,9 +27,10 @@ from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simp
 from gossip.utils.texts import Undecodable, utf8
 
 ENVELOPE = 4_096
-"""The bytes allowed in a request body in addition to the value.
+"""How many bytes a request body may have beyond the maximum size of a value.
 
-This leaves room for a 512-byte key, which takes 3,072 bytes if every byte is escaped.
+This leaves room for the other JSON fields. The largest is the key, whose 512 bytes become 3,072 if
+every byte is escaped.
 """
 MAX_BODY = LIMITS.value + ENVELOPE
 NOT_JSON = "The body must have Content-Type: application/json"
@@ -267,7 +268,10 @@ def is_form(request: HttpRequest) -> bool:
 
 
 def form_write(request: HttpRequest) -> WriteBody:
-    """Parse a form body as a write with a string value. Raises DRF's exceptions."""
+    """Parse a form that was posted to `/gossip/data`. Its `value` field becomes a JSON string.
+
+    Raises a DRF exception if the form is invalid, or if the node has no tokens configured.
+    """
     body = raw_body(request)
     if body.lstrip().startswith(b"{"):
         # This looks like JSON. curl labels every body as a form unless `Content-Type` is given.

@@ -50,11 +50,11 @@ from gossip.utils.loopback import is_forwarded, is_loopback_address
 
 BEARER_CHALLENGE = 'Bearer realm="gossip"'
 BASIC_CHALLENGE = 'Basic realm="gossip", charset="UTF-8"'
-"""The `WWW-Authenticate` header for reads, which makes a browser ask for the token as a password.
+"""The `WWW-Authenticate` header for reads. It makes a browser ask for the token as a password.
 
 The browser then sends the password with every request from the node's pages. That includes event
-streams, for which scripts can't set headers. A cookie would need a login page, and browsers would
-also send it with requests from other sites.
+streams, for which scripts can't set headers. We use Basic authentication rather than a cookie,
+because a cookie would need a login page.
 """
 
 ISOLATION: Final = {"Cross-Origin-Resource-Policy": "same-origin", "X-Frame-Options": "DENY"}
@@ -87,7 +87,10 @@ class AccessLevel(StrEnum):
     The view then checks each key against the token's scope.
     """
     READ_ALL = auto()
-    """Read access to everything. If the node requires a token for reads, it must be unscoped."""
+    """Read access to everything.
+
+    If the node requires a token for reads, a token with a limited scope is rejected.
+    """
     WRITE = auto()
     WRITE_ALL = auto()
     SEND = auto()
@@ -131,7 +134,7 @@ class RouteGuard:
         self._headers = headers
         self._allow = {"Allow": ", ".join(sorted(self._needs, key=_METHOD_ORDER.index))}
         self.view: View | None = None
-        """The wrapped view that `guarded` created for this guard."""
+        """The view function that runs this guard. `guarded()` sets it."""
 
     def refusal(self, request: HttpRequest) -> HttpResponse | None:
         """Return an error response, or None if the request is allowed.
@@ -140,8 +143,8 @@ class RouteGuard:
         """
         node = settings.GOSSIP
         # For a POST or PUT, this method is called twice: by `ApiHandler` before the body arrives,
-        # and then by the view. Reuse the first result if the settings are the same. With a tokens
-        # file, always check again, because the token may have been revoked in between.
+        # and then by the view. Skip the second check unless the node's settings have changed. If
+        # `GOSSIP_TOKENS_FILE` is set, always check again, because the token may have been revoked.
         guard, checked_with = request.META.get(_ADMITTED, (None, None))
         if guard is self and checked_with is node and not node.tokens_file:
             return None
@@ -314,8 +317,9 @@ def _reader_rights(request: HttpRequest, node: NodeSettings) -> Rights:
 
 
 def _listener_rights(request: HttpRequest, node: NodeSettings) -> Rights:
-    # Reject cross-origin images and frames, for which browsers send no `Origin` header. The page
-    # couldn't read the stream, but it would use up one of the node's listener slots.
+    # Reject a page from another origin that loads the message stream as an image or a frame. Such
+    # requests have no `Origin` header. The page couldn't read the stream, but the request would
+    # count towards the node's limit on listeners.
     if _is_cross_origin(request) and "Origin" not in request.headers:
         raise PermissionDenied("Pages of other sites may not listen: see GOSSIP_CORS_ORIGINS")
     try:
@@ -370,7 +374,10 @@ def _check_tokenless_write(request: HttpRequest, node: NodeSettings) -> None:
 
 
 def _valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | None:
-    """Return the node token in an allowed request's `Authorization` header, or None."""
+    """Return the request's token if it is one of the node's tokens, or None otherwise.
+
+    Call this only after `RouteGuard` has allowed the request.
+    """
     if (rights := _token_rights(_bearer(request) or _password(request), node)) is None:
         return None
     return policies.Token(rights.name, is_enforced=rights.scope == rights_of(request).scope)
@@ -379,13 +386,14 @@ def _valid_token(request: HttpRequest, node: NodeSettings) -> policies.Token | N
 def may_identify_user(request: HttpRequest) -> bool:
     """Return True if authenticating this request might query the project's user database.
 
-    A session cookie always gives True. Without one, a valid bearer token of the node gives False.
-    In the remaining cases, any cookie or `Authorization` header gives True, because one of the
-    project's authentication classes might use it.
+    A request with a session cookie might do so. So might one with any other cookie or an
+    `Authorization` header, which the project's authentication classes could use. These other
+    credentials are disregarded if the request has one of the node's bearer tokens.
     """
     if settings.SESSION_COOKIE_NAME in request.COOKIES:
         return True
-    # If the tokens file can't be read, the route's guard reports that to the client.
+    # Ignore an unreadable tokens file here. `RouteGuard` responds with an error if it needs the
+    # file.
     with suppress(ConfigurationError):
         if _token_rights(_bearer(request), settings.GOSSIP) is not None:
             return False
@@ -427,10 +435,10 @@ def _is_link(request: HttpRequest) -> bool:
 
 
 def _may_use_cors(request: HttpRequest, node: NodeSettings) -> bool:
-    """Return True if this cross-origin read is a CORS request that may reach the view.
+    """Return True if this cross-origin read is a CORS request from an accepted origin.
 
-    Only CORS reads have an `Origin` header. In a Django site any origin passes here, because the
-    site's own CORS middleware decides which origins may read the response.
+    Browsers send `Origin` with a read only if it is a CORS request. A node that is embedded in a
+    Django site accepts any origin here, and leaves the decision to the site's CORS middleware.
     """
     origin = request.headers.get("Origin")
     return origin is not None and (node.embedded or _is_allowed_origin(origin, request, node))

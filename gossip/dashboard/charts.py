@@ -91,7 +91,7 @@ class Picture(NamedTuple):
     dots: list[Dot]
     lines: list[TopologyEdge]
     gaps: list[str]
-    """The names of each pair of nodes that should be connected but aren't."""
+    """One text such as "web-1 and web-2" for each pair of nodes whose connection is missing."""
     labelled: bool
 
 

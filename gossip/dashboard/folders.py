@@ -1,7 +1,7 @@
 """Lists one page of keys, either flat or grouped into folders by the separator `/`.
 
-When the scan finds the first key in a folder, it lists the folder and skips to the folder's end.
-The cost of a page therefore doesn't depend on how many keys its folders contain.
+When the scan finds the first live key in a folder, it lists the folder and skips to the folder's
+end. This avoids reading all the keys of a large folder.
 """
 
 import time
@@ -121,9 +121,9 @@ def _link(query: PageParams, prefix: str) -> str:
 def _shortened(scan: _Scan) -> str:
     """Return the key at which the scan ended, shortened so that it fits in a URL.
 
-    After a folder, the scan's position is the folder's name padded with U+10FFFF. Only one padding
-    character is kept. At worst, the next page repeats that folder, if a name in the folder starts
-    with U+10FFFF.
+    To skip a folder, the scan uses the folder's name padded to 512 characters with U+10FFFF, the
+    highest code point. This function keeps only one padding character. The next page may therefore
+    repeat the folder, but only if a name in the folder starts with U+10FFFF.
     """
     if scan.folders and scan.after.startswith(scan.folders[-1]):
         return scan.after[: len(scan.folders[-1]) + 1]

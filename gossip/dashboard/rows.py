@@ -47,12 +47,13 @@ class MemberTableRow(NamedTuple):
     software: str
     tags: list[str]
     data: str
-    """Whether the member has the same data as this node: `in sync`, `differs`, or empty if unknown.
+    """Whether the member has the same data as this node: `in sync`, `differs`, or "" if unknown.
 
-    Entries that are still being replicated don't count as a difference.
+    A difference that has lasted less than 10 seconds is shown as `in sync`, because writes may
+    still be in transit.
     """
     link: str
-    """How the connection to the member is encrypted, or an empty string if there is none."""
+    """The connection's encryption: `encrypted`, `TLS`, `not encrypted`, or "" if not connected."""
 
 
 class EntryTableRow(NamedTuple):
@@ -120,7 +121,7 @@ def entry_row(entry: Entry, now: int) -> EntryTableRow:
     whole = len(text) <= SHOWN
     shown = msgspec.json.format(text, indent=2) if whole else text[:SHOWN]
     if whole and len(shown) > 2 * SHOWN:
-        # Show the value without indentation, which can make deeply nested JSON 30 times as long.
+        # Indentation can make deeply nested JSON 30 times as long, so show the compact form.
         shown = text
     return EntryTableRow(
         key=visible(entry.key),
@@ -153,7 +154,10 @@ def display_name(record: PeerRecord) -> str:
 
 
 def short_id(node_id: str) -> str:
-    """Shorten a long node ID to its first and last characters, which are what people compare."""
+    """Abbreviate a long node ID to its first 10 and last 6 characters.
+
+    People compare IDs by looking at the start and the end.
+    """
     return visible(node_id if len(node_id) <= SHORT_ID else f"{node_id[:10]}…{node_id[-6:]}")
 
 
@@ -203,5 +207,5 @@ def moment(millis: int) -> str:
 
 
 def _zone() -> tzinfo:
-    """Return the time zone for display: `TIME_ZONE` on a standalone node, and UTC in a site."""
+    """Return the time zone for display: `TIME_ZONE`, or UTC if the node is embedded in a site."""
     return UTC if settings.GOSSIP.embedded else timezone.get_current_timezone()

@@ -23,7 +23,10 @@ PRIORITY_REASONS = (
     Problem.BEHIND,
     Problem.DAMAGED,
 )
-"""Problems with this node itself. The headline reports these rather than unresponsive members."""
+"""Problems with this node itself, in order of priority.
+
+The headline reports one of these problems even if some members are unresponsive too.
+"""
 MAX_NAMED = 2
 """The maximum number of unresponsive members that the headline names. More are shown as a count."""
 
@@ -39,7 +42,7 @@ MEMBER_EVENTS: Final = {
     "fetch_failed": "did not return its data",
     "id_taken": "has the same ID as this node",
 }
-"""The text that follows a member's name or address in the history, for each kind of event."""
+"""The wording of each kind of member event in the history, such as "joined" in "web-1 joined"."""
 PROBLEM_KINDS: Final = {
     "peer_suspected", "peer_removed", "trouble", "writes_refused", "paused",
     "fetch_failed", "id_taken", "link_faulted", "not_admitted",
@@ -78,7 +81,10 @@ class HistoryLine(NamedTuple):
 
 
 def headline(health: Health, members: list[MemberView], began: Mapping[str, int]) -> Headline:
-    """Return a headline about the most serious problem, or about the peers if there is none.
+    """Return the headline that summarizes the node's health.
+
+    Problems in `PRIORITY_REASONS` come first, then unresponsive members, and then other problems.
+    If nothing is wrong, the headline says how many other members are active.
 
     `began` maps each kind of problem to its latest start, as Unix time in milliseconds.
     """

@@ -34,9 +34,12 @@ class Service(NamedTuple):
 
     name: str
     counts: str
-    """The number of members that have the tag, by status, as in `2 active, 1 suspected`."""
+    """Member counts by status, as in `2 active, 1 suspected`.
+
+    A member is counted if it has this tag, and its `name=value` matches the search.
+    """
     status: str
-    """The worst status among the members that have the tag."""
+    """The worst status among the members that have this tag and match the search."""
     values: list[TagValue]
     left_out: int
     href: str

@@ -44,7 +44,7 @@ HEADERS: Final = {
 WITHIN: Final = 1.0
 """The number of seconds that the page waits for the worker to return the node's history."""
 TROUBLES: Final = 100
-"""The number of recent problem records that are searched to find when a current problem began."""
+"""How many `trouble` events to read from the history, to find when the current problems began."""
 PIPS: Final = 120
 """The maximum number of members shown as dots in the overview. This many fit on a phone."""
 RECENT: Final = 5
@@ -69,7 +69,7 @@ REASONS_IN_VIEW: Final = {
 }
 """The health problems that the Members and Entries views show. The overview shows all problems."""
 AT_ONCE: Final = 8
-"""The maximum number of pages that are built concurrently.
+"""The maximum number of status page requests that one event loop handles concurrently.
 
 Other requests wait before they read anything from the node, which limits memory use.
 """
@@ -210,7 +210,7 @@ async def _read_keys(query: PageParams, now: Overview) -> folders.KeysPage:
     The error isn't raised, so that the rest of the status page is still shown.
     """
     # Don't try to list keys while the node is catching up or can't join its cluster. The listing
-    # would wait for several seconds and then fail.
+    # could delay the page for several seconds, and then fail anyway.
     if Problem.REFUSED in now.problems:
         return folders.KeysPage(refusal="this node cannot join its cluster")
     if Problem.CATCHING_UP in now.problems:
@@ -237,9 +237,9 @@ def _context(seen: Snapshot) -> dict[str, Any]:
         "clock": clock(seen.now),
         "head": head,
         "since": None if head.since is None else (iso(head.since), moment(head.since)),
-        # Health warnings about the same problem as the headline appear as the headline's details,
-        # instead of as separate notices. Leave out warnings about lost members, because the
-        # headline already names or counts those members.
+        # Health warnings about the headline's problem appear as details under the headline, instead
+        # of as separate notices. A headline about lost members gets no details, because it already
+        # names or counts those members.
         "details": [reason for reason, word in reasons if word == head.word != texts.LOST],
         "reasons": [(reason, word) for reason, word in reasons if word != head.word],
         "stale": seen.stale and (seen.stale, texts.STALE.get(seen.stale, "")),

@@ -58,7 +58,8 @@ def recognize(scanner: Scanner) -> Format:
 
 def _of_array(scanner: Scanner) -> Format:
     first = None
-    # Ignore a malformed first element here. Reading the file reports it, whatever the format.
+    # Ignore a malformed first element during detection. `Reader` reports the error later, when it
+    # reads the entries.
     with suppress(ArchiveFault, StopIteration):
         first = next(scanner.preview().values()).data
     if not isinstance(first, dict):
@@ -122,8 +123,9 @@ def _of_response(first: dict[str, Any]) -> Format | None:
     if success is False and "message" in first:
         raise ArchiveFault(f"it is a saved error of a node: {str(first['message'])[:200]!r}")
     for name, found in (("data", Format.DATA), ("state", Format.STATE)):
-        # Assume that this is a node's response if the entries couldn't be previewed, even though we
-        # haven't seen `success`. A tool that sorts fields moves `success` after the entries.
+        # A node's response has `"success": true`. If a tool has sorted the fields, `success` comes
+        # after the entries, which may be too long for the preview to get past. So also assume a
+        # node's response if the preview couldn't parse the entries.
         is_response = success is True or isinstance(first.get(name), _Unread)
         if is_response and first.keys() - {"success"} == {name}:
             return found
@@ -133,9 +135,10 @@ def _of_response(first: dict[str, Any]) -> Format | None:
 
 
 def _first_object(preview: Scanner) -> tuple[dict[str, Any], bool]:
-    """Return the first fields of the next JSON object, and whether it seems to be the only object.
+    """Preview the next JSON object, and return `(fields, alone)`.
 
-    The second result is False only if the preview reaches the start of another object.
+    `fields` has up to `_MAX_NAMES` of the object's fields. `alone` is False if the preview finds
+    another object after this one, and True otherwise.
     """
     members: dict[str, Any] = {}
     with suppress(ArchiveFault):

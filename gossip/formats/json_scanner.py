@@ -12,9 +12,10 @@ from typing import Any, Final, NamedTuple, NoReturn
 from gossip.core.errors import GossipError
 
 LONGEST: Final = 4_000_000
-"""A value of up to this many characters always fits in the buffer. A longer one may be rejected.
+"""The length, in characters, up to which the scanner can always parse a single JSON value.
 
-This is 30 times the largest value that a node accepts, to leave room for indentation and escapes.
+A longer value may be rejected. The limit is 30 times the size of the largest value that a node
+accepts, to leave room for indentation and escapes.
 """
 _TOKEN: Final = 16
 """A syntax error this close to the end of the buffer (in characters) may only mean that the buffer
@@ -175,7 +176,10 @@ class Scanner:
         refuse(self.line, f"it is not JSON: {problem} at {shown!r}{where}", UnknownFormat)
 
     def _fill(self) -> None:
-        """Refill the buffer, so that it can hold a complete value of the maximum length."""
+        """Discard the consumed text, and read until the buffer has `2 * LONGEST` characters.
+
+        Reading stops earlier at the end of the file.
+        """
         self._line, self._counted = self.line, 0
         texts = [self._text[self._at :]]
         size = len(texts[0])

@@ -1,4 +1,4 @@
-"""Counts and lists keys for the messages of an import."""
+"""Formats counts and lists of keys for the messages that an import prints."""
 
 from typing import Final
 

@@ -65,7 +65,7 @@ class Reader:
         with _listing_accepted_formats():
             self.format = known or recognize(self._scanner)
         self.left_out = Counter[str]()
-        """The number of skipped items of each kind that can't be imported, like Consul folders."""
+        """Counts what was skipped because it can't be imported: Consul's folders and flags."""
         self.changed = defaultdict[Reason, NamedKeys](NamedKeys)
         """The keys whose values can't be stored exactly, grouped by reason, such as rounding."""
 
@@ -212,7 +212,10 @@ class Reader:
         return entry
 
     def _described(self, key: str, item: Value) -> Entry:
-        """Build an entry from an object's `value` and `expiresAt`, or a tombstone if deleted."""
+        """Build an entry from the `value` and `expiresAt` fields of a JSON object.
+
+        Return a tombstone if the object has no `value`, or has `"deleted": true`.
+        """
         if "value" not in item.data or item.data.get("deleted") is True:
             return Entry(key, 1, None)
         given = item.data.get("expiresAt")

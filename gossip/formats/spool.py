@@ -80,7 +80,7 @@ class Spool:
         return self.entries()
 
     def close(self) -> None:
-        """Delete the database."""
+        """Close the temporary database, which makes SQLite delete it."""
         self._database.close()
 
     def _select(self, condition: str, key: str) -> list[Entry]:

@@ -40,7 +40,10 @@ class NodeApplication:
     """
 
     def __init__(self, http: Application, websocket: Application | None = None) -> None:
-        """Wrap the applications. `websocket` handles the WebSockets that aren't from peers."""
+        """Wrap the project's HTTP and WebSocket applications.
+
+        `websocket` handles the WebSocket connections that don't come from other nodes.
+        """
         self._http = http
         self._websocket = websocket_application(websocket, standalone=True)
         self._starting: asyncio.Event | None = None
@@ -65,7 +68,10 @@ class NodeApplication:
             await _send_not_started(scope, send)
 
     async def run_until(self, ending: asyncio.Event) -> int:
-        """Run the node under Daphne, which has no lifespan. Returns the exit code."""
+        """Run the node until a stop signal arrives or `ending` is set, and return the exit code.
+
+        This is for Daphne, which doesn't support the ASGI lifespan protocol.
+        """
         log_warnings()
         runner = Runner(settings.GOSSIP, Role.WEB)
         self._starting = runner.started
@@ -74,8 +80,8 @@ class NodeApplication:
             await runner.started.wait()
             self._starting = None
             node = settings.GOSSIP
-            # If Daphne listens on a Unix socket or a custom endpoint, we can't derive the URL from
-            # the address, so log the configured public URL.
+            # If Daphne listens on a Unix socket or a custom endpoint, we have no host and port to
+            # build a URL from, so log the configured public URL.
             is_tcp = bool(launch().address)
             url = f"http://{in_header(node.host)}:{node.port}" if is_tcp else node.public_url
             _log.info("listening", url=url, data_dir=str(node.data_dir))
@@ -93,7 +99,10 @@ class NodeApplication:
 
 
 def log_warnings() -> None:
-    """Log the warnings about settings, in a process that runs no system checks."""
+    """Log the warnings about the node's settings.
+
+    Call this under a server that doesn't run Django's system checks.
+    """
     for warning in settings.GOSSIP.warnings:
         _log.warning("settings", detail=warning)
     for message in run_checks(tags=["gossip_project"]):
@@ -128,8 +137,8 @@ async def _stop_before_the_server(
 ) -> None:
     """On a stop signal, stop the node first and then the server. Return at `lifespan.shutdown`.
 
-    Servers close every connection before they send `lifespan.shutdown`. If the node stopped only
-    then, its peers wouldn't receive its `leave` message.
+    The node can't wait for `lifespan.shutdown` to stop. Servers close every connection before they
+    send that event, so the peers wouldn't receive the node's `leave` message.
     """
     caught = signal.SIGTERM
 
@@ -185,7 +194,10 @@ def _with_path(scope: Scope) -> Scope:
 
 
 def _closing(scope: Scope, send: Send) -> Send:
-    """Add `Connection: close`, so that the client's next request uses another connection."""
+    """Wrap `send` to add a `Connection: close` header to HTTP/1.1 responses.
+
+    The node is about to stop, so the client should open a new connection for its next request.
+    """
 
     async def closing(message: Message) -> None:
         if message["type"] == "http.response.start" and scope["http_version"] == "1.1":

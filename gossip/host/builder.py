@@ -51,7 +51,10 @@ class EngineBuilder:
     """
 
     def __init__(self, settings: NodeSettings) -> None:
-        """Read the cluster key, member and TLS files. A standby process can do this too."""
+        """Read the cluster keys file, the members file and the TLS certificates.
+
+        Unlike `build`, this may be called before the process has been elected to run the node.
+        """
         self._settings = settings
         self._files = AdmissionFiles(settings)
         self._tls = PeerTls(settings.ca_file, settings.client_cert_file)
@@ -66,7 +69,8 @@ class EngineBuilder:
         _log.info("node", node_id=identity.node_id, id_from=identity.source, pid=os.getpid())
         if fixed := "; ".join(fixed_limits(settings)):
             _log.info("fixed_limits", detail=fixed)
-        # Reload the admission files, which may have changed while this process was a standby.
+        # Reload the cluster keys file and the members file, which may have changed while this
+        # process was a standby.
         files.latest()
         for warning in startup_warnings(settings, identity, files.rules):
             _log.warning("admission", detail=warning)
@@ -120,10 +124,11 @@ class DatabaseState:
         """The latest known epoch. Once `load` has begun a new epoch, this is the new one."""
 
     def load(self) -> Iterator[Restored | Loaded]:
-        """Begin a new epoch, and then yield the stored data as `EngineComponents.load` describes.
+        """Begin a new epoch, and then yield the stored data in chunks, ending with `Loaded`.
 
-        The order matters. Until the epoch has begun, the previous worker can still write. Reading
-        the entries quarantines damaged rows, so the damaged keys must be read afterwards.
+        The epoch must begin first, because the previous worker can write until then. The list of
+        damaged keys must be read after the entries, because damaged rows are quarantined while the
+        entries are read.
         """
         alias, begun = self._alias, self._begin_epoch()
         self.epoch = begun.epoch
@@ -153,7 +158,10 @@ class DatabaseState:
                 self._given_up.wait(_RETRY_INTERVAL)
 
     def give_up(self) -> None:
-        """Stop retrying the takeover; the attempt under way may still succeed."""
+        """Make `load` stop retrying if the database is locked.
+
+        An attempt that is already running may still succeed.
+        """
         self._given_up.set()
 
     def journal(self, committed: Committed, failed: Failed) -> DatabaseJournal:

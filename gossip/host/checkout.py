@@ -21,8 +21,8 @@ def has_added_app() -> bool:
 def mistakes(settings: Any) -> Iterator[str]:
     """Return warnings about node options that are set in the wrong place or too late.
 
-    Raises:
-        SystemExit: The mistake would leave the node's views without their permission checks.
+    Raises `SystemExit` if the standalone project has both a `GOSSIP` dictionary and default
+    permissions in `REST_FRAMEWORK`, because those permissions wouldn't protect the node's views.
     """
     node = settings.GOSSIP
     # `node.embedded` is also True if a standalone project defines `GOSSIP` as a dictionary by
@@ -31,10 +31,11 @@ def mistakes(settings: Any) -> Iterator[str]:
 
 
 def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
-    """Yield a warning if the standalone project has a `GOSSIP` dictionary, as a site would.
+    """Yield a warning if the standalone project defines `GOSSIP` as a dictionary.
 
-    The dictionary makes the node use an embedded node's data directory and database. We don't
-    switch to the standalone locations automatically, because the node may already have stored data.
+    The dictionary is meant for a node that is embedded in another Django site, so it selects a
+    different data directory and database. We don't switch back to the standalone locations
+    automatically, because the node may already have stored data in the embedded ones.
     """
     is_named_so = getattr(settings, "ASGI_APPLICATION", "") == "gossipnode.asgi.application"
     if not (is_named_so and "gossip.api.middleware.HostCheck" in settings.MIDDLEWARE):
@@ -51,13 +52,18 @@ def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
 
 
 def _set_in_vain(settings: Any, node: NodeSettings) -> Iterator[str]:
-    """Yield a warning for each variable that is set too late, or set as a Django setting."""
+    """Yield a warning for each of the node's environment variables that had no effect.
+
+    Either the variable was set after `GOSSIP = load(...)` ran, or it was defined as a Django
+    setting instead of in the environment.
+    """
     remedy = (
         "set it as an environment variable before `GOSSIP = load(...)` in gossipnode/settings.py"
     )
     for name in unread(os.environ, node):
         yield f"{name} was set too late for the node: {remedy}"
-    # Skip generic names, which projects often use for their own Django settings.
+    # Don't warn about generic names such as `HOST` and `PORT`, which projects often use for their
+    # own Django settings.
     names = NAMES - STANDALONE_ONLY - {"HOST", "PORT"}
     for name in unread({name: getattr(settings, name, None) for name in names}, node):
         yield f"{name} is a Django setting, which the node does not read: {remedy}"

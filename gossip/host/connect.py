@@ -40,10 +40,11 @@ Threads don't survive a fork, and uWSGI forks without calling Python's fork hook
 
 
 def startup_timeout(settings: NodeSettings) -> float:
-    """Return how many seconds a web process waits for the node before it accepts requests.
+    """Return how many seconds a starting web process waits to connect to the node's worker.
 
-    Without Redis, the process that holds the lock is certainly running, and may be loading a
-    million entries. With Redis, there may be no worker at all, so the wait is short.
+    After that time, the web process accepts requests anyway. Without Redis, another process holds
+    the node's lock, so a worker exists, but it may need time to load a million entries. With Redis,
+    there may be no worker at all, so the wait is shorter.
     """
     return 10.0 if settings.redis_url is None else 2.0
 
@@ -57,7 +58,8 @@ async def connect(settings: NodeSettings, *, foreign: bool = False) -> RemoteNod
     then doesn't read the project's database, which has different data.
     """
     alias = None if foreign else settings.database_alias
-    # Don't use the name "worker" in a site's log, where it suggests a web or task queue worker.
+    # `name` identifies this connection in log events. If the node is embedded in a Django site,
+    # avoid "worker", which readers of that site's log would take for a web or task queue worker.
     name = "node_connection" if settings.embedded else "worker"
     if django_settings.DEBUG:
         # An empty name turns off outage logging. In development, nodes start and stop all the time,
@@ -91,10 +93,11 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
         nonlocal last
         try:
             found = await worker_address(redis, settings.redis_prefix)
-            # If the lease has expired, try the worker's Unix socket. The worker may be alive but
-            # unable to renew the lease, because Redis rejects writes. If the lease is held, wait
-            # for its holder to publish an address instead, since switching addresses later would
-            # abort calls in progress.
+            # If no process holds the lease, try the worker's Unix socket. The worker may be alive
+            # but unable to renew the lease, because Redis rejects writes.
+            #
+            # If a process holds the lease but hasn't published its address yet, wait for that
+            # address. Using the socket now and switching later would abort calls in progress.
             if found is None and await is_vacant(redis, settings.redis_prefix):
                 last = None
                 return local_address(settings.data_dir)
@@ -112,8 +115,9 @@ async def _by_redis(settings: NodeSettings, url: str, alias: str | None, name: s
 
     async def find() -> Address | None:
         address = await locate()
-        # Check that the worker uses our database. Skip this for a Unix socket, which is in our own
-        # data directory.
+        # Check that the worker and this process use the same database. Skip the check if the
+        # worker's address is a Unix socket, because that socket is in this process's own data
+        # directory.
         if alias and address and not address.path:
             await check.verify(address.store)
         return address
@@ -190,7 +194,7 @@ def _identity(settings: NodeSettings) -> tuple[object, ...]:
 
 
 class _Connection:
-    """A connection to the node that runs in a background thread. The node may start later."""
+    """Runs a client of the node in a background thread. The node doesn't have to be running yet."""
 
     def __init__(self, settings: NodeSettings, *, foreign: bool = False) -> None:
         if not can_have_threads():
@@ -201,7 +205,7 @@ class _Connection:
         self.node = self.run(connect(settings, foreign=foreign))
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """Run this coroutine in the thread, and wait for its result."""
+        """Run a coroutine in the connection's background thread, and wait for its result."""
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 
     def close(self) -> None:

@@ -11,7 +11,8 @@ from gossip.core.limits import Limits
 
 _DEFAULT_PORTS = {"http": 80, "ws": 80, "https": 443, "wss": 443}
 
-# Cloud metadata services outside the link-local range: AWS and others over IPv6, Alibaba, Oracle.
+# The addresses of cloud metadata services that aren't in the link-local range. In order, they
+# belong to AWS (and other providers that use its IPv6 address), Alibaba and Oracle.
 _METADATA = frozenset(
     ipaddress.ip_address(address) for address in ("fd00:ec2::254", "100.100.100.200", "192.0.0.192")
 )
@@ -150,8 +151,8 @@ def _split(text: object, limits: Limits) -> SplitResult | None:
     return parts
 
 
-# Checks for URLs that Node.js accepts. It follows the WHATWG URL standard, which is stricter than
-# `urlsplit`.
+# The rest of this module checks whether Node.js would accept a URL. Node.js follows the WHATWG URL
+# standard, which is stricter than `urlsplit`.
 
 _authority = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^\[\]%:]+))(?::[0-9]*)?").fullmatch
 _numeric = re.compile(r"[0-9]+|0x[0-9a-f]*").fullmatch
@@ -171,9 +172,9 @@ _one_direction = re.compile(
 def node_js_takes(url: str) -> bool:
     """Return True if `new URL()` in Node.js is certain to accept this URL.
 
-    A URL that Node.js rejects crashes a legacy node. The URL must already have passed `gossip_url`
-    or `api_url`. Those functions don't include this check, because members that run earlier
-    releases may have such URLs in their signed records, and must still be accepted.
+    A URL that Node.js rejects crashes a legacy node. Call this only with a URL that has passed
+    `gossip_url` or `api_url`. Those functions don't include this check, because a member on an
+    earlier release must be accepted even if Node.js would reject the URL in its signed record.
 
     The check is conservative. It also returns False for a few hosts that Node.js accepts: hosts
     that contain `%`, and international names with symbols or recently added letters.

@@ -38,7 +38,11 @@ class Cipher:
         return self._count.to_bytes(_NONCE_SIZE)
 
     def encrypt(self, frame: bytes) -> bytes:
-        """Encrypt the next frame. The caller must send it, or close the link."""
+        """Encrypt the next frame.
+
+        The caller must send the result or close the link, because the peer can't decrypt later
+        frames if one is skipped.
+        """
         return self._aead.encrypt(self._nonce(), frame, None)
 
     def decrypt(self, data: bytes) -> bytes | None:

@@ -64,8 +64,8 @@ class Encoder:
     def greeting(self, me: PeerRecord, greeting: Greeting) -> bytes:
         """Return the minimal `join` that is sent before authentication.
 
-        Apart from the authentication fields, it contains only what the other node needs for its log
-        if it rejects us.
+        It has the authentication fields, and this node's ID, URL, name and capabilities. That is
+        enough for the peer to identify this node in its log if it rejects the connection.
         """
         fields = WireJoin(
             node_id=me.node_id,
@@ -115,8 +115,8 @@ class Encoder:
     def heartbeat(self, ttl: int = 1) -> bytes:
         """Return a `heartbeat` frame.
 
-        Legacy nodes read its `data`, and expect to forward it once. Native peers do neither, so
-        their frame has a `ttl` of 0 and empty `data`.
+        The default `ttl` of 1 is for legacy nodes, which read the frame's `data` and forward the
+        frame once. For gossipnode peers, pass `ttl=0`, which also leaves `data` empty.
         """
         now, updates = self._stamp()
         data = {"timestamp": now, "status": "active", "version": updates} if ttl else {}

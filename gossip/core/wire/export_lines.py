@@ -1,7 +1,8 @@
-"""Parses one line of an export, from a file or from a batch of writes.
+"""Parses one entry in the export format, from a line of a file or of a batch of writes.
 
-This is stricter than decoding an entry from a peer, because a person may have edited the line. A
-delete must have `deleted`, and a field name that looks like a misspelling is rejected.
+This is stricter than decoding an entry from a peer, because a person may have edited the line. An
+entry without a `value` must have `"deleted": true`, and a field name that looks like a misspelling
+is rejected.
 """
 
 from collections.abc import Collection

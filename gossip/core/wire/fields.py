@@ -98,7 +98,7 @@ def count(value: object) -> int | None:
     return 0 if value == 0 and type(value) is int else integer(value)
 
 
-# Packing of the lists of numbers that anti-entropy exchanges contain
+# Conversion between lists of integers and bytes, for anti-entropy messages
 
 WIDTH, RANGE = 8, 2
 """The sizes in bytes of the numbers in anti-entropy messages.

@@ -33,8 +33,9 @@ def elements(text: bytes) -> Iterator[bytes]:
     The splitting is lazy so that it doesn't block the node. A legacy node sends all its data as one
     document, and a malicious document may have millions of elements.
 
-    If the document has more elements than valid entries could fit in its size, yield an empty item,
-    which the caller will reject as an invalid entry, and stop.
+    A valid entry takes at least `_SMALLEST` bytes, which limits how many entries `text` can hold.
+    If there are more elements than that, yield `b""` and stop. The caller rejects `b""` as an
+    invalid entry.
     """
     depth, start = 0, 1
     left = max(1, len(text) // _SMALLEST)
@@ -65,13 +66,13 @@ def entry_of(member: bytes) -> bytes:
 
 
 def read_apart(read: Callable[[bytes], T], text: bytes, closing: int) -> tuple[T, Raw | None]:
-    """Parse a document with `read`, and retry without its `data` field if that is unparsable.
+    """Parse a JSON document with `read`, leaving out its `data` field if necessary.
 
-    The retry happens only for unpaired surrogates and excessive nesting, and only if `data` is an
-    array or object. `closing` is the number of closing brackets that follow `data`.
+    If parsing fails because of an unpaired surrogate or excessive nesting, retry with `data`
+    replaced by `null`. This works only if `data` is an array or an object. `closing` is the number
+    of closing brackets at the end of the document that aren't part of `data`.
 
-    Returns:
-        The parsed document, and the raw `data` if it had to be left out, or None otherwise.
+    Returns the parsed document and the raw text of `data`. The text is None if no retry was needed.
     """
     try:
         return read(text), None

@@ -18,7 +18,7 @@ from gossip.core.wire.fields import RANGE, WIDTH
 
 _LIMITS = Limits()
 AT_ONCE = 64
-"""How many parts of a set one `SketchRequest` may ask digests for. The response is then 22 kB."""
+"""The maximum number of hash buckets in a `SketchRequest`. It limits the response to 22 kB."""
 MOST_LINKS = 64
 """The maximum number of peers in a `LinkList`. This is enough for any cluster that is small enough
 to draw on the status page."""
@@ -33,7 +33,10 @@ MOST_POSTED = 500
 The receiver validates them all in one step, during which it can't do other work.
 """
 LONGEST_TIMEOUT = 86_400_000
-"""The maximum timeout of a query in milliseconds. This is far longer than our own queries use."""
+"""The maximum value of `PostItem.timeout`, which is one day in milliseconds.
+
+The queries that this node sends have much shorter timeouts.
+"""
 MOST_HOPS = 16
 """The maximum number of times that an application message is forwarded. The limit is generous
 because each node forwards only the first copy that it receives, which may have taken a long
@@ -68,8 +71,10 @@ class Greeting(msgspec.Struct, frozen=True):
     """The name of the sender's cluster."""
     node_key: str = ""
     nonce: str = ""
-    """32 random bytes in hex, which may follow the prefix `again-`. It is present if the sender
-    opened the link and is able to authenticate."""
+    """32 random bytes in hex, sent by the node that opened the connection if it can authenticate.
+
+    The prefix `again-` announces that the node will send a second `join` after authentication.
+    """
 
 
 class Join(Body, frozen=True):
@@ -96,15 +101,17 @@ class PeerList(Body, frozen=True):
 
     records: tuple[PeerRecord, ...]
     refused: int = 0
-    """The number of records that were dropped because they were malformed or had no gossip
-    endpoint. If the list exceeded the length limit, all the excess records count as one."""
+    """The number of listed nodes that were dropped as malformed, or for having no gossip endpoint.
+
+    If the list was too long and had to be truncated, that adds 1 to the count.
+    """
 
 
 class Leave(Body, frozen=True):
-    """The sender leaves the cluster."""
+    """Announces that the sender is leaving the cluster."""
 
     rows: "Entries"
-    """The signed row that announces the departure. It is empty if the sender is a legacy node."""
+    """The leaving node's final signed membership entry. Empty if the sender is a legacy node."""
 
 
 class Entries(Body, frozen=True):
@@ -117,7 +124,7 @@ class Entries(Body, frozen=True):
 
 
 class Heartbeat(Body, frozen=True):
-    """The sender is alive."""
+    """A periodic message that shows that the sender is alive."""
 
     timestamp: int | None
     """The time on the sender's clock, as Unix time in milliseconds."""
@@ -159,8 +166,9 @@ class Envelope(msgspec.Struct, frozen=True):
 
 
 # Exchanges are messages between two gossipnode nodes, which legacy nodes don't use. The classes
-# below define their wire format, except for `rows`, which is decoded as `Entries`. Fields that have
-# their default value are omitted, and bytes are encoded in Base64.
+# below define their wire format. Fields that have their default value are omitted, and bytes are
+# encoded in Base64. The `rows` message, which pushes membership entries, has no class of its own
+# and is decoded as `Entries`.
 
 
 class Exchange(Body, frozen=True, tag_field="x", omit_defaults=True):
@@ -183,16 +191,21 @@ class RootExchange(Exchange, frozen=True, tag="root"):
     answer: bool = False
     """Whether it is now the receiver's turn to pull the entries that it is missing."""
     leaving: bool = False
-    """Whether the sender is shutting down. If so, the receiver pulls the entries that it is missing
-    immediately, and responds with `Pulled`."""
+    """Whether the sender is shutting down.
+
+    This asks the receiver to download any missing entries from the sender immediately. The receiver
+    responds with `Pulled` only if it succeeds in storing them all.
+    """
 
 
 class Pulled(Exchange, frozen=True, tag="pulled"):
-    """Tells a node that is shutting down that the sender has downloaded all of its entries."""
+    """Confirms to a leaving node that the sender now has all of the leaving node's entries."""
 
     stored: bool = False
-    """Whether the entries are on the sender's disk. Earlier releases respond before they have
-    stored the entries, and omit this field."""
+    """Whether the sender has saved the leaving node's entries to disk.
+
+    Earlier releases respond before they have saved the entries, and omit this field.
+    """
 
 
 class Keep(Exchange, frozen=True, tag="keep"):
@@ -213,17 +226,24 @@ class Kept(Exchange, frozen=True, tag="kept"):
 
 
 class SketchRequest(Exchange, frozen=True, tag="sketch-req"):
-    """Requests the digest ("sketch") of the receiver's set, or the sub-digests of some parts.
+    """Requests a digest ("sketch") of the receiver's data or member table, for anti-entropy.
 
-    A set is divided into 256 parts by key hash. Its digest has one sum of hashes for each part.
+    Entries are divided into 256 buckets ("parts") by the hash of their key. The digest has one sum
+    of entry hashes for each bucket. A finer digest divides a single bucket into 32 sums.
     """
 
     parts: Annotated[bytes, Meta(max_length=AT_ONCE)] = b""
-    """The numbers of the requested parts, one byte each. If empty, the whole set is requested."""
+    """The numbers of the hash buckets to return finer digests for, one byte each.
+
+    If this is empty, the response has one sum for each of the 256 buckets.
+    """
 
 
 class Cells(Exchange, frozen=True, tag="sketch"):
-    """The response to a `SketchRequest`, with sums of entry hashes that show where sets differ."""
+    """The response to a `SketchRequest`, with a sum of entry hashes for each hash range.
+
+    The requester compares these sums with its own to find the ranges in which the two nodes differ.
+    """
 
     cells: Annotated[bytes, Meta(max_length=AT_ONCE * CELLS * WIDTH)]
     """The sums of the entry hashes in each hash range, encoded with `fields.pack`."""
@@ -236,15 +256,22 @@ class PageRequest(Exchange, frozen=True, tag="page-req"):
     ranges: Annotated[bytes, Meta(min_length=RANGE, max_length=PARTS * CELLS * RANGE)]
     """The numbers of the requested hash ranges, encoded with `fields.pack` as two bytes each."""
     start: Element = b""
-    """The identifier at which the page should start, normally the `next` of the previous page."""
+    """The 8-byte entry hash at which to start, normally the previous page's `EntryPage.next`."""
     held: Annotated[bytes, Meta(max_length=MOST_NAMED * WIDTH)] = b""
-    """The packed identifiers of the entries that the sender already has, which the response
-    omits."""
+    """The 8-byte hashes of the entries that the sender already has, encoded with `fields.pack`.
+
+    The response omits these entries.
+    """
     room: Count = 0
-    """The preferred page size in bytes. The page ends with the entry that reaches this size. With
-    0, the receiver chooses the size."""
+    """The preferred page size in bytes. The page ends with the entry that reaches this size.
+
+    If this is 0 or too large, the receiver uses its own maximum page size.
+    """
     after: Annotated[str, Meta(max_length=_LIMITS.key)] | None = None
-    """If set, ignore the ranges, and request the entries after this key, in key order."""
+    """If set, request the entries whose keys sort after this key, in key order.
+
+    The receiver then ignores `ranges`, `start` and `held`.
+    """
 
 
 class EntryPage(Exchange, frozen=True, tag="page"):
@@ -252,7 +279,7 @@ class EntryPage(Exchange, frozen=True, tag="page"):
 
     entries: Annotated[tuple[Raw, ...], Meta(max_length=_LIMITS.slice_entries)]
     next: Element = b""
-    """The `start` value for requesting the next page, or empty if this is the last page."""
+    """The `PageRequest.start` value for the next page, or empty if this is the last page."""
 
 
 class Ping(Exchange, frozen=True, tag="ping"):
@@ -265,14 +292,17 @@ class Ping(Exchange, frozen=True, tag="ping"):
 
 
 class Ack(Exchange, frozen=True, tag="ack"):
-    """The sender is alive."""
+    """Shows that the sender is alive. It responds to a `Ping`, or reports on a slow connection."""
 
     target: MaybeNodeId = ""
-    """In an indirect probe, the member that responded to the sender's ping."""
+    """If this ack relays the result of an indirect probe, the ID of the member that was probed."""
     asker: MaybeNodeId = ""
     """In an indirect probe, the member that requested the probe, copied from `Ping.asker`."""
     follows: Count = 0
-    """Announces that a large frame of this many bytes follows. See `members.slow_links`."""
+    """The size in bytes of a large frame that the sender is about to send, or 0 if there is none.
+
+    See `gossip.core.members.slow_links`.
+    """
     waiting: bool = False
     """Whether the sender is still waiting for a large frame from the receiver to arrive."""
     busy: bool = False
@@ -300,19 +330,26 @@ class LinkList(Exchange, frozen=True, tag="links"):
 
 
 class MissingRequest(Exchange, frozen=True, tag="missing-req"):
-    """Asks about members that the sender knew before its restart, but has no entries for now."""
+    """Asks a peer whether it has membership entries for the members in `ids`.
+
+    The sender knew these members before it restarted, and hasn't received their entries since.
+    """
 
     ids: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)]
 
 
 class MissingList(Exchange, frozen=True, tag="missing"):
-    """The response to a `MissingRequest`, listing the members that the sender has no entry for."""
+    """The response to a `MissingRequest`.
+
+    It lists the requested members for which the responding node has no membership entry either.
+    """
 
     missed: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
-    """The requested members that the sender of this response is searching for too. It stored them
-    before its own restart, and hasn't received a membership entry for them since."""
+    """The requested members that the responding node knew before its own restart, but for which it
+    hasn't received a membership entry since.
+    """
     unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
-    """The members that the sender doesn't know at all."""
+    """The requested members that the responding node doesn't know at all."""
 
 
 class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
@@ -322,7 +359,10 @@ class PostItem(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     value: Raw
     reply: str = ""
     sent: Count = 0
-    """When a query was sent, as Unix time in milliseconds on the sender's clock."""
+    """For a message that expects replies (a query), when it was sent.
+
+    This is Unix time in milliseconds on the sender's clock.
+    """
     timeout: Annotated[int, Meta(ge=0, le=LONGEST_TIMEOUT)] = 0
     """How many milliseconds after `sent` the sender stops waiting for replies. Earlier releases
     omit this field."""
@@ -336,7 +376,10 @@ class Post(Exchange, frozen=True, tag="post"):
     """
 
     run: Count
-    """Identifies the sender's current process. This is the `started` value from its record."""
+    """Identifies one run of the sending node, and changes when that node restarts.
+
+    The value is the sender's `PeerRecord.started`.
+    """
     n: Count
     """The frame's sequence number, counted separately for each destination.
 
@@ -349,10 +392,16 @@ class Post(Exchange, frozen=True, tag="post"):
     to: MaybeNodeId = ""
     """The recipient's node ID, or empty for a broadcast to all members."""
     origin: MaybeNodeId = ""
-    """The original sender's ID. This field and the following ones are set only in signed frames,
-    which other nodes can forward."""
+    """The ID of the node that created the frame.
+
+    `origin`, `at`, `signature`, `hops` and `flood` are set only in signed frames, which other nodes
+    can forward.
+    """
     at: Count = 0
-    """When the frame was sent, as Unix time in milliseconds according to the majority of clocks."""
+    """When the frame was sent, as Unix time in milliseconds.
+
+    If the sender's clock is far from the median of the clocks that it knows, it uses the median.
+    """
     signature: Annotated[bytes, Meta(max_length=64)] = b""
     hops: Annotated[int, Meta(ge=0, le=MOST_HOPS)] = 0
     flood: bool = False
@@ -373,15 +422,16 @@ class Challenge(Exchange, frozen=True, tag="challenge", rename="camel"):
     keys: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
     """The names of the cluster keys that the sender accepts."""
     share: Share = b""
-    """The sender's ephemeral public key, which offers to encrypt the link. Only the first challenge
-    on a link includes it."""
+    """The sender's ephemeral public key. By including it, the sender offers to encrypt the
+    connection. Only the first challenge on a connection includes the key.
+    """
 
 
 class Proof(Exchange, frozen=True, tag="proof"):
     """Authenticates the sender.
 
-    The initiator sends a proof in response to a `Challenge`, and the acceptor responds with its
-    own.
+    The node that opened the connection sends its proof in response to a `Challenge`. The other node
+    then responds with its own proof.
     """
 
     signature: bytes = b""
@@ -392,5 +442,8 @@ class Proof(Exchange, frozen=True, tag="proof"):
     mac: bytes = b""
     """An HMAC of the handshake, made with the cluster key."""
     share: Share = b""
-    """The initiator's ephemeral public key, if it accepts the offer of encryption. Each end then
-    encrypts every frame that it sends after its own proof."""
+    """The ephemeral public key of the node that opened the connection.
+
+    That node includes the key to accept the encryption that the `Challenge` offered. Each node then
+    encrypts every frame that it sends after its own proof.
+    """

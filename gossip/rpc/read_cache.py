@@ -22,7 +22,10 @@ class ReadCache:
     def __init__(self, counters: CounterReader) -> None:
         self.counters = counters
         self._entries: dict[str, tuple[int, bool, Entry | None]] = {}
-        """Maps each key to its change counter, whether it had a live value, and its entry."""
+        """Maps each key to `(change counter, was_live, entry)`, as of the time of the fetch.
+
+        `was_live` is False if the key was missing, deleted or expired.
+        """
         self._size = 0
 
     def keep(self, key: str, count: int, requested_at: int, entry: Entry | None) -> None:
@@ -39,7 +42,10 @@ class ReadCache:
         self._entries[key] = count, entry is not None and entry.lasts(requested_at), entry
 
     def peek(self, keys: Iterable[str]) -> dict[str, Entry] | None:
-        """Return the cached entries that have a value, or None if any key is a cache miss."""
+        """Return the cached entries of these keys, or None if any key is a cache miss.
+
+        Keys that are cached as missing, deleted or expired are left out of the result.
+        """
         found: dict[str, Entry] = {}
         # Look up all keys before checking any counter. Otherwise, another thread could cache newer
         # entries in between, and the result could show only part of a batch write.
@@ -51,9 +57,9 @@ class ReadCache:
                 return None
             if entry is None:
                 continue
-            # Report a cache miss if the entry has expired since it was cached, or is live again
-            # because the clock was set back. The worker must decide, because a node that is still
-            # syncing can't be sure that an expired key is absent from the cluster.
+            # Report a cache miss if the entry has expired since it was cached, so that the caller
+            # asks the worker. If the node is still syncing, the cluster may have a newer value.
+            # Also report a miss if an expired entry is valid again because the clock was set back.
             if entry.expires_at is not None and entry.lasts(time_ns() // 10**6) != was_live:
                 return None
             if was_live:

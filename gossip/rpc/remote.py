@@ -37,9 +37,9 @@ from gossip.runtime.watchers import WatchCounts
 BLOCK_WITHIN = 1.0
 """Seconds that a synchronous read may block the event loop while it waits for the worker."""
 KEPT_STREAMS = 16
-"""The most `entries` iterators that may each keep a stream to the worker open.
+"""The maximum number of `entries` listings that keep a connection open between chunks.
 
-Each stream uses about 1 MB of memory in this process, and as much in the worker.
+Each connection uses about 1 MB of memory in this process, and as much in the worker.
 """
 
 
@@ -47,8 +47,8 @@ class RemoteNode:
     """A proxy for the engine in the worker process. Implements `NodeHandle` and `NodePort`.
 
     Create it in the event loop that uses it. `find` and `name` are passed to `RpcClient`. `alias`
-    is the alias of the node's database, which has every acknowledged write, or None if this process
-    can't read that database.
+    is the Django alias of the node's database, or None if this process can't read that database.
+    The database contains every write that the node has acknowledged.
 
     While the worker doesn't respond, entries are read from that database. The member list and the
     node's status then come from the last response. With Redis, they come from the worker's snapshot
@@ -85,10 +85,10 @@ class RemoteNode:
         self._snapshot_at = -inf
         """When the worker took `_snapshot`, by the monotonic clock of this process."""
         self.refusal = ""
-        """An error message if the worker was rejected for using another database, or else "".
+        """An error message if this process rejects the worker because their databases differ.
 
-        While it is set, reads don't fall back to this process's database or to the worker's
-        snapshot. There is no way to tell which of the two has the node's data.
+        It is normally empty. While it is set, reads don't fall back to this process's database or
+        to the worker's cached snapshot, because either one may belong to a different node.
         """
 
     def keep_snapshot(self, snapshot: ClusterSnapshot) -> None:
@@ -194,7 +194,8 @@ class RemoteNode:
     def _fallback(self) -> StoredEntries:
         """Return the database reader, which serves reads when the worker can't.
 
-        Raises `Unavailable` if this process has rejected the worker for using another database.
+        Raises `Unavailable` if this process has rejected the worker because they use different
+        databases.
         """
         if self.refusal:
             raise Unavailable(self.refusal)
@@ -202,7 +203,7 @@ class RemoteNode:
 
     def _responds_at_once(self) -> bool:
         silent = self._asking is not None and not self._asking.done()
-        # During the initial sync, the worker can hold a read for several seconds.
+        # During the initial sync, the worker may take several seconds to answer a read.
         catching_up = self.client.stale in (Mark.PROVISIONAL, Mark.BEHIND) and not self.ready
         return self.client.connected and not (silent or catching_up)
 
@@ -242,7 +243,10 @@ class RemoteNode:
         return await self._call_if_connected(RemotePort.get_many, keys)
 
     async def _read_cache(self) -> ReadCache | None:
-        """Return the session's read cache, which is created on first use, or None."""
+        """Return the read cache for the current connection to the worker, creating it if needed.
+
+        Return None if this process has no access to the worker's change counters.
+        """
         self._require_connection()
         if (session := self.client.session) is not self._cache[0]:
             self._cache, requested_at = (session, None), monotonic_ns()

@@ -109,8 +109,8 @@ async def _no_check() -> None:
 class RpcServer:
     """Serves calls, streams and forwarded peer connections from the node's other processes.
 
-    Clients must send `secret`. A Unix socket needs no secret, because the permissions of the data
-    directory protect it.
+    Clients must send `secret`. A Unix socket needs no secret, because `serve_locally` restricts the
+    socket file to its owner.
 
     `check` returns once it is certain that this process is still the worker, and raises
     `Unavailable` if another process has taken over. `lease_left` returns the number of seconds
@@ -137,7 +137,7 @@ class RpcServer:
         self._server: Server | None = None
         self._call_tasks = Tasks()
         self._callers: WeakSet[ServerConnection] = WeakSet()
-        """All open connections, except the forwarded connections of peers."""
+        """The connections from the node's other processes, except those that relay peer traffic."""
         self._handlers: dict[str, Callable[[ServerConnection], Awaitable[None]]] = {
             protocol.CALLS: self._serve_calls,
             protocol.STREAM: self._serve_stream,
@@ -235,8 +235,8 @@ class RpcServer:
                             protocol.error_response(request.number, error, protocol.WORKER)
                         )
                     continue
-                # Renew the lease on the shared change counters. No timer is needed, because every
-                # connected process makes a call once a second.
+                # Extend the time for which other processes may trust their read caches. No timer is
+                # needed for this, because every connected process makes a call once a second.
                 self._extend_counters()
                 for request in group:
                     handling = self._handle_request(responses, request)

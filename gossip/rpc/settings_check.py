@@ -1,8 +1,8 @@
 """Compares the settings of the worker with those of another process.
 
 The other process sends digests of its settings, the worker responds with its own, and both log the
-settings that differ. The worker's health check reports the difference for as long as the connection
-is open, so the warning disappears when either process exits.
+names of the settings that differ. The worker's health check shows a warning until the settings
+match or the connection closes, for example because either process exits.
 
 While the settings differ, the comparison is repeated, because the operator may correct a file that
 they are read from. The other process runs `follow`, and the worker runs `serve`.
@@ -66,7 +66,10 @@ async def _ask(connection: Connection, settings: NodeSettings, known: Iterable[s
 
 
 async def serve(settings: NodeSettings, connection: Connection) -> None:
-    """Compare settings with one process. The health check reports differences until it exits."""
+    """Compare the worker's settings with those of the process on this connection.
+
+    The health check reports any differences until they are fixed or the connection closes.
+    """
     names: list[str] = []
 
     def problems() -> tuple[str, ...]:

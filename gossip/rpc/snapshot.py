@@ -28,9 +28,9 @@ MAX_TIME: Final = 2**47
 KEPT_PER_MEMBER: Final = 0.1
 """How long a cached member list is reused, in seconds per member: 10 seconds for 100 members.
 
-A change to a member's status or tags ends the reuse early, so only the counters and connection
-details become outdated. Because the interval grows with the cluster, the cost per second of
-refreshing the list is the same for any cluster size.
+The list is refreshed sooner if a member's status or tags change, so only its counters and
+connection details become outdated. The interval grows with the cluster, so that refreshing a longer
+list doesn't cost more per second.
 """
 
 _LIMITS: Final = Limits()

@@ -51,7 +51,7 @@ class _Subscriptions(Generic[T]):
         return self._watchers.counts
 
     def close(self) -> None:
-        """End all subscriptions. Otherwise their readers would wait for ever, and block a stop."""
+        """End all subscriptions, so that code that is reading from them doesn't block shutdown."""
         for watch in self._watchers:
             watch.end(WatchEnded("stopping", "this process is stopping"))
             self._leave(watch)
@@ -59,7 +59,8 @@ class _Subscriptions(Generic[T]):
     def end_silent(self) -> None:
         """End the application's subscriptions, because the worker has stopped responding.
 
-        Their readers can then fail over. gossipnode's internal subscriptions keep waiting.
+        The subscribers receive `WatchEnded`, so they can switch to another node. gossipnode's
+        internal subscriptions stay open and wait for the worker.
         """
         for watch in self._watchers:
             if not watch.interest.internal:
@@ -67,7 +68,7 @@ class _Subscriptions(Generic[T]):
                 self._leave(watch)
 
     async def _begin(self, interest: Filter, batches: AsyncGenerator[B, None]) -> B:
-        """Return the first batch, with which the worker says that the subscription has begun."""
+        """Wait for the worker to confirm the subscription with a first batch, and return it."""
         self._watchers.admit(interest, self._beginning)
         self._beginning += 1
         try:
@@ -102,8 +103,8 @@ class _Subscriptions(Generic[T]):
                     if not all(watch.put(self._deduplicate(item)) for item in items(batch)):
                         self._watchers.drop(watch)
                         return
-                    # Free this batch's duplicate items now, because the next batch may be hours
-                    # away.
+                    # Empty the batch so that its memory can be freed. Otherwise, we would keep it
+                    # until the next batch arrives, which may take hours.
                     items(batch).clear()
         except WatchEnded as ended:
             watch.end(ended)

@@ -44,7 +44,7 @@ _log = get_logger()
 
 
 class FollowerHello(msgspec.Struct, frozen=True, array_like=True):
-    """The first message of a follower."""
+    """The first message that a process sends to the worker to subscribe to the node's tags."""
 
     table: TagTable
     standby: bool
@@ -80,9 +80,11 @@ class TagFollower:
         return self._table
 
     def release(self) -> bool:
-        """Return whether this process can exit without losing tags, and if so, disconnect.
+        """Return whether this process may exit now, and if so, stop following the worker's tags.
 
-        The result is False while this process may hold the only remaining copy of the tags.
+        A process without unexpired tags may always exit. Otherwise, it must be connected to a
+        worker that hasn't announced its own exit (`TagTable.orphaned`), so that the worker keeps
+        the tags.
         """
         relied_on = self._connection is None or self._table.orphaned
         if not (relied_on and self._table.lasting().tags):
@@ -152,7 +154,10 @@ class TagFollower:
 
 
 async def serve_follower(connection: Connection, tags: SharedTags, hello: FollowerHello) -> None:
-    """Offer a follower's tag table to the engine, and then send the follower every change.
+    """Send the node's tags to another process (a follower), and again after every change.
+
+    First pass the follower's own copy to `SharedTags.offer`, because it may contain tags from
+    before a takeover.
 
     This ends when the follower disconnects, or doesn't confirm a change in time.
     """

@@ -2,13 +2,17 @@
 
 Large batches of writes are committed one at a time, and pause while a connection is congested.
 Otherwise, one commit could overflow the queue of a connection or a watcher, and an import would
-produce data faster than the peers can receive it. A batch releases the lock as soon as it is
-committed, so several batches can wait for replication at the same time.
+produce data faster than the peers can receive it. The next batch can start as soon as the previous
+one is committed, so several batches can wait for replication at the same time.
 
-A message is accepted immediately if no congested connection blocks its destination, no earlier
-sender is waiting for the same destinations, and fewer than `BATCH_BYTES` bytes of messages are
-waiting for the node. The node receives all accepted messages as one event, so messages from the
-same event loop iteration can share a frame.
+A message is accepted immediately, except in these cases:
+
+- A congested connection blocks its destination.
+- An earlier sender is waiting for the same destinations.
+- At least `BATCH_BYTES` bytes of messages are already queued for the node.
+
+The node receives all accepted messages as one event, so messages from the same event loop iteration
+can share a frame.
 
 If a message can't be accepted, its sender waits, and fails after `SEND_TIMEOUT`. There is one
 first-in, first-out queue for each set of destinations, so a slow member doesn't delay messages to
@@ -72,7 +76,10 @@ SEND_TIMEOUT: Final = 3.0
 The value is a guess: longer than the delay of a busy peer, and well below client timeouts.
 """
 WAITING: Final = 16 * 1_048_576
-"""The limit in bytes for blocked sends to one set of destinations. Further sends are rejected."""
+"""The maximum total size, in bytes, of the messages that wait for the same destinations.
+
+A `send` call that would exceed it is rejected as `overloaded`.
+"""
 ALL_WAITING: Final = 2 * WAITING
 """The limit in bytes for all blocked sends together.
 
@@ -105,7 +112,10 @@ class Written(msgspec.Struct, Generic[T], frozen=True, array_like=True):
     result: T
     """What the write returned, such as the new `Entry`."""
     copies: int | None = None
-    """The number of nodes that stored the write, or `None` if no copies were requested."""
+    """The number of nodes that stored the write.
+
+    It is `None` if the caller didn't pass `copies` and the node's default is 1.
+    """
 
 
 _PendingReply = asyncio.Future[Reply]

@@ -175,7 +175,7 @@ class CounterReader:
         return None
 
     def count(self, key: str) -> int:
-        """Return a number that increases whenever the result of reading this key changes."""
+        """Return this key's change counter. If it increases, a cached read may be outdated."""
         return self._numbers[_slot(key)] + self._numbers[_ALL]
 
     @property

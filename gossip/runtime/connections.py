@@ -30,7 +30,7 @@ from gossip.utils.log import get_logger
 HIGH_WATER = 256_000
 """The send queue size, in characters, above which the node stops sending data on a connection.
 
-This is the size of the largest frame.
+It equals `Limits.frame_sent`, the size limit for an outgoing frame.
 """
 LOW_WATER = 64_000
 """The send queue size, in characters, below which the node resumes sending data.

@@ -2,7 +2,7 @@
 
 `gossip.host.runner` calls these methods of `Engine` in order:
 
-- `prepare` starts a new epoch and loads the stored data in chunks. The server then binds its port.
+- `prepare` takes ownership of the database and loads the stored data in chunks.
 - `begin` starts the node, which connects to its bootstrap peers. `registry.running()` now finds it.
 - `finish` waits for pending writes, hands the data over to a peer, sends `leave`, closes the
   connections and flushes the journal.
@@ -58,10 +58,10 @@ class EngineComponents:
     load: Callable[[], Iterator[Restored | Loaded]]
     """A generator function that loads the stored data.
 
-    It first begins a new epoch, which prevents earlier runs from storing anything more. It then
-    yields the entries and the hashes of dropped tombstones, in chunks that the node can handle in a
-    few milliseconds. Its last item is `Loaded`. Each step may block, so the engine runs the steps
-    in threads, one at a time.
+    It first increases the epoch number in the database, which stops any previous worker from
+    writing. It then yields the entries and the hashes of garbage-collected tombstones, in chunks
+    that the node can handle in a few milliseconds. Its last item is `Loaded`. Each step may block,
+    so the engine runs the steps in threads, one at a time.
     """
     journal: JournalFactory
     dialer: Dialer
@@ -117,7 +117,10 @@ class Engine:
 
     @property
     def tags(self) -> SharedTags:
-        """The tags that other processes preserve across a takeover. Available after `prepare`."""
+        """The node's tags that were set at run time. Available after `prepare`.
+
+        They are copied to the node's other processes, so that they survive a takeover.
+        """
         return self._prepared.tags
 
     @property
@@ -200,8 +203,8 @@ class Engine:
     ) -> None:
         """Set up a node whose processes use Redis. Call this between `prepare` and `begin`.
 
-        `extra_reasons` returns the health problems of the other processes. `extend_vitals` adds
-        information about those processes to the metrics.
+        `extra_reasons` returns additional health problems, such as the loss of the standby process.
+        `extend_vitals` adds information about the node's other processes to the metrics.
         """
         self._prepared.guard = guard
         self._extra_reasons = extra_reasons

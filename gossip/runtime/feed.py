@@ -35,9 +35,10 @@ from gossip.runtime.watchers import (
 RING: Final = 2 * 1_048_576
 """The size in bytes of the buffer of recent changes. It can hold the largest batch of writes."""
 LINGER: Final = 60.0
-"""Seconds for which recording continues after the last watcher has left, so that it can resume.
+"""Seconds for which changes are still buffered after the last watcher has disconnected.
 
-The value is a guess. Browsers reconnect sooner than that.
+This gives the watcher time to reconnect and receive what it missed. The value is a guess, chosen to
+be longer than browsers take to reconnect.
 """
 
 _MEMBER_KINDS = frozenset(kind.value for kind in ChangeKind if kind.value.startswith("peer_"))

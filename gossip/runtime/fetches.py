@@ -1,4 +1,4 @@
-"""Runs the node's HTTP fetches: each ends in exactly one `Fetched` event."""
+"""Runs the node's HTTP requests to legacy peers, and reports each result as a `Fetched` event."""
 
 import asyncio
 from collections.abc import Callable

@@ -30,10 +30,13 @@ SAMPLE_EVERY: Final = 60.0
 PAUSED: Final = 5.0
 """If a health poll is more than this many seconds late, the process is considered to have paused.
 
-Load alone doesn't cause such a long delay.
+Load alone is unlikely to cause such a long delay.
 """
 JOIN_WINDOW: Final = 10.0
-"""For this many seconds after startup, joining members are counted in a single history record."""
+"""Members that join within this many seconds of startup get no history record of their own.
+
+Instead, a single record gives their number.
+"""
 NOTICES_PER_HOUR: Final = 500
 """The most notices of each kind that are recorded per hour.
 
@@ -43,11 +46,12 @@ history.
 TAG_CHANGES_PER_HOUR: Final = 50
 """The most tag changes that are recorded per hour.
 
-This limit is lower, because tags may change every second for weeks in a healthy cluster.
+This is lower than `NOTICES_PER_HOUR`, because tags may change every second for weeks in a healthy
+cluster.
 """
 _log = get_logger()
 _LOG_ONLY: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL, NoticeKind.INPUT_REFUSED}
-"""Notices that are left out of the history, because health or the counters already report them."""
+"""The kinds of notice that are logged, but left out of the history."""
 
 
 class _Baseline(NamedTuple):

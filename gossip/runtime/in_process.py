@@ -38,8 +38,8 @@ That is enough to download a small data set, or to find out that the cluster has
 STEPS_AT_ONCE = 4
 """The most chunks that all `entries` iterators together yield in one event loop iteration.
 
-Processing a chunk takes about a millisecond. The limit keeps iterations short, because responding
-to a health check or to a peer takes several of them.
+Processing a chunk takes about a millisecond. The limit keeps event loop iterations short, because a
+response to a health check or to a peer needs several iterations.
 """
 _POLL = 0.02
 
@@ -59,9 +59,9 @@ class PortOwner(Protocol):
 class InProcessPort:
     """Implements `gossip.runtime.ports.NodePort`. Create it in the node's event loop.
 
-    Once the node has caught up, reads of keys don't yield to the event loop, so consecutive reads
-    see the same data. The exception is `entries`, which yields between chunks, and also when many
-    listings run at the same time.
+    Once the node has caught up, `get` and `get_many` don't let other tasks run, so consecutive
+    reads see the same data. `entries` does let other tasks run between chunks. If many listings are
+    in progress, it may also wait before it returns the first chunk.
 
     If the node serves a backup read-only, `offline_dir` is the backup's data directory.
     """
@@ -139,14 +139,16 @@ class InProcessPort:
         sequence = self._driver.sequence
         entry = self._node.get(key)
         if _is_live(entry):
-            # The result is uncertain while a commit is being applied. A reader that has seen one
-            # key of a batch must be able to see all the others too.
+            # While the node is applying a commit, return False to tell the caller not to use this
+            # entry. The caller could otherwise see one key of a batch before the others are
+            # applied.
             return not self._driver.merging, entry
         # Don't trust a missing key until the node has handled its start event. Before that, the
         # node doesn't know whether its data is incomplete or corrupt.
         sure = sequence > 0 and self._is_sure(key)
-        # Trust a missing key only if the node handled no event during the read. During an event, an
-        # entry may be briefly missing while it moves from one internal map to another.
+        # Trust a missing key only if the node handled no event during the read (`sequence` is even
+        # and unchanged). Otherwise, the node may have received the key and finished its initial
+        # sync between our lookup and the `_is_sure` check.
         return sure and sequence % 2 == 0 and sequence == self._driver.sequence, None
 
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
@@ -161,8 +163,8 @@ class InProcessPort:
 
     async def _wait_while(self, condition: Callable[[], bool], within: float) -> None:
         deadline = self._loop.time() + within
-        # Stop waiting as soon as shutdown begins, because the server wouldn't wait long enough to
-        # send the response.
+        # Give up as soon as shutdown begins, so that the request gets a response before the server
+        # closes its connection.
         while condition() and self._driver.accepting and self._loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
             await asyncio.sleep(_POLL)
 
@@ -177,8 +179,9 @@ class InProcessPort:
     def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
         """Yield chunks of the entries whose keys have `prefix` and sort after `after`.
 
-        The first chunk normally has the keys that exist at the time of this call. If the node is
-        still catching up with the cluster, the iterator first waits briefly for that to finish.
+        Keys that are added during the iteration may be missed. If the node is still catching up
+        with the cluster, the iterator first waits up to `CATCH_UP_WITHIN` seconds, and raises
+        `Unsure` if that isn't enough.
         """
         if self._node.catching_up:
             return self._entries_later(prefix, after)

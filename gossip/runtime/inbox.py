@@ -5,8 +5,8 @@ There are four kinds of event:
 - Urgent events are all those that aren't listed below, such as commit results, failed connection
   attempts, flow control, outgoing messages and the request to stop. There are few of them, because
   most result from something that the node did, and outgoing messages are combined into one event.
-- Timers are also few. Each waits for as many connection events as were queued when it fired,
-  counting at most `AHEAD_OF_TIMERS` for each connection.
+- Timers are also few. If 30 connection events are queued when a timer fires, the timer waits until
+  30 have been handled. Each connection adds at most `AHEAD_OF_TIMERS` to that number.
 - Writes come from local clients, and are limited by `Limits.pending_writes`.
 - Connection events wait in a bounded queue for each connection (see `connections`).
 
@@ -25,7 +25,11 @@ from typing import Protocol
 from gossip.core.events import Event, TimerFired, WriteRequested
 
 AHEAD_OF_TIMERS = 100
-"""The most events per connection that a timer waits for, so that a flood can't starve timers."""
+"""The most queued events, per connection, that count towards delaying a timer that has fired.
+
+Frames that arrived before the timer are normally handled first. This limit keeps a flood of frames
+from delaying the timer for long.
+"""
 
 
 class Source(Protocol):

@@ -72,9 +72,12 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     ready: bool = True
     """Whether the node can serve requests."""
     loop_lag: Distribution
-    """How late the event loop ran the node's timers. At least one is due every second."""
+    """How late the event loop ran the node's timers. At least one timer is due every second."""
     commits: Distribution
-    """How long local writes took to reach the disk, for the oldest write of each commit."""
+    """How long local writes took to reach the disk.
+
+    If several writes are committed together, only the one that waited longest is measured.
+    """
     backlog: int
     """The number of entries, members and other changes that wait to be saved in the background."""
     journal_failing: bool

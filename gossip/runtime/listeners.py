@@ -26,8 +26,8 @@ RECORD: Final = 300
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
 """One listener is allowed for every eight file descriptors in the process's limit.
 
-A listener in a web process uses two descriptors. With a low limit, listeners can therefore use a
-quarter of the descriptors and watchers half, which leaves a quarter free.
+A listener in a web process uses two descriptors, so listeners use at most a quarter of `ulimit -n`.
+Watchers use at most half, which leaves a quarter for everything else.
 """
 LOG_EVERY: Final = 10.0
 """The minimum number of seconds between log lines about expired queries."""
@@ -96,9 +96,9 @@ class Gap(msgspec.Struct, frozen=True, weakref=True, tag=True):
     """A notice that messages from one member may have been lost.
 
     Every listener receives it, because the topics of the lost messages are unknown. It usually
-    arrives within 3 seconds after the member is reachable again, and at worst after 18 seconds. You
-    also receive one after the member restarts, unless it shut down cleanly while it was connected
-    to the local node.
+    arrives within 3 seconds after the member is reachable again, but can take 18 seconds or more.
+    You also receive one after the member restarts, unless it shut down cleanly while it was
+    connected to the local node.
 
     There is no notice while the member stays unreachable, or if it both started and crashed while
     the local node was disconnected from it.

@@ -31,7 +31,7 @@ handler500 = "gossip.api.exceptions.server_error"
 
 
 def admin_urls(route: str) -> list[URLPattern | URLResolver]:
-    """Return the URL patterns of a standalone node's admin. In a site, there are none."""
+    """Return the admin's URL patterns, or an empty list if the node is embedded in a site."""
     if settings.GOSSIP.embedded:
         return []
     return [

@@ -31,8 +31,10 @@ class _Scopes(NamedTuple):
     running: list[object]
     """The scopes that are running, outermost first: for example a module, a class and a test."""
     writing: object
-    """The scope (such as a test or a module) at whose end a write made now is undone. It isn't
-    always the innermost scope: a module's fixture is set up within a test, but outlasts that test.
+    """The test, class or module that owns new writes. They are undone after it ends.
+
+    This isn't always the innermost scope: a module's fixture is set up within a test, but outlasts
+    that test.
     """
 
 
@@ -93,7 +95,7 @@ class ScopedEngine:
                 self.background.run(self.engine.restore(state))
 
     def copy(self, background: BackgroundLoop) -> "ScopedEngine":
-        """Return a node with the same state and scopes, for a forked process."""
+        """Copy this node for a forked process, including the saved states that undo writes."""
         copied = ScopedEngine(background, self.engine.node.state)
         copied._saved = list(self._saved)
         return copied
@@ -102,11 +104,11 @@ class ScopedEngine:
         return self.background.run(self.engine.state())
 
     def _without_ended(self, running: list[object], present: SavedState) -> SavedState:
-        """Forget the scopes that have ended, and return the state without their writes.
+        """Forget finished tests, classes and modules. Return the state without their key writes.
 
         Restoring a saved state isn't enough, because a scope that is still running may have written
         after one that has ended. For example, pytest sets up a session fixture only when a test
-        first requests it.
+        first requests it. In that case, members and tags stay as the fixture left them.
         """
         saved, self._saved = self._saved, []
         afters = [*(before for _, before in saved[1:]), present]
@@ -165,7 +167,7 @@ os.register_at_fork(after_in_child=ISOLATION.after_fork)
 
 
 def _scopes() -> _Scopes | None:
-    """Return the scopes of the running test; None between tests."""
+    """Return the running test with its class and module, or None between tests."""
     # We do not import the plugin, because it needs pytest.
     plugin = sys.modules.get("gossip.testing_plugin")
     if plugin and (nodes := list(getattr(plugin, "RUNNING", ()))):
@@ -192,7 +194,7 @@ def _on_stack(innermost: FrameType | None) -> _Scopes | None:
 
 
 def _of_pytest(frames: list[FrameType]) -> _Scopes | None:
-    """Find the scopes in the arguments of pytest's hooks, for a run without our plugin."""
+    """Find the running test and fixture in pytest's stack frames, for a run without our plugin."""
     fixture = None
     for frame in frames:
         if frame.f_code.co_name == "pytest_fixture_setup" and fixture is None:
@@ -204,7 +206,10 @@ def _of_pytest(frames: list[FrameType]) -> _Scopes | None:
 
 
 def _of_unittest(frames: list[FrameType]) -> _Scopes | None:
-    """Find the scopes from the outermost `TestCase` method, or module setup or teardown."""
+    """Find the running unittest module, class and test in these stack frames.
+
+    This uses the outermost call of a `TestCase` method, `setUpModule` or `tearDownModule`.
+    """
     for frame in reversed(frames):
         code, running = frame.f_code, list[object]()
         if code.co_name in {"setUpModule", "tearDownModule"}:

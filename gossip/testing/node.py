@@ -184,7 +184,7 @@ class MemoryNode:
 
 
 _current: list[MemoryNode] = []
-"""The node that `memory_node` has started, if any. `registry` accepts only one at a time."""
+"""The node that `memory_node` has started, if any. A process can register only one node."""
 # Forget the node in a forked child, because the node's thread doesn't survive the fork.
 os.register_at_fork(after_in_child=_current.clear)
 

@@ -33,9 +33,9 @@ class SavedState(NamedTuple):
     entries: Mapping[str, Entry] = {}
     """The entries by key, including tombstones."""
     members: Mapping[str, MemberView] = {}
-    """The fake members that a test has added, by node ID. The core doesn't know about them."""
+    """The fake members that a test has added, by node ID. They aren't in the real member table."""
     tags: Mapping[str, tuple[TagRequested, Instant]] = {}
-    """The latest request for each tag name, with the time of that request."""
+    """For each tag name, the latest request to set or remove the tag, and when it was made."""
 
     def lasting_tags(self, now: Instant) -> Iterator[TagRequested]:
         """Yield requests that restore the unexpired tags with their remaining lifetimes."""
@@ -68,7 +68,10 @@ class ResettableNode:
         return SavedState(entries, self.listed, self._tags)
 
     def reset(self, state: SavedState, now: Instant) -> Started:
-        """Replace the core with one that has this state. Return the event that starts it."""
+        """Create a new state machine for `state`, and return the event that starts it.
+
+        Entries and fake members are restored here. The caller must set the tags again.
+        """
         self._core, self.listed, self._tags = _core(), state.members, {}
         self._core.handle(Restored(tuple(state.entries.values())), now)
         return Started(incarnation=now.wall)

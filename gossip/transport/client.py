@@ -53,10 +53,10 @@ class WebsocketDialer:
         self._timeout = timeout
 
     async def __call__(self, dial: Dial, hub: Hub) -> None:
-        """Connect, register the connection with the hub, and serve it until it closes.
+        """Connect to a peer, and pass its frames to the node (`hub`) until the connection closes.
 
-        Raises `DialRefused` if connecting fails. Once the connection is registered, this raises no
-        errors.
+        Raises `DialRefused` if connecting fails. A later disconnection is reported to the node
+        instead of raising an error.
         """
         host = urlsplit(dial.url).hostname or ""
         found = await self._resolver(host, loopback_allowed=dial.loopback_allowed)
@@ -110,9 +110,9 @@ class _Connection(BudgetedReads, ClientConnection, asyncio.BufferedProtocol):
     """
 
     unproven: UnprovenInput | None = None
-    """Limits input until the peer authenticates.
+    """Limits how many bytes the peer may send before it authenticates, if that is required.
 
-    It is set only after the HTTP handshake, because the response may be a long error page.
+    The limit starts after the HTTP handshake, because the response may be a long error page.
     """
 
     async def send(self, message: Any, *args: Any, **options: Any) -> None:

@@ -32,7 +32,7 @@ finish on a slow network.
 LARGE: Final = 1_048_576
 """A response counts as large above this many bytes. `LARGE_AT_ONCE` limits such responses."""
 LARGE_AT_ONCE: Final = 2
-"""The most large responses that are read concurrently. Each can use 100 MiB (`Fetch.most`)."""
+"""The maximum number of concurrent downloads over `LARGE` bytes. Each can use up to 100 MiB."""
 READ_SIZE: Final = 4_096
 """The number of bytes to parse before yielding to other tasks.
 

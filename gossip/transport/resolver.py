@@ -4,8 +4,8 @@ Always connect to one of the returned addresses, never to the name. A second loo
 different address that hasn't been checked.
 
 Each lookup runs in its own daemon thread. The event loop's `getaddrinfo` would use the default
-executor, which also serves web pages and logins. With an unresponsive name server, ten lookups
-would block that executor for half a minute.
+executor, which also renders the dashboard. With an unresponsive name server, lookups could occupy
+all of that executor's threads.
 """
 
 import asyncio
@@ -116,9 +116,10 @@ class Candidates(NamedTuple):
 
 
 class Resolver:
-    """Resolves names, and filters the addresses by `addresses.forbidden`, `allow` and `deny`.
+    """Resolves host names, and removes the addresses that the node must not connect to.
 
-    An empty `allow` list permits everything. `deny` takes precedence over `allow`.
+    An address is removed if `addresses.forbidden` rejects it (a link-local address, for example) or
+    if it matches `deny`. If `allow` has any rules, the address must also match one of them.
     """
 
     def __init__(

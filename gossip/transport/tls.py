@@ -31,7 +31,7 @@ Renewal tools typically act when a third of the lifetime is left. A fixed warnin
 false alarms for short-lived certificates.
 """
 WARN_BEFORE: Final = timedelta(days=30)
-"""The longest time before a certificate's expiry at which the health check starts to warn."""
+"""The health check doesn't warn about a certificate's expiry until it is at most this far away."""
 
 _KEY_FAULTS: Final = {
     "KEY_VALUES_MISMATCH": "the key does not belong to the certificate",
@@ -150,7 +150,7 @@ class FollowedTls:
 
 
 class PeerTls:
-    """The TLS context of all connections to `wss://` and `https://` URLs."""
+    """The TLS context for the node's outgoing `wss://` and `https://` connections to peers."""
 
     def __init__(self, authorities: Path | None = None, certificate: Path | None = None) -> None:
         """Read the files of `GOSSIP_CA_FILE` and `GOSSIP_CLIENT_CERT_FILE`, if they are set.
@@ -165,7 +165,10 @@ class PeerTls:
 
     @property
     def context(self) -> ssl.SSLContext:
-        """A context that trusts the system's CAs and `GOSSIP_CA_FILE`, and has our certificate."""
+        """A context that trusts the system's certificate authorities and `GOSSIP_CA_FILE`.
+
+        It presents a client certificate if `GOSSIP_CLIENT_CERT_FILE` is set.
+        """
         return self._system_context if self._followed is None else self._followed.context
 
     @cached_property

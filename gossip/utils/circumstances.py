@@ -33,15 +33,16 @@ the URLconf.
 """
 _MIGRATE: Final = "django.core.management.commands.migrate"
 _MIGRATORS: Final = {"migrate": _MIGRATE, "rungossip": "gossip.stores.migrating"}
-"""Maps commands that import migrations while they run to the module that does the importing."""
+"""The management commands that import migrations, each with the module that imports them."""
 _PREPARING: Final = frozenset({"importlib._bootstrap", _MIGRATE, "django.db.migrations.executor"})
 """The modules that are on the stack during an import or a migration."""
 
 
 def _is_runner() -> bool:
-    """Whether this process is pytest or `manage.py test`.
+    """Whether this process is `manage.py test`, or pytest with the pytest-django plugin.
 
-    Both import the project before they call `setup_test_environment`.
+    Checking for a call of `setup_test_environment` isn't enough, because both runners import the
+    project before that call.
     """
     if "pytest_django" in sys.modules:
         # Require both the plugin and `PYTEST_VERSION`, which pytest sets while it runs. The
@@ -51,7 +52,7 @@ def _is_runner() -> bool:
 
 
 _IS_RUNNER: Final = _is_runner()
-"""Whether this process is a test runner. It is cached because every read of a key checks it."""
+"""Whether this process is a test runner. It is cached because it may be checked on every read."""
 
 
 _MAIN_GREENLET: Final = (

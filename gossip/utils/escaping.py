@@ -1,7 +1,7 @@
 r"""Writes control characters as escapes such as `\u001b`.
 
 Text from other nodes and from clients must not be able to control a terminal or to forge lines of
-our output. Also, different keys must never look the same.
+our output. `visible` also escapes invisible characters, which could make two keys look the same.
 """
 
 import json
@@ -11,15 +11,15 @@ from typing import Final, Protocol
 _CONTROLS: Final = (
     r"\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff\ud800-\udfff"
 )
-"""Characters that move the cursor, or change colours or the direction of text, and invalid ones."""
+"""Characters that are unsafe to print, such as terminal controls and text direction marks."""
 _of_text: Final = re.compile(f"[{_CONTROLS}]").sub
 _of_line: Final = re.compile(f"[{_CONTROLS}\t\n]").sub
 
 _of_key: Final = re.compile(r"[^ -~]|\A | \Z| (?= )|(?<= ) |\\(?=u[0-9a-f]{4})").sub
 """Substitutes the characters that `visible` may need to escape.
 
-These are everything except printable ASCII, spaces that a browser would collapse, and backslashes
-that could be mistaken for one of our escapes.
+It matches spaces that a browser would collapse, backslashes that could be mistaken for one of our
+escapes, and any character that isn't printable ASCII.
 """
 _is_blank: Final = re.compile(
     r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0"

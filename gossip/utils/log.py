@@ -106,13 +106,13 @@ class Outage:
         self.lasts = False
 
     def begin(self, error: object) -> None:
-        """Note that an attempt failed."""
+        """Record a failure, and log it if it is the first of this outage."""
         if not self.lasts:
             self.lasts = True
             _log.warning(f"{self._name}_failing", detail=str(error))
 
     def end(self) -> None:
-        """Note that an attempt succeeded."""
+        """Record a success, and log the recovery if there was an outage."""
         if self.lasts:
             self.lasts = False
             _log.info(f"{self._name}_recovered")

@@ -40,7 +40,7 @@ def named_file(variable: str, path: Path) -> str:
     # raises an error for a name that is too long.
     there = next((each for each in (path, *path.parents) if os.path.exists(each)), Path())  # noqa: PTH110
     missing = str(path.relative_to(there))
-    # The text before an @ may be the password in a URL.
+    # Hide text that contains an @, because it may be a URL with a password.
     hidden = "@" in missing or not (
         without_secrets(missing) == missing or _FILE_NAME.fullmatch(missing)
     )

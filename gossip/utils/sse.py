@@ -22,14 +22,14 @@ _encode = msgspec.json.Encoder().encode
 
 
 def event(kind: str, payload: object, event_id: str | None = None) -> bytes:
-    """Return the lines of one event."""
+    """Encode one server-sent event, with `payload` as its JSON data."""
     # JSON text has no line breaks, so it fits into one line of `data`.
     named = b"" if event_id is None else b"id: %b\n" % event_id.encode()
     return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _encode(payload))
 
 
 def end(reason: str, message: str) -> bytes:
-    """Return the last event of a stream."""
+    """Encode the `end` event, which tells the client why its stream is closing."""
     return event("end", {"reason": reason, "message": message})
 
 

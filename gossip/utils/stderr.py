@@ -28,7 +28,10 @@ from gossip.utils.escaping import for_stream
 QUEUED: Final = 1_048_576
 """The maximum number of unwritten bytes to queue, which is a few thousand lines."""
 WRITE_TIMEOUT: Final = 0.1
-"""Seconds that a caller waits for its line. After a timeout, callers stop waiting for a while."""
+"""Seconds that a logging call waits for its line to be written.
+
+After a timeout, later calls don't wait at all until the queue has emptied.
+"""
 AT_EXIT: Final = 1.0
 """Seconds that an exiting process waits for the queued lines to be written."""
 _DESCRIPTOR: Final = 2
@@ -66,7 +69,10 @@ class Stderr(TextIOBase):
         """The total number of lines that this process has dropped."""
         self._reported = 0
         self._flows = True
-        """Whether callers wait for their lines. False from a timeout until the queue is empty."""
+        """Whether `write` waits for its text to be written.
+
+        A timeout turns waiting off until the queue has emptied.
+        """
         self._changed = threading.Condition()
         self._queue: deque[bytes] = deque()
         self._unwritten = 0
@@ -80,7 +86,7 @@ class Stderr(TextIOBase):
         return os.isatty(_DESCRIPTOR)
 
     def write(self, text: str) -> int:
-        """Write the text, or queue it if that takes longer than `WRITE_TIMEOUT`."""
+        """Queue the text for the writer thread, and wait at most `WRITE_TIMEOUT` for the write."""
         if not (data := for_stream(text, self).encode(errors="backslashreplace")):
             return 0
         with self._changed:
@@ -140,6 +146,9 @@ STDERR: Final = Stderr()
 
 
 def unblocked() -> TextIOBase:
-    """Return `STDERR`, or `sys.stderr` if that is None or the program has replaced it."""
+    """Return the non-blocking `STDERR` stream.
+
+    If `sys.stderr` is None or has been replaced, return `sys.stderr` instead.
+    """
     usual = sys.stderr is not None and sys.stderr is sys.__stderr__
     return STDERR if usual else sys.stderr  # type: ignore[return-value]  # a text stream too

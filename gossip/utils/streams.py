@@ -19,7 +19,7 @@ WebSockets, background jobs and signals, so their watches keep running.
 
 
 class Streams:
-    """Ends the streams of this process. Use it in the event loop of the server."""
+    """Tracks open streams, to end them at shutdown. Use it only in the server's event loop."""
 
     def __init__(self) -> None:
         self._ends: set[Callable[[], None]] = set()
@@ -49,7 +49,7 @@ class Streams:
             end()
 
     def allow(self) -> None:
-        """Undo `end` for the streams that open from now on."""
+        """Let new streams stay open again, after a call to `end()` had disallowed them."""
         self._ended = False
 
 

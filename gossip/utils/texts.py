@@ -101,6 +101,6 @@ def _charset(declared: str) -> str:
 
 
 def camel_case(name: str) -> str:
-    """Return the name that a field has in JSON."""
+    """Convert a field's `snake_case` name to the `camelCase` name that it has in JSON."""
     first, *others = name.split("_")
     return first + "".join(map(str.capitalize, others))

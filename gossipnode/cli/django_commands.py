@@ -116,7 +116,10 @@ def _refuse_unused(name: str, given: "Namespace") -> None:
 
 
 def _verb(name: str) -> tuple[str, ...]:
-    """Return the subcommand words to put before the user's arguments when calling `_parser`."""
+    """Return the subcommand, such as `("backup",)`, to insert before the user's arguments.
+
+    The result is empty if the command's parser doesn't expect a subcommand.
+    """
     return () if name in BY_URL else DJANGO_COMMANDS[name].words[1:]
 
 

@@ -16,7 +16,7 @@ class ExitCode(IntEnum):
     UNKNOWN = 7
     UNCONFIRMED = 8
     TIMEOUT = 124
-    """The code that timeout(1) uses."""
+    """The command timed out. The Unix `timeout` program uses the same exit code."""
     INTERRUPTED = 130
     """The code that shells report for a command that SIGINT has killed."""
 

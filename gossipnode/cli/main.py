@@ -28,8 +28,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     # Skip the garbage collection at interpreter exit, which would only delay the calling script.
     gc.freeze()
     if status == ExitCode.INTERRUPTED:
-        # Exit by raising SIGINT again. A shell stops its loop only if the signal killed the
-        # command.
+        # Raise SIGINT again instead of exiting normally. Otherwise, a shell script that runs this
+        # command in a loop would continue after Ctrl-C.
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         signal.raise_signal(signal.SIGINT)
     return status

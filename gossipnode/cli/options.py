@@ -1,4 +1,4 @@
-"""The options that several commands share, and the completion of keys."""
+"""The options that several commands share, and shell completion for key names."""
 
 import os
 import re
@@ -49,7 +49,7 @@ Parse: TypeAlias = Annotated[
 MAX_COMPLETIONS: Final = 50
 """The maximum number of keys that shell completion offers."""
 COMPLETION_TIMEOUT: Final = 1.0
-"""Seconds that completion waits for a node."""
+"""Seconds that shell completion waits for the node's response."""
 
 
 def complete_key(ctx: typer.Context, incomplete: str) -> list[str]:

@@ -20,9 +20,12 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 LONGEST_INPUT: Final = 4 * 1_048_576
-"""The maximum bytes to read from a pipe. This fits the largest value as escaped, indented JSON."""
+"""The maximum number of bytes to read from a pipe.
+
+This is well above the size limit of a value, to allow for JSON escapes and indentation.
+"""
 PROGRESS_STEP: Final = 1_000
-"""The running count is updated after this many items, and isn't shown for fewer."""
+"""The number of items between updates of the progress counter on standard error."""
 MAX_ROWS: Final = 1_000
 """The maximum number of rows in a table. Longer results are printed as plain lines, because a table
 has to measure every row before it can print the first.
@@ -48,7 +51,8 @@ def read_input() -> str:
 def warn_of_dash(value: str | None) -> None:
     """Print a hint if the value is `-` and input is piped, since `-` often means "read stdin".
 
-    We still use the dash literally. Inside a shell loop, standard input belongs to the loop.
+    We still use the dash literally. Reading standard input inside a shell's `while read` loop would
+    consume the loop's remaining lines.
     """
     if value != "-" or sys.stdin is None:
         return

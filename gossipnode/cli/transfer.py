@@ -57,7 +57,7 @@ _FORMER_TEXTS: Final = {
     "owner": "belongs to the node whose id is in it",
     "version": "is too far ahead",
 }
-"""The error messages that identify each reason on older nodes, which send no `reason` field."""
+"""Maps an error's `reason` to a phrase in its message, for older nodes that send no `reason`."""
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -90,9 +90,11 @@ def _export(client: Client, file: str, prefix: str) -> str:
         lines = _begun(client.export(prefix))
     except Unavailable as refusal:
         if refusal.retry_after is not None:
-            # The request was throttled, which says nothing about missing keys.
+            # The node throttled the request. Retrying as a partial export would wrongly report that
+            # keys are missing.
             raise
-        # Retry, accepting incomplete data. If missing keys weren't the cause, this fails too.
+        # The node may have refused because it is missing keys, so ask for the keys that it has. If
+        # there was a different cause, this request fails too.
         lines, why = _begun(client.export(prefix, partial=True)), refusal
     if why and would_replace(file):
         raise Unavailable(not_replaced(file, why))
@@ -139,9 +141,10 @@ def _import(client: Client, plan: ImportPlan, copies: Copies | None) -> str:
 
 
 def _check_merge(client: Client, plan: ImportPlan) -> None:
-    """Check a merge without writing, and raise an error if the node would reject an entry.
+    """Do a dry run of an import that keeps the entries' original versions (a merge).
 
-    The plan is updated to skip the entries that aren't newer than the node's own.
+    The plan is updated to skip the entries that aren't newer than the node's own. Raises `Refused`
+    if an entry doesn't have a signature that the node requires. The quota isn't checked.
     """
     if (unsigned := _compare_versions(client, plan)) is None:
         return
@@ -152,9 +155,10 @@ def _check_merge(client: Client, plan: ImportPlan) -> None:
 
 
 def _check_writes(client: Client, plan: ImportPlan) -> None:
-    """Check an import of new writes without writing, and raise an error if one is forbidden.
+    """Do a dry run of an import that writes the values with new versions.
 
-    The plan is updated to skip the entries that a real import would skip.
+    The plan is updated to skip the entries that a real import would skip. Raises an error if the
+    token isn't allowed to write one of the keys.
     """
     _compare_values(client, plan)
     for keys in in_batches(json_text(entry.key) for entry in plan.spool):
@@ -192,7 +196,7 @@ def _probe_writes(client: Client, plan: ImportPlan) -> None:
                 client.batch(batch)
         except Unavailable as error:
             if error.retry_after is not None:
-                # The request was throttled, so the node hasn't checked the scope.
+                # The request was throttled, so we don't know if the token may write these keys.
                 raise
     for owner, entries in groupby(plan.spool.entries(OWNED), lambda entry: owner_of(entry.key)):
         if owner is None:
@@ -264,7 +268,11 @@ def _has_reason(error: ClientError, reason: str) -> bool:
 
 
 def _wrote_nothing(error: BaseException) -> bool:
-    """Return whether the request that ended with this error is known to have had no effect."""
+    """Return whether the request that ended with this error is known to have had no effect.
+
+    The caller must handle `Unconfirmed` first. This returns True for that error, although the node
+    has stored the write.
+    """
     if isinstance(error, AnswerLost | UnexpectedAnswer):
         return isinstance(error, Unsupported)
     return isinstance(error, ClientError)
@@ -313,8 +321,8 @@ class _Sender:
         return newer
 
     def _write(self) -> int:
-        # Send each owner's keys separately, because one key that belongs to another node makes the
-        # node reject the whole batch.
+        # A key that starts with `@NODE_ID/` may be writable only by that node, its owner. Send each
+        # owner's keys separately, because one rejected key fails the whole batch.
         for owner, writes in groupby(self._writes(), lambda write: owner_of(write.key)):
             try:
                 for batch in in_batches(writes):
@@ -339,8 +347,8 @@ class _Sender:
                     # Someone else wrote this key after we compared the values, so keep their value.
                     self._plan.keep(cast("str", error.key))
                 elif _has_reason(error, "damaged"):
-                    # Listings omit corrupt keys, so the earlier comparison may have missed this
-                    # one.
+                    # The node's copy of this key is corrupt. `_compare_values` may have missed
+                    # that, because the node leaves corrupt keys out of its listings.
                     self._plan.note_damaged(cast("str", error.key))
                 else:
                     raise

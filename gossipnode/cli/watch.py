@@ -48,9 +48,9 @@ class Debouncer(Generic[T]):
     """
 
     def __init__(self, subject: Callable[[T], str], quiet: float, *, held: bool = False) -> None:
-        """Create a debouncer that ends a burst when no item has arrived for `quiet` seconds.
+        """Create a debouncer that yields a group of items once none arrive for `quiet` seconds.
 
-        If `held` is true, the first burst waits for a call to `release`, or until it is full.
+        If `held` is true, the first group waits for a call to `release`, or until it is full.
         """
         self._is_held = held
         self._subject = subject
@@ -59,13 +59,16 @@ class Debouncer(Generic[T]):
         self._burst: dict[str, T] = {}
         self._first = self._last = 0.0
         self._due = math.inf
-        """The monotonic time at which to yield a burst even if no new item has arrived."""
+        """The monotonic time at which to yield a group of items, even if none of them are new."""
         self._failed: list[T] = []
         self._has_ended = False
         self._error: Exception | None = None
 
     def of(self, items: Iterable[T]) -> Iterator[list[T]]:
-        """Yield the items in bursts. If reading fails, raise the error after the last burst."""
+        """Yield lists of the items that arrive close together.
+
+        If iterating over `items` raises an error, it is raised here after the last list.
+        """
         threading.Thread(target=self._gather, args=(items,), daemon=True).start()
         while (burst := self._next()) is not None:
             yield burst
@@ -73,7 +76,10 @@ class Debouncer(Generic[T]):
             raise self._error
 
     def release(self, *, even_empty: bool) -> None:
-        """Allow the first burst to be yielded. With `even_empty`, yield it even without items."""
+        """Stop holding back the first group of items, in a debouncer created with `held=True`.
+
+        With `even_empty`, that group is yielded even if no items have arrived.
+        """
         with self._changed:
             self._is_held = False
             if even_empty:
@@ -81,10 +87,10 @@ class Debouncer(Generic[T]):
             self._changed.notify_all()
 
     def repeat(self, failed: list[T], after: float) -> None:
-        """Retry the `failed` items in the next burst, except those that newer items replace.
+        """Add items that the caller failed to handle to the next group that is yielded.
 
-        If no new item arrives within `after` seconds, the failed items are yielded on their own,
-        even if the list is empty.
+        An item is left out if a newer one has the same subject (such as a key). If nothing new
+        arrives within `after` seconds, `failed` is yielded on its own, even if it is empty.
         """
         with self._changed:
             self._due, self._failed = time.monotonic() + after, failed
@@ -102,7 +108,8 @@ class Debouncer(Generic[T]):
             again = [item for item in self._failed if self._subject(item) not in self._burst]
             burst = [*again, *self._burst.values()]
             if len(burst) > MAX_BURST_ITEMS:
-                # A burst can exceed the limit only if failed items have piled up.
+                # The changes to retry after a failed `--exec`, plus the new changes, exceed the
+                # limit. Drop the oldest ones.
                 print_stderr(
                     f"the oldest {len(burst) - MAX_BURST_ITEMS:,} changes are not repeated"
                 )
@@ -192,7 +199,7 @@ def watch(
     program = None if command is None else Program(command, "GOSSIP_WATCH_")
     bursts = None
     if debounce is not None:
-        # With `--current`, report the current values in one burst (up to `MAX_BURST_ITEMS`),
+        # With `--current`, report the current values together (up to `MAX_BURST_ITEMS` of them),
         # however long they take to load.
         bursts = Debouncer[Report](attrgetter("subject"), debounce, held=current)
     # With `--current`, `--exec` and `--debounce` together, assume that the program renders the

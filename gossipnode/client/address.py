@@ -48,8 +48,8 @@ def options(
     if secret := _token(token or os.environ.get(TOKEN) or ""):
         headers["Authorization"] = f"Bearer {secret}"
     shared = {"headers": headers, "timeout": timeout, "verify": tls or _default_tls(bases)}
-    # Don't limit the connections. Each open query occupies one, so at the limit there would be none
-    # left to send its replies.
+    # Don't limit the connections. Each `ask` keeps one open while it waits for replies, so many
+    # concurrent queries could leave this client no connection on which to reply to them.
     shared["limits"] = httpx.Limits(max_connections=None, max_keepalive_connections=20)
     # httpx must not read the proxy variables, because it can't parse address ranges in NO_PROXY.
     shared["trust_env"] = False

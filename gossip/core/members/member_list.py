@@ -187,7 +187,11 @@ class MemberList:
 
     @property
     def paced(self) -> bool:
-        """Whether the cluster is large enough that pushes to peers are rate-limited."""
+        """Whether the cluster has 32 or more active nodes, including this one.
+
+        Pushes to peers are rate-limited at every cluster size, but the limit is stricter from this
+        size on (see `gossip.core.replica.pacing`). `sizes` lists the other differences.
+        """
         return len(self.active()) >= PACED_FROM
 
     def linked_to_all(self) -> bool:

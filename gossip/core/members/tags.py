@@ -142,8 +142,11 @@ class OwnTags:
 def _too_large(me: PeerRecord, tags: dict[str, str]) -> str | None:
     """Return an error message if these tags don't fit into the node's record, or None.
 
-    Members reject a record that exceeds `Limits.record`, so the tags must leave room for every
-    field that can grow while the node runs.
+    Members reject a record that exceeds `Limits.record`, so the tags must leave room for fields
+    that can grow while the node runs.
+
+    The `founders` field (30 bytes of JSON) isn't counted. It still fits, because this reserves room
+    for the names of 32 cluster keys, and a key file can hold only 16.
     """
     size = len(to_json(tags))
     largest = msgspec.structs.replace(

@@ -128,11 +128,12 @@ async def send_changes(
     after: str | None = None
     late = False
     while kinds:
-        # Retry after an error. The node drops a watch whose reader is slow, and another process may
-        # take over the node.
+        # Start a new watch after an error. A watch can fail because the receivers are too slow, or
+        # because the node has moved to another process.
         with suppress(GossipError):
-            # A watch starts only after a new node has caught up, so it doesn't report the
-            # downloaded keys. Remember to send the current state in that case.
+            # A watch waits for a new node's initial sync, and doesn't report the keys that were
+            # downloaded during that wait. So if the node's data is still incomplete, remember to
+            # send signals for all keys and members once the watch has started.
             late = late or (after is None and not (await services.aoverview()).complete)
             async with services.watch(kinds=kinds, after=after) as changes:
                 missed = (late or has_read()) if after is None else not changes.resumed
@@ -143,7 +144,8 @@ async def send_changes(
                 async for change in changes:
                     await _send(change)
                     after = change.id
-        # The process can still read keys while there is no watch, and may miss changes to them.
+        # Until the next watch starts, this process may read keys and then miss changes to them.
+        # Remember that, so that the current state is sent if there is no watch to resume.
         late = True
         begun()
         await asyncio.sleep(RETRY)
@@ -178,10 +180,11 @@ async def _send_received(items: Iterable[Message | Gap | None]) -> None:
     for item in items:
         if not isinstance(item, Message):
             await messages_missed.asend_robust(None, node_id=item and item.sender)
-        # A query may expire while receivers work on earlier messages of its batch.
+        # Skip expired queries. A query can expire while receivers handle earlier messages.
         elif not skip_expired(item):
             await message_received.asend_robust(None, message=item)
-        # Yield to the event loop. Receivers that never await would block it for a whole burst.
+        # Let other tasks run. Otherwise, receivers that never await would block the event loop
+        # until all queued messages had been handled.
         await asyncio.sleep(0)
 
 
@@ -208,8 +211,8 @@ async def _send_members() -> None:
 async def _send_entries() -> None:
     # A partial listing is enough, because the watch reports the remaining keys as they arrive.
     async for entries in aslices_of(Listing(tombstones=True, partial=True)):
-        # Report an expired key as deleted, as a watch does. The node keeps the value until it
-        # stores the tombstone, and doesn't notify watchers a second time when it does that.
+        # Report an expired key as deleted, as a watch does. The listing can still include the
+        # expired value, and no further notification is sent when a tombstone replaces that value.
         for entry in map(tombstone_if_expired, entries):
             await entry_changed.asend_robust(None, key=entry.key, entry=entry)
 

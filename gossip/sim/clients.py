@@ -1,8 +1,8 @@
-"""Simulated clients: they read, watch and write at every node, and record it in the history.
+"""Simulated clients that read, watch and write on every node, and record the results.
 
-They read and write keys through `gossip.sim.services`, so the history contains what real clients
-would see. Polls and watchers behave like clients of the HTTP API, which accept stale responses.
-Writers behave like callers of `gossip.services`, which raises an exception instead.
+They use `gossip.sim.services`, so the history contains what real clients would see. Polls and
+watchers accept stale responses, like clients of the HTTP API. The reads that precede writes are
+stricter, like `gossip.services`: reading a missing key fails until the initial sync has finished.
 """
 
 import random
@@ -29,8 +29,8 @@ _SETTINGS = tuple(f"setting/{number}" for number in range(3))
 _PAUSES = (0.0, 1.5, 5.0)
 """The possible pauses, in seconds, before a client deletes a key that it has just set or read.
 
-Some exceed one second, because the consistency checker treats writes that are closer together as
-concurrent, and couldn't prove that the delete was lost.
+The longer pauses help the consistency checker to detect lost deletes. If a set and a delete happen
+on different nodes within about a second, the checker may have to accept either one as the winner.
 """
 
 
@@ -55,7 +55,10 @@ class Clients:
         self._poll_again()
 
     def load(self, rate: float) -> None:
-        """Send an average of `rate` writes per second to random nodes. A rate of 0 stops them."""
+        """Run an average of `rate` random write operations per second, each on a random node.
+
+        Some operations send more than one write. A rate of 0 stops the load.
+        """
         self._rate, self._load = rate, self._load + 1
         if rate:
             self._write_again(self._load)
@@ -104,8 +107,8 @@ class Clients:
     def poll(self, host: Host) -> Read | None:
         """Read the health and all keys of this node, if it is responsive.
 
-        A real request waits while the node catches up, so in that case the keys are read again when
-        the wait ends. That is the earliest moment at which the node could give a wrong answer.
+        During the node's initial sync, a real request would wait before it is answered. In that
+        case, read the keys again when the wait would end, to check what that request would return.
         """
         read = self._poll_now(host)
         if read is not None and host.node.catching_up:
@@ -129,7 +132,8 @@ class Clients:
         entries.update((entry.key, entry) for entry in listed)
         unsure: list[str] = []
         if node.partial:
-            # The listing omits damaged keys, so the client must ask for each key that is missing.
+            # The listing omits keys whose rows are corrupt. Read each unlisted key separately, to
+            # find out whether it is corrupt or really missing.
             missing = [key for key, entry in entries.items() if entry is None]
             found, unsure = self._get_each(host, missing, allow_stale=True)
             entries = found | {entry.key: entry for entry in listed}
@@ -170,7 +174,7 @@ class Clients:
             self._at_any_node(self._write)
 
     def _at_any_node(self, use: Callable[[Host], None]) -> None:
-        """Choose a responsive node at random, as a load balancer would."""
+        """Call `use` with a random responsive host, like a load balancer that routes a request."""
         if hosts := list(filter(self._is_responsive, self._hosts.values())):
             use(self._rng.choice(hosts))
 
@@ -276,7 +280,7 @@ class Clients:
         return [f"{self._prefix(kind)}{number}" for number in range(3)]
 
     def _read_some_key(self, host: Host, kind: str) -> str:
-        """Choose a key of this kind at random, read it, and return its name."""
+        """Read a random key whose name starts with `kind`, such as "lease", and return its name."""
         key = self._rng.choice(self._keys(kind))
         self._read(host, [key])
         return key

@@ -193,7 +193,7 @@ class Cluster:
         return all(entry is not None and entry.value == value for entry in entries)
 
     def equal(self, *, but: Collection[str] = ()) -> bool:
-        """Return whether all running nodes have the same entries, except the nodes in `but`."""
+        """Return whether the running nodes have the same entries. Nodes in `but` are ignored."""
         first, *others = (host for host in self.up if host.name not in but)
         reference = list(first.node.entries())
         return all(list(host.node.entries()) == reference for host in others)
@@ -203,14 +203,14 @@ class Cluster:
     ) -> bool:
         """Return whether the member lists of all running nodes are correct.
 
-        Each node must list exactly the other running nodes, each with one of `statuses`. Lost
-        members and the nodes in `but` are ignored.
+        Each node must list all other running nodes, each with one of `statuses`. A node that is
+        down must be unlisted or have the status `lost`. The nodes in `but` are ignored.
         """
         judges = (host for host in self.up if host.name not in but)
         return not any(self._misjudged(host, statuses).keys() - set(but) for host in judges)
 
     def statuses(self, name: str) -> dict[str, str]:
-        """Return the status of each member that this host lists, except the lost members."""
+        """Return the status of each member that this host lists, except failed (`lost`) ones."""
         members = self.hosts[name].node.members()
         return {view.record.node_id: view.status for view in members if view.status != "lost"}
 
@@ -240,8 +240,8 @@ class Cluster:
     def verify(self, *, but: Collection[str] = ()) -> None:
         """Check that the cluster has converged, or raise `InvariantBroken`.
 
-        All running nodes must have the same entries, every acknowledged write, and correct member
-        lists, in which a running member may be suspected. The nodes in `but` are not checked.
+        All running nodes must have the same entries, including each acknowledged write or a newer
+        one. They must also list each other as active or suspected. The nodes in `but` are ignored.
         """
         for host in self.up:
             if host.name in but:
@@ -254,7 +254,7 @@ class Cluster:
             raise InvariantBroken(self.describe())
 
     def judge(self) -> None:
-        """Run the consistency checker on the history that was recorded since `clients.begin`.
+        """Run the consistency checker on the whole client history. Call `clients.begin` first.
 
         If a guarantee was violated, this raises `InvariantBroken`. The error shows the first
         finding of each kind, followed by the history of the first affected key.

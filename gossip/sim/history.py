@@ -55,8 +55,11 @@ class WriteCompleted(Observation):
     confirmed: bool = True
     """False if the write was stored, but on fewer nodes than the client asked for."""
     members: tuple[str, ...] = ()
-    """For `copies=all`: the members that the node listed as active, both at the request and at the
-    reply."""
+    """For `copies="all"`, the members that must store the write.
+
+    These are the members that the node listed as active both when it received the request and when
+    it replied.
+    """
     not_found: bool = False
     """Whether the node reported that the key of this delete had no value (404 or `UnknownKey`).
     That is not a refusal: an unconditional delete must still take effect."""
@@ -98,7 +101,7 @@ class HealthChecked(Observation):
     reasons: tuple[str, ...] = ()
     stale: str | None = None
     alone: bool = False
-    """Whether the node lists no other members, apart from lost ones."""
+    """Whether the node lists no other members, apart from failed ones (status `lost`)."""
     caught_up: bool = True
 
 
@@ -129,7 +132,7 @@ class ProcessStarted(Observation):
 
 
 class FaultKind(StrEnum):
-    """The kinds of faults."""
+    """The kinds of fault that a test can inject into a node or the network."""
 
     KILLED = "killed"
     """The process was killed. The fault lasts until the node starts again."""
@@ -190,9 +193,9 @@ class ClientHistory:
     def may_skip_tombstone(self, delete: WriteInvoked, answered_at: float) -> bool:
         """Return whether the node was allowed to store no tombstone for a delete of a missing key.
 
-        A node whose quota is full may skip the tombstone, but must have logged a warning during the
-        request or the minute before it. If the client asked for several copies, the node must
-        reject the delete instead.
+        A node may skip the tombstone if tombstones already use too much of its quota. It must have
+        logged a warning during the request or the minute before it. If the client asked for several
+        copies, the node must reject the delete instead.
         """
         return delete.copies == 1 and any(
             delete.at - _SKIP_WARNING_INTERVAL <= warned_at <= answered_at

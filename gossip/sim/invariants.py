@@ -51,7 +51,7 @@ class Ledger:
         return len(self._open)
 
     def ask(self, host: str, *batch: Request) -> RequestId:
-        """Record a batch and return its number."""
+        """Record that a client sent this batch of writes to `host`, and return a new request ID."""
         self._last += 1
         self._open[RequestId(self._last)] = host, batch
         for request in batch:
@@ -93,7 +93,10 @@ class Ledger:
     def _check_tombstone(
         self, delete: Request, read: Lookup, disk: Disk, *, required: bool
     ) -> None:
-        """Check that the delete of a missing key stored a tombstone, or has been superseded."""
+        """Check the disk after a client deleted a key that the node didn't have.
+
+        If `required`, the disk must now have a tombstone or a newer entry for the key.
+        """
         stored = disk.entries.get(delete.key)
         if stored is None or (delete.before and stored.version <= delete.before.version):
             _require(not required, "no tombstone for a missing key", delete)
@@ -130,7 +133,7 @@ class Ledger:
         ]
 
     def release(self, others: Iterable[Disk]) -> None:
-        """Stop requiring the acknowledged writes whose only copy was on a disk that was lost.
+        """After a disk is lost, stop expecting the cluster to have writes that were only on it.
 
         `others` are the remaining disks.
         """

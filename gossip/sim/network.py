@@ -5,8 +5,8 @@ unless `Conditions` enables reordering. If a frame reaches an end that no longer
 receives a TCP reset. If the host is *dark*, which means that it has lost power or its network, the
 sender receives nothing and keeps a half-open connection.
 
-Random loss doesn't affect close frames, although a partition does. It affects connection attempts
-only if `Conditions.resend` is set, and then delays them by the time that TCP would need to
+Random loss doesn't affect close frames, although a partition does. Random loss affects connection
+attempts only if `Conditions.resend` is set, and then delays them by the time that TCP would need to
 retransmit the lost packets.
 
 The network never looks at the contents of a frame.
@@ -201,7 +201,10 @@ class Network:
         return late
 
     def _opening(self) -> float:
-        """Return the retransmission delay of the TCP and HTTP handshakes, in one direction."""
+        """Return the total seconds that packet loss adds to opening a connection.
+
+        This covers the packets of the TCP and HTTP handshakes that travel in one direction.
+        """
         if self.conditions.resend is None:
             return 0.0
         return self._resent(SYN_RESEND) + self._resent(self.conditions.resend)

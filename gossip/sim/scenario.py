@@ -35,8 +35,9 @@ class Start(Operation, frozen=True):
 class Establish(Operation, frozen=True):
     """Make all disks look as if they belonged to a long-running cluster that has no data.
 
-    Apply this before starting any node. A node with a new database follows different rules for its
-    first ten minutes, which is longer than most scenarios run.
+    Apply this before starting any node. Otherwise, each node counts as new until it has been
+    connected to fully synced peers for ten minutes. A new node may repeat its initial sync when it
+    meets a peer with more data.
     """
 
     def apply(self, cluster: Cluster) -> None:
@@ -203,7 +204,7 @@ class Restore(Operation, frozen=True):
 class Replace(Operation, frozen=True):
     """Stop or kill a node, start it on an empty disk, and wait until it is ready.
 
-    Fails after `within` seconds.
+    Fails if either the shutdown or the startup takes more than `within` seconds.
     """
 
     host: str
@@ -223,7 +224,7 @@ class Replace(Operation, frozen=True):
 
 
 class Load(Operation, frozen=True):
-    """Make the simulated clients send `rate` writes per second from now on."""
+    """Make the clients run an average of `rate` write operations per second from now on."""
 
     rate: float
 
@@ -232,7 +233,7 @@ class Load(Operation, frozen=True):
 
 
 class AskForCopies(Operation, frozen=True):
-    """Make most of the clients' writes ask for 2, 3 or all copies from now on."""
+    """Make many of the clients' writes ask to be stored on 2, 3 or all nodes from now on."""
 
     def apply(self, cluster: Cluster) -> None:
         cluster.clients.copies = True
@@ -278,9 +279,10 @@ class Converge(Operation, frozen=True):
 
 
 class Settle(Operation, frozen=True):
-    """Wait until all nodes have the same entries and list exactly each other, as active.
+    """Wait until the running nodes have the same entries and correct member lists.
 
-    Fails after `within` seconds.
+    Each node must list all other running nodes as active. A node that is down must be unlisted or
+    have the status `lost`. Fails after `within` seconds.
     """
 
     within: float
@@ -304,9 +306,10 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     left_out: tuple[str, ...] = ()
     """Nodes that the final check of entries and member lists skips. Ignored if `judged` is set."""
     judged: bool = False
-    """If True, clients read and watch on all nodes throughout, and the consistency checker verifies
-    their history instead of comparing the final entries. No two writes to a key may then have the
-    same value.
+    """Whether to verify the run with the consistency checker, instead of comparing final entries.
+
+    If True, clients read and watch on all nodes throughout the run. Each write to a key must have a
+    different value, because the checker identifies writes by their values.
     """
     operations: tuple[Operation, ...]
 

@@ -7,12 +7,12 @@ The kinds of finding are:
     unmarked   For a minute, a node reports a key as missing although most nodes have it, and
                doesn't mark the response as stale.
     apart      The nodes have different values at the end.
-    unready    A node isn't ready at the end, or new nodes make the only node that has all the
-               data unready.
+    unready    A node isn't ready at the end, or the only node that has all the data starts to
+               report that it is unready or incomplete.
     hasty      A node is ready before it has caught up.
 
 These times apply to the default settings. They grow if the history has a `Configured` record for a
-node that repairs its data more slowly, or that waits longer before it suspects a member.
+node that repairs its data more slowly, or that takes longer to detect a failed member.
 """
 
 from gossip.core.config import Config
@@ -31,9 +31,10 @@ After that, the node must either return the key or mark its responses as stale.
 _REPAIR_RESERVE = 15.0
 """Seconds that the checker's default deadlines allow for anti-entropy: three 5-second rounds."""
 _DETECTION_RESERVE = 30.0
-"""Seconds that the `_UNMARKED` deadline already allows for the suspicion timeout.
+"""Seconds of extra failure detection time that are already included in `_UNMARKED`.
 
-The deadline is extended if a node's settings delay failure detection by more than this.
+`_UNMARKED` is the deadline for a node that is missing a key to mark its responses as stale. It is
+extended if a node's settings delay failure detection by more than this.
 """
 _EVERY = 10.0
 """Seconds between two comparisons of one node with its peers."""
@@ -106,16 +107,16 @@ class AgreementChecker:
         """Check that all running nodes are ready and return the same values."""
         state = self._state
         for node in state.running:
-            # If the node reports a quota problem, require only that it is ready. A node marks its
-            # data as incomplete for two minutes after it rejects an entry as over quota.
+            # A node with a quota problem must be ready, but may report incomplete data. Nodes
+            # report that for two minutes after their quota makes them reject a peer's entry.
             health = state.health.get(node)
             if health and not (
                 health.ready if state.says(node, Problem.QUOTA) else is_complete(health)
             ):
                 state.find("unready", node, "", f"its health says {health.reasons}")
         for key in state.writes:
-            # Treat a 503 like a missing key. Reading a corrupt row fails permanently if no other
-            # node has the key.
+            # Treat a 503 like a missing key. If a key's only copy is corrupt, its node keeps
+            # responding with 503, while the other nodes report the key as missing.
             results = {node: state.values[node].get(key) for node in state.running}
             if len(set(results.values())) > 1:
                 text = ", ".join(f"{node} {value!r:.30}" for node, value in results.items())

@@ -60,8 +60,9 @@ class CheckerState:
         """What each node must remember about each key, indexed by node and then by key."""
         self.running: dict[str, ProcessStarted] = {}
         self.values: dict[str, dict[str, bytes | None]] = defaultdict(dict)
-        """For each node and key, the latest value read from the current process. A 503 response
-        removes the key.
+        """For each node and key, the latest value that a client has read since the node started.
+
+        A key is removed from this mapping when reading it fails with 503.
         """
         self.health: dict[str, HealthChecked] = {}
         """The latest health check of each node's current process."""

@@ -2,8 +2,8 @@
 
 The kinds of finding are:
 
-    copies     A write that asked for n copies was confirmed with fewer, or a write was lost
-               although fewer disks failed than it had copies.
+    copies     A write that asked for n copies was confirmed with fewer, or a write with n
+               copies was lost although fewer than n disks failed.
     dropped    A node shut down without a warning, but its data was on no other disk.
 
 A peer that already has a later write to the key also confirms a copy. The check therefore passes if

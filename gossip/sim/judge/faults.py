@@ -8,13 +8,15 @@ from gossip.sim.history import FaultKind, InjectedFault, Observation, ProcessSta
 
 DOWN = (FaultKind.KILLED, FaultKind.STOPPED)
 STOPS_WITHIN = 5.0
-"""Seconds from the request to stop until the process has ended."""
+"""The longest time, in seconds, that a process may take to end after it is asked to stop."""
 _BLIP = 1.0
 """A partition of up to this many seconds is assumed to leave connections open."""
 _LINKED = 30.0
 """Seconds that two nodes are allowed after a fault to reconnect and compare their clocks."""
 _REMEMBERED = 90.0
-"""Seconds for which a node may still use a peer's wrong time after that clock was corrected."""
+"""Seconds for which old samples of a peer's wrong clock may still affect a node's time estimate,
+after the peer's clock has been corrected.
+"""
 _RETRY = 5.0
 """Seconds that a journal may wait before it tries a failed disk again."""
 

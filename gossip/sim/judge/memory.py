@@ -15,7 +15,9 @@ class Memory:
         self.damaged = False
         """Whether the key's row was corrupted. Reset by the next successful read or write."""
         self.inherited = False
-        """Whether the key is expected from the node's initial sync, but hasn't been read yet."""
+        """Whether the node should have downloaded this key during its initial sync. This is reset
+        once a response shows that the node has a write to the key.
+        """
         self.dropped_at = self.evicted_at = -inf
         """When the node last replaced this key's tombstone with a hash (`dropped_at`), and when it
         last discarded such a hash as well (`evicted_at`).
@@ -49,10 +51,10 @@ class Memory:
         self.gain(at, Knowledge(old=self.now.known | self.now.followed))
 
     def evict(self, at: float) -> None:
-        """Record that the node discarded the hash by which it recognized this key as deleted.
+        """Record that the node forgot this key's delete, by discarding the hash of its tombstone.
 
-        The node may now accept deleted values again. Keep the set of those writes (`Knowledge.old`)
-        to check that a warning is logged if it does.
+        The node may now accept a deleted value again, but must log a warning if it does. To check
+        that, keep tracking which writes were deleted (`Knowledge.old`).
         """
         self._gains = [(when, kept, Knowledge(old=part.old)) for when, kept, part in self._gains]
         self.now, self.shown, self.evicted_at = Knowledge(old=self.now.old), None, at

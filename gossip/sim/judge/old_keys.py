@@ -1,12 +1,13 @@
 """Checks that a deleted key doesn't come back without a warning.
 
-The only kind of finding is `silent`: a node that has caught up accepted a value whose tombstone was
-discarded, and no node logged a warning about the key.
+Nodes eventually garbage collect tombstones, so a deleted value can return from an outdated peer. A
+node that accepts an unknown key must therefore log a warning if the value is older than the
+collected tombstones. If a deleted key returns and no node warns about it, this module reports a
+finding of the kind `silent`. A node is exempt during its initial sync, when every key is unknown to
+it.
 
-`reads` checks that no node accepts such a value while it has the tombstone or its hash. Without
-either, a node can still tell that the value is old, provided that it discarded the tombstone itself
-or copied its data from a node that did. A node that is catching up can't tell, because all old keys
-are new to it.
+A node that still has the tombstone or its hash must reject the value. The `reads` module checks
+that.
 """
 
 from collections import defaultdict
@@ -28,17 +29,18 @@ class OldKeyChecker:
     def __init__(self, state: CheckerState) -> None:
         self._state = state
         self._absent: dict[str, dict[str, float]] = defaultdict(dict)
-        """By node and key: when the node last reported the key as absent. Cleared whenever the node
-        is not caught up."""
+        """For each node and key, the time at which the node last reported the key as missing.
+
+        A node's times are cleared if it is read before it has finished its initial sync.
+        """
         self._returned: list[Finding] = []
         self._log = ""
 
     def take(self, record: Observation) -> None:
         """Collect the reads in which a deleted key came back, and the nodes' warnings about that.
 
-        A node logs an `old_keys_spread` warning when it accepts a value for a key that it doesn't
-        have, if the value is no newer than the tombstones that have been garbage collected. Such a
-        key is called old: the node can't tell whether it was deleted long ago.
+        The warning is `old_keys_spread`. A node logs it when it accepts an unknown key whose value
+        is so old that a tombstone for the key may already have been garbage collected.
         """
         match record:
             case Logged(kind=NoticeKind.OLD_KEYS_SPREAD):
@@ -50,7 +52,7 @@ class OldKeyChecker:
                     self._absent[record.node].clear()
 
     def finish(self) -> None:
-        """Check that some node logged a warning for each key that came back."""
+        """Check that some node logged a warning for each deleted key that reappeared."""
         for finding in self._returned:
             if repr(finding.key) not in self._log:
                 self._state.findings.setdefault((finding.kind, finding.key), finding)

@@ -16,9 +16,10 @@ The kinds of finding are:
     unsure     A ready node that has all the data returned 503 for a key that isn't corrupt.
     quota      A node stores far more than its quota, or rejected a delete because of it.
 
-A delete that reported "not found" counts as an acknowledged write, so an earlier value that
-outlives it is `back`. There are two exceptions: a conditional delete must write nothing, and a node
-may skip the tombstone if it warns that it has no room (`ClientHistory.may_skip_tombstone`).
+A delete that reported "not found" counts as an acknowledged write, so returning an earlier value
+afterwards is reported as `back`. There are two exceptions: a conditional delete must write nothing,
+and a node may skip the tombstone if it warns that it has no room
+(`ClientHistory.may_skip_tombstone`).
 
 Once a restarted node is ready, it must know the writes that all of its peers knew, provided that
 a bootstrap peer with all the data could respond, and that the node was ready within
@@ -52,7 +53,10 @@ from gossip.sim.judge.faults import DOWN, STOPS_WITHIN
 from gossip.sim.judge.writes import Knowledge, TrackedWrite
 
 _OTHERS_WAIT = 60.0
-"""Seconds that other nodes wait for an expired entry's writer to publish its tombstone."""
+"""Extra seconds that a node waits before it deletes an expired entry that another node wrote.
+
+This gives the writer time to publish the tombstone first.
+"""
 _TICKS = 3.0
 """Seconds that a node is allowed for noticing an expired entry and telling its peers."""
 _REPAIR = 30.0
@@ -83,18 +87,18 @@ class ReadChecker:
         self._new = set(state.faults.nodes)
         """The new nodes. A node is new from its first start, or a disk wipe, until it is ready."""
         self._restarted: set[str] = set()
-        """The nodes that have restarted with a complete copy of the data, and aren't ready yet."""
+        """The nodes that were ready before they restarted, and haven't become ready again yet."""
         self._began: dict[str, ProcessStarted] = {}
         """The record of each node's first start. Wiping the node's disk removes the record."""
         self._claims: dict[WriteInvoked, Knowledge] = {}
-        """Maps each pending "only if absent" write to the key's writes that its node has seen.
+        """For each pending "only if absent" write, the writes to its key that the node has seen.
 
-        If the write succeeds, they show whether the key already had a value.
+        If the node accepts the request, the checker uses these to verify that the key was absent.
         """
         self._deletes: dict[WriteInvoked, Knowledge] = {}
-        """Maps each pending delete to the writes of that key that its node had seen beforehand.
+        """For each pending delete, the earlier writes to its key that the receiving node had seen.
 
-        If the reply is "not found", they show whether the key did have a value.
+        If the node replies "not found", the checker uses these writes to verify that reply.
         """
         self._batches: dict[int | None, list[TrackedWrite]] = defaultdict(list)
 
@@ -263,8 +267,9 @@ class ReadChecker:
     def _overdue(self, node: str, write: TrackedWrite, ttl: float) -> bool:
         """Return whether the node should have stopped returning this write because of its TTL.
 
-        Normally the node's wall clock decides. If clocks are wrong, the entry must still expire
-        when a timer runs out, either on the writer or, later, on this node.
+        Normally an entry expires by the node's wall clock. Even if that clock is wrong, timers must
+        remove the entry: the node that wrote it waits for the TTL, and other nodes wait a minute
+        longer.
         """
         faults, now, origin = self._faults, self._state.now - self._state.slack, write.invoked.node
         end = write.made_by + ttl
@@ -272,8 +277,9 @@ class ReadChecker:
             return True
         if now < end + _TICKS:
             return False
-        # The writer publishes a tombstone when its entry expires. Don't expect this node to
-        # remember that tombstone if the node has since evicted the tombstone's hash.
+        # When an entry expires, the node that wrote it publishes a tombstone. `node` must then stop
+        # returning the value, unless `node` has since forgotten the delete by discarding both the
+        # tombstone and its hash.
         kept = self._state.memories[node][write.invoked.key].evicted_at < end
         ran = write.acknowledged < inf and faults.runs(origin, write.invoked.at, end + _TICKS)
         if kept and ran:
@@ -325,9 +331,10 @@ class ReadChecker:
     def _check_quota_refusal(self, write: TrackedWrite) -> None:
         """Report a violation if the node wrongly rejected a batch of deletes as over quota.
 
-        The rejection is allowed only if one of the keys is missing, so that its tombstone needs
-        extra room. Even then, the client must have asked for several copies, or the node must have
-        reported that its data is incomplete.
+        Deleting keys that the node has must not fail because of the quota. Deleting a missing key
+        needs room for a new tombstone, and a node without that room must normally skip the
+        tombstone. The node may reject such a delete if the client asked for several copies, or if
+        the node reported that its data is incomplete.
         """
         state, node = self._state, write.invoked.node
         batch = [each.invoked for each in self._batches.get(write.invoked.batch, [write])]
@@ -386,7 +393,8 @@ class ReadChecker:
     def _offered(self, node: str, key: str, peers: list[str], began: float) -> Knowledge:
         """Return the writes to this key that the node must get, whichever peer it syncs with.
 
-        These are the writes that the peers had in common at the time `began`.
+        These are the writes that the peers had in common at the time `began`. Nothing is required
+        if the node, or a peer that it could sync with, reports a quota problem.
         """
         state = self._state
         sources = [

@@ -27,8 +27,9 @@ class WatchChecker:
         self._deletes: dict[tuple[str, str], tuple[int, int]] = {}
         """Used to detect duplicate delete notifications. For each node and key, it holds a pair:
 
-        - the number of deletes that the watcher has received since the last value;
-        - the bit set of writes that were outdated by then, and so can't explain those deletes.
+        - the number of deletes that the watcher has received since it last received a value;
+        - the bit set of writes that were already outdated when that value arrived. These writes
+          can't have caused the later notifications.
         """
 
     def take(self, record: Observation) -> None:
@@ -72,8 +73,8 @@ class WatchChecker:
                 state.find("twice", node, key, f"the watcher heard {notified.value!r:.30} again")
             self._deletes[node, key] = 0, state.memories[node][key].now.followed
         else:
-            # Delete notifications are indistinguishable. To detect a duplicate, compare their
-            # number with the number of writes that could have caused one.
+            # All delete notifications for a key look alike. To detect a duplicate, check whether
+            # there are more notifications than deletes and expiries that could have caused them.
             count, followed = self._deletes.get((node, key), (0, 0))
             self._deletes[node, key] = count + 1, followed
             ahead = (
@@ -82,9 +83,9 @@ class WatchChecker:
             causes = (
                 state.writes[key].gone(followed, notified.at + state.slack, ahead) if count else []
             )
-            # A node normally rejects a tombstone that it has already discarded. It can accept the
-            # tombstone again, for example after its clock is set back, and then notifies the
-            # watcher a second time.
+            # Allow a duplicate if the node has garbage collected the key's tombstone. The node may
+            # accept the same tombstone from a peer again, for example after its clock is set back,
+            # and then notifies the watcher a second time.
             dropped = state.memories[node][key].dropped_at >= state.running[node].at
             if count and count >= len(causes) and not dropped:
                 state.find("twice", node, key, "the watcher heard the same delete again")

@@ -3,8 +3,8 @@
 A set of writes is stored as an integer with one bit per write, because a long history needs a set
 for every write and every read.
 
-With correct clocks, a write must win against every write that was acknowledged a while earlier.
-Wrong clocks relax that rule in two ways.
+With correct clocks, a write must win against every write that was acknowledged more than about a
+second earlier. Wrong clocks relax that rule in two ways.
 
 A write from a slow clock may lose to an earlier write or delete, and its `ttl` may end early. This
 is tolerated only if no majority of correct clocks was visible to the writer, which is always the

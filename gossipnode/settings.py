@@ -30,7 +30,7 @@ except ConfigurationError as error:
     raise SystemExit(f"gossipnode: {error}") from None
 
 # The "gossip" cache stores its values in the cluster. The "node" cache and the channel layer use
-# Redis if GOSSIP_REDIS_URL is set. Everything else is kept in memory.
+# Redis if GOSSIP_REDIS_URL is set. Otherwise they use local memory, as the "default" cache does.
 CACHES = caches_of(GOSSIP)
 CHANNEL_LAYERS = {"default": channel_layer_of(GOSSIP)}
 
@@ -39,7 +39,8 @@ DEBUG = False
 # and so that `rungossip --offline` can switch to its temporary data directory first.
 SECRET_KEY = SimpleLazyObject(lambda: secret_key(in_force.GOSSIP))
 # Despite the "*", the node accepts only IP addresses, localhost, the hosts of its public URLs and
-# GOSSIP_ALLOWED_HOSTS. Other packages, however, treat "*" as allowing every host.
+# GOSSIP_ALLOWED_HOSTS. Health checks and /ws are exempt. Other packages treat "*" as allowing every
+# host.
 ALLOWED_HOSTS = ["*"]
 
 # Before you add an app, copy the first code block of docs/django/extend.md to the end of this file.
@@ -72,8 +73,9 @@ MIDDLEWARE = [
 ]
 
 # Authentication, permission and throttle classes that you set here also apply to the node's views,
-# in addition to its tokens. They don't protect /ws. To treat a node token as an authenticated user
-# in the node's views (but not in yours), add "gossip.api.authentication.NodeToken".
+# in addition to its tokens. They don't protect /ws, or public views such as /healthz and /readyz.
+# To treat a node token as an authenticated user in the node's views (but not in yours), add
+# "gossip.api.authentication.NodeToken".
 REST_FRAMEWORK: dict[str, Any] = {}
 
 ROOT_URLCONF = "gossipnode.urls"

@@ -15,8 +15,8 @@ urlpatterns = [
     *admin_urls("admin"),
 ]
 
-# These handlers respond with JSON, as the node's clients expect, or with your own error templates
-# such as `404.html`.
+# These handlers respond with JSON, as the node's clients expect. If you add error templates such as
+# `404.html`, they are used for requests that aren't for the node's views.
 handler400 = "gossip.api.exceptions.bad_request"
 handler404 = "gossip.api.exceptions.not_found"
 handler500 = "gossip.api.exceptions.server_error"

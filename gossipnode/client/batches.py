@@ -109,11 +109,11 @@ class Checked(NamedTuple):
     foreign: list[str]
     """The keys that only another node may write."""
     signatures_required: bool
-    """Whether a merged entry must be signed by its owner, if its key belongs to a specific node."""
+    """Whether `merge` requires the owner's signature on each key that belongs to a node."""
 
 
 def check(keys: Sequence[bytes]) -> Call[Checked | None]:
-    """Build the request that checks JSON-encoded keys against the token's scope.
+    """Build the request that asks whether the client may write these JSON-encoded keys.
 
     Its result is `None` if the node is too old to support the check.
     """
@@ -198,7 +198,7 @@ class Export:
             raise not_caught_up(mark)
 
     def lines(self, received: bytes) -> list[bytes]:
-        """Return the lines that are complete by now, each with its line break."""
+        """Add a chunk of the response, and return the lines that it completes, with line breaks."""
         *lines, self._rest = (self._rest + received).split(b"\n")
         if len(self._rest) > LONGEST:
             raise UnexpectedAnswer("the node sends a line without an end")

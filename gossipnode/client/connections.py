@@ -1,8 +1,9 @@
-"""The connections that a client has in one process, and how closing them interrupts their users.
+"""Holds a client's HTTP connections, and interrupts waiting calls when the client is closed.
 
 Closing an httpx client doesn't wake a thread that is waiting for a socket, or a task that is
-connecting. These classes do, so that watches and listeners end as soon as their client is closed.
-They find the sockets through the `trace` extension of httpx.
+connecting. These classes wake them, so that watches and listeners end promptly. `Connections` shuts
+down the sockets, which it finds through httpx's `trace` extension. `AsyncConnections` cancels the
+code inside its `interruptible()` blocks.
 """
 
 import socket
@@ -100,7 +101,8 @@ class Connections(_Closable):
 
 
 def _shut_down(connection: socket.socket) -> None:
-    # `SSLSocket.shutdown()` would also discard the TLS state, which another thread may be using.
+    # Call the base class's method. `SSLSocket.shutdown()` would also discard the TLS state, which
+    # another thread may be using.
     with suppress(OSError):
         socket.socket.shutdown(connection, socket.SHUT_RDWR)
 

@@ -46,7 +46,7 @@ class Call(Generic[T]):
     body: bytes | None = None
     only: int | None = None
     """The index of the only node that may receive this request, or `None` to allow failover.
-    Conditions and tags apply to one node.
+    For example, conditional writes and tag requests must go to the first URL.
     """
     copies: Copies | None = None
     """The requested number of copies, or `None` for the node's default."""
@@ -57,7 +57,7 @@ class Call(Generic[T]):
 
     @property
     def waits_for_copies(self) -> bool:
-        """Whether the request makes the node wait for other nodes to store the write."""
+        """Whether the request explicitly asks to wait until other nodes store the write."""
         return self.copies not in {None, 1}
 
     @property
@@ -144,7 +144,7 @@ def set_value(
     if_version: int | None,
     copies: Copies | None = None,
 ) -> Call[Entry]:
-    """Write one key; `if_version` 0 means that it must have no value."""
+    """Write one key. If `if_version` is 0, the key must not exist yet."""
 
     def read(response: httpx.Response) -> Entry:
         payload = fields(response)
@@ -170,7 +170,8 @@ def page(
 ) -> Call[KeyPage]:
     """List up to `limit` keys that start with `prefix` and sort after the key `after`.
 
-    With `partial`, an incomplete node isn't an error, and the caller must check `KeyPage.stale`.
+    With `partial`, the client accepts a listing from a node that may be missing keys. The caller
+    must then check `KeyPage.stale`.
     """
 
     def read(response: httpx.Response) -> KeyPage:
@@ -208,7 +209,7 @@ def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[li
 
     def read(response: httpx.Response) -> list[Member]:
         peers = fields(response)["peers"]
-        # An older node ignores the filter, and lists everybody.
+        # A node that is too old for tags ignores the tag filter, and would return wrong matches.
         if wanted and not all("tags" in payload for payload in peers):
             raise Unsupported(f"{response.url} ignores tags: the node is too old")
         return [_member(payload) for payload in peers]
@@ -237,7 +238,7 @@ def roster() -> Call[Roster]:
 
 
 def tag(name: str, value: str, *, ttl: float | None) -> Call[None]:
-    """Set a tag of the first node."""
+    """Set a tag on the node at the first URL."""
     query = {} if ttl is None else {"ttl": ttl}
     return Call(_tagged, "PUT", _tag_path(name), query, json_text(value), only=FIRST)
 
@@ -248,7 +249,7 @@ def untag(name: str) -> Call[None]:
 
 
 def tags() -> Call[dict[str, str]]:
-    """Read the tags of the first node."""
+    """Read the tags of the node at the first URL."""
 
     def read(response: httpx.Response) -> dict[str, str]:
         require_route(response, "have tags")

@@ -48,8 +48,8 @@ class StateFull(Refused):
 class KeyMissing(ClientError):
     """The key that you tried to delete doesn't exist on the node that handled the request.
 
-    A delete without a condition still removes a value that hasn't replicated to that node yet.
-    Reading a missing key returns `None` instead of raising this exception.
+    A delete without a condition normally still removes a value that hasn't replicated to that node
+    yet. Reading a missing key returns `None` instead of raising this exception.
     """
 
 

@@ -29,8 +29,8 @@ PROBE_INTERVAL: Final = 2.0
 PROBE_TIMEOUT: Final = 1.0
 """The timeout of a probe in seconds. It is short because probes delay the caller."""
 SILENT_INTERVAL: Final = 10.0
-"""The seconds between probes of a node whose last probe timed out. This limits the probes of
-that node to a tenth of the caller's time.
+"""The seconds between probes of a node whose last probe timed out. Each such probe can block the
+caller for `PROBE_TIMEOUT`, which is a tenth of this interval.
 """
 PROBES: Final = 3
 """The maximum number of consecutive probes, so that many unresponsive nodes can't stall a call."""
@@ -114,7 +114,7 @@ class NodeSelector:
         self._preferred, self._is_pinned = node, True
 
     def take_pin(self) -> bool:
-        """Return whether `pin` was called, and clear the pin."""
+        """Return whether `pin()` has chosen the node for the next read, and reset that flag."""
         was_pinned, self._is_pinned = self._is_pinned, False
         return was_pinned
 
@@ -193,7 +193,8 @@ class NodeSelector:
         """Change the preferred node, to leave a stale node or to return to the first URL."""
         current, now = self._health[self._preferred], self.clock()
         # Each write postpones the return to the first URL, so continuous writes would prevent it
-        # forever. Once that node has been healthy for `LONGEST_HOLD_DOWN`, switch on a write.
+        # forever. Once the first URL has been healthy for `LONGEST_HOLD_DOWN`, send the next write
+        # there anyway.
         is_overdue = not is_read and now - self._health[FIRST].healthy_since > LONGEST_HOLD_DOWN
         if current.is_stale() or is_overdue or now - self._written_at >= REPLICATION:
             self._preferred = self.better(self._preferred)
@@ -222,7 +223,7 @@ class Probe:
         return {"method": "HEAD", "url": "gossip/events", "timeout": PROBE_TIMEOUT}
 
     def finish(self, outcome: httpx.Response | Exception) -> None:
-        """Remember the response, or the error of the request."""
+        """Update the node's recorded health from the probe's response or exception."""
         if isinstance(outcome, httpx.Response) and outcome.is_success:
             self.nodes.note_response(self.node, outcome)
         elif isinstance(outcome, httpx.Response) and outcome.status_code == 429:

@@ -8,9 +8,9 @@ disconnects if `should_reconnect` returns true. If the connection ends early, th
 Nodes don't store messages, so a listener can't resume, and reports a gap instead. A query that may
 have been sent is never sent again.
 
-A listener leaves a working connection only when it has no backlog, and holds back the last chunk
-until it has reconnected. That way, even a slow caller misses only the messages that are sent during
-the reconnection itself.
+A listener may switch nodes while its connection still works, for example to return to the first
+URL. It first waits until no unread data is queued. It then reconnects before it passes the last
+messages to the caller, so that a slow caller doesn't prolong the time without a connection.
 """
 
 import logging
@@ -35,8 +35,8 @@ from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, l
 WAIT: Final = 5.0
 """The default number of seconds for which a query waits for replies."""
 SHORT_IDLE_TIMEOUT: Final = 3.0 * HEARTBEAT
-"""The seconds of silence after which a listener with several URLs switches nodes. Watches switch
-sooner, but a listener loses messages whenever it switches.
+"""The seconds of silence after which a listener with several URLs switches nodes. This is longer
+than a watch waits before reconnecting, because a listener can lose messages whenever it reconnects.
 """
 MAX_RUNS: Final = 20_000
 """The maximum number of senders that a listener tracks in order to detect duplicate messages. It
@@ -49,7 +49,7 @@ _log = logging.getLogger("gossipnode.client")
 
 
 class MessageReader(ABC, Generic[T_co]):
-    """Parses the items of a stream, across its connections."""
+    """Parses a stream of messages, and decides when and where to reconnect."""
 
     ends_on_close = True
     """Whether closing the client ends the stream without an error."""
@@ -73,7 +73,10 @@ class MessageReader(ABC, Generic[T_co]):
 
     @abstractmethod
     def receive(self, received: bytes) -> Iterator[T_co | None]:
-        """Yield the items in these bytes. A single `None` comes first, when the stream opens."""
+        """Yield the messages and gaps in a chunk of the response.
+
+        When the stream first opens, yield `None` once to signal that it has connected.
+        """
 
     @abstractmethod
     def retry_delay(self, error: Exception | None) -> float:
@@ -151,10 +154,9 @@ class Subscriber(MessageReader[Message | Gap]):
             if not isinstance(item, Message) or late <= 0:
                 yield item
             elif late > self._backlog.age:
-                # Deliver this query without its deadline, which appears to be wrong. The query is
-                # overdue by more time than it can have waited in our backlog, so it would have
-                # expired before the node sent it. Nodes skip expired queries, so assume instead
-                # that the node's clock was set back after we connected.
+                # The deadline appears to be wrong, so deliver the query without it. According to
+                # the deadline, the query had expired before the node sent it to us, but nodes don't
+                # send expired queries. The node's clock was probably set back after we connected.
                 yield replace(item, deadline=None)
             else:
                 line = "skipping the query %r from %s: its asker gave up %.1f s ago"
@@ -193,8 +195,8 @@ class Subscriber(MessageReader[Message | Gap]):
         if "now" in hello:
             now = hello["now"] / 1000
             self._offsets = self._wall_clock() - now, self.nodes.clock() - now
-        # Report the gap only after reconnecting, so that a caller who recovers in response to it
-        # can't miss further messages.
+        # Report the gap only after reconnecting. The caller may react by reloading its data, and
+        # would miss any messages sent between that reload and the reconnection.
         items, self._held = [*self._held, Gap() if self._is_open else None], []
         self._is_open = self._is_connected = True
         return items
@@ -203,8 +205,9 @@ class Subscriber(MessageReader[Message | Gap]):
         """Return how many seconds the local wall clock is ahead of the node's clock."""
         if self._offsets is None:
             return None
-        # If the local clock was adjusted, the node's may or may not have been adjusted too. Use the
-        # larger offset, so that a query never expires early.
+        # Our wall clock may have been adjusted since we connected, and we can't tell whether the
+        # node's clock was too. Compute the offset for both cases and use the larger one, so that
+        # queries don't expire early.
         wall, monotonic = self._offsets
         return max(wall, monotonic + self._wall_clock() - self.nodes.clock())
 
@@ -241,7 +244,10 @@ class Subscriber(MessageReader[Message | Gap]):
         return backoff(1)
 
     def _restart(self) -> None:
-        """Start trying the nodes again. Once the caller has the stream, retries are unlimited."""
+        """Reset the retries and start again at the first URL.
+
+        If the stream has connected before, the number of retries is unlimited.
+        """
         retries = sys.maxsize if self._is_open else self._retries
         self._attempts = Attempts(self.nodes, retries, self._timeout, is_read=True, max_wait=None)
         self._is_connected = False

@@ -64,7 +64,8 @@ def _sent(response: httpx.Response) -> None:
     except Unavailable as error:
         if error.retry_after is None or isinstance(error, Congested):
             raise
-        # Senders catch `Congested` for every 429 response, so a rate limit raises it too.
+        # Convert a rate limit's error to `Congested`, so that code that sends messages can catch
+        # one exception for every 429 response.
         refusal = Congested(str(error))
         refusal.throttled, refusal.retry_after = True, error.retry_after
         raise refusal from None

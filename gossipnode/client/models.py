@@ -144,8 +144,9 @@ class Member:
     Attributes:
         node_id: The member's unique ID.
         status: `"active"` if the member is responding, `"suspected"` if it has stopped responding,
-            `"lost"` if it has been suspected for too long, or `"inactive"` if it shut down cleanly.
-            `watch_members` also reports `"removed"` for a member that is no longer listed.
+            `"lost"` if it has been suspected for too long, or `"inactive"` if it shut down cleanly
+            or was removed with `forget`. `watch_members` also reports `"removed"` for a member that
+            is no longer listed.
         api_endpoint: The URL of the member's HTTP API, or `None` if it is unknown.
         gossip_endpoint: The WebSocket URL that other nodes connect to, or `None` if it is unknown.
         region: The region that the member is configured with.
@@ -217,9 +218,10 @@ class Gap:
     invalidate cache entries, clear the whole cache.
 
     You receive a `Gap` when the client reconnects, when messages from a member were lost on the
-    way, and usually when a sender restarts. A loss can be detected only after the sender is
-    reachable again. The notice then usually arrives within 3 seconds, and at worst within 18. You
-    don't receive one for a sender that started and crashed while the listener was disconnected.
+    way, and when a member restarts without a clean shutdown. A loss can be detected only after the
+    sender is reachable again. The notice then usually arrives within 3 seconds, but can take 18
+    seconds or more. You don't receive one for a sender that started and crashed while your node was
+    cut off from it.
 
     Attributes:
         sender: The node ID of the member whose messages may be missing, or an empty string if they

@@ -1,8 +1,8 @@
 """Chooses the HTTP proxy for the URL of a node from the environment.
 
-httpx can read the same variables, but it ignores IPv4 ranges in `NO_PROXY` and raises an error for
-IPv6 ranges. The client therefore makes the choice itself, once for each URL. Every form of entry
-that httpx supports has the same meaning here.
+httpx can read `HTTP_PROXY` and the related variables too, but it ignores IPv4 ranges in `NO_PROXY`
+and raises an error for IPv6 ranges. The client therefore makes the choice itself, once for each
+URL. Every form of entry that httpx supports has the same meaning here.
 """
 
 import logging
@@ -55,7 +55,8 @@ def proxy_for(url: httpx.URL) -> str | None:
 
 def _matches(entry: str, url: httpx.URL) -> bool:
     """Return whether an entry of `NO_PROXY` exempts the URL. Raises `ValueError` if invalid."""
-    # An IPv6 address without brackets has colons that don't introduce a port.
+    # First try the whole entry as an IP address or range, so that the end of an IPv6 address such
+    # as `fd00::5` isn't mistaken for a port.
     with suppress(ValueError):
         return _contains(ip_network(entry, strict=False), url.host)
     parts = _ENTRY.fullmatch(entry)

@@ -72,9 +72,9 @@ def require_caught_up(readiness: httpx.Response) -> None:
         raise _throttled(readiness)
     payload = _object(readiness)
     words = {str(reason).partition(":")[0] for reason in payload.get("reasons", ())}
-    # Accept a node that is ready, or that reports `starting` and none of the `_CATCHING_UP`
-    # reasons. In other states, such as `stopping`, `/readyz` omits those reasons, so we can't tell
-    # whether the node has caught up.
+    # The node has caught up if it is ready. It has also caught up if it reports `starting` without
+    # any `_CATCHING_UP` reason. Reject all other states. For example, a node that reports
+    # `stopping` doesn't say whether it has caught up.
     if not (payload.get("ready") or ("starting" in words and not words & _CATCHING_UP)):
         raise not_caught_up("behind")
 

@@ -53,11 +53,11 @@ RETRIES: Final = 2
 when its node is down.
 """
 MAX_CONCURRENT: Final = 32
-"""The maximum number of concurrent requests of an `AsyncClient`, apart from streams and probes.
-With many more, httpx's connection pool becomes very slow.
+"""The maximum number of concurrent requests of an `AsyncClient`, apart from streams and health
+checks. With many more, httpx's connection pool becomes very slow.
 """
 FIRST_DELAY: Final = 0.1
-"""The seconds before the first retry. The delay doubles for each further retry."""
+"""The longest delay before the first retry, in seconds. It doubles for each further retry."""
 LONGEST_DELAY: Final = 5.0
 """The maximum delay between retries in seconds, which is about how long a node takes to restart. A
 rate limit's `Retry-After` header can make a delay longer.
@@ -109,7 +109,7 @@ class Attempts:
         startup: Startup | None = None,
         max_wait: float | None = MAX_CALL_WAIT,
     ) -> None:
-        """Prepare the first round.
+        """Prepare the first round of attempts, in which each node is tried once.
 
         `retries` is the number of rounds that may follow the first. With `only`, no other node is
         contacted. `max_wait` is the longest `Retry-After` to wait for. Listeners, and watches
@@ -126,7 +126,7 @@ class Attempts:
         self._count = nodes.count if only is None else 1
         self._node = self._rounds = 0
         self._errors: dict[int, ClientError] = {}
-        """The nodes that have failed in this round."""
+        """The error of each node to skip during the current pass over the nodes."""
         self._startup = startup
         self._may_move = only is None
         self._next: int | None = None
@@ -141,7 +141,7 @@ class Attempts:
         )
 
     def probes(self) -> Iterator[Probe]:
-        """Yield the probes to send before the first attempt, and then choose the first node."""
+        """Yield the health checks that are due, and then choose the node for the first attempt."""
         if self._may_move and self._is_read and self.nodes.take_pin():
             self._may_move = False
         if self._may_move:
@@ -164,8 +164,8 @@ class Attempts:
         if self._rounds > 0 or len(self._errors) == self._count - 1:
             return httpx.Timeout(self._timeout, read=self._read_timeout)
         short = min(self._timeout, FAILOVER_TIMEOUT)
-        # A write can't fail over once it has been sent, so a short read timeout would only lose its
-        # response.
+        # Give a write the full read timeout. It can't fail over after a timeout, because the node
+        # may have stored it, so giving up early would only lose the response.
         read = short if self._is_read else self._read_timeout
         return httpx.Timeout(self._timeout, connect=short, read=read)
 
@@ -222,14 +222,14 @@ class Attempts:
         errors = self._errors
         waits = {node: self._throttles.remaining(node) for node in errors}
         if self._max_wait is None:
-            # A stream continues with whichever node is available first.
+            # There is no limit on the wait, so wait until at least one node may be contacted.
             node = min(waits, key=waits.__getitem__)
             if waits[node] > delay:
                 _log.warning("%s; waiting", errors[node])
                 delay = waits[node]
         else:
-            # Wait for the shortest `Retry-After`, if it is within `max_wait`. Otherwise the call
-            # could use up its few retries on failing nodes before the rate limit ends.
+            # Wait for the shortest `Retry-After`, if it is within `max_wait`. Without this wait,
+            # the call could use up its few retries on failing nodes before the rate limit ends.
             short = [wait for wait in waits.values() if 0 < wait <= self._max_wait]
             delay = max(delay, min(short, default=0.0))
         self._errors = {node: error for node, error in errors.items() if waits[node] > delay}
@@ -300,7 +300,7 @@ def is_transient(error: ClientError) -> bool:
 
 
 def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
-    """Return the `ClientError` for one of the `FAILURES`, with that as its cause."""
+    """Convert an exception from a request to a `ClientError`, unless it already is one."""
     if isinstance(error, ClientError):
         return error
     failure = _translate(error, is_read=is_read)

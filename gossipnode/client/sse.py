@@ -11,8 +11,8 @@ LONGEST: Final = 1_048_576
 escaped.
 """
 COMMENT: Final = ":"
-"""The event kind used for heartbeats, which arrive as comments. The event's `mark` is the current
-value of the `Gossip-Stale` header.
+"""The event kind used for heartbeats, which arrive as comments. In such an event, `data["mark"]` is
+the node's current `Gossip-Stale` value, or an empty string.
 """
 
 T = TypeVar("T")

@@ -56,13 +56,14 @@ class Client:
     - A read switches to the next URL immediately if the node is down, reports that it is still
       downloading the data, or responds with 429 or 503. It switches after 2 seconds if the node
       doesn't respond. The last node gets the full `timeout`. Each retry tries the nodes again, and
-      gives each of them the full `timeout`.
+      gives each of them the full `timeout`. An `export` always gives each node the full `timeout`.
     - A watch, `wait` or `listen` switches immediately if the node is down, and after about 6
       seconds if the node doesn't respond.
     - A write, `send` or `ask` switches only if it is certain that the node didn't accept the
       request. Otherwise it raises `AnswerLost`, and the next write goes to another node.
     - Conditional writes and the tag methods always use the first URL, because conditions and tags
-      apply to one node. So does the first read after `ConditionFailed`.
+      apply to one node. The first read after `ConditionFailed` starts at the node that rejected the
+      write.
     - `reply` always uses the node that delivered the query.
 
     **Rate limits.** A request that a rate limit rejects with 429 has had no effect, so even a write
@@ -253,7 +254,9 @@ class Client:
 
         This method raises `KeyMissing` if the key doesn't exist on the node that handles the
         request. A delete without a condition still takes effect in that case. It removes a value
-        that was just written to another node and hasn't replicated yet.
+        that was just written to another node and hasn't replicated yet. The node skips such a
+        delete if its storage quota has no room to record it, or if only another node may write the
+        key.
 
         Args:
             key: The key to delete.
@@ -300,7 +303,7 @@ class Client:
         """Iterate over the keys that start with a prefix, in sorted order.
 
         The client fetches 500 keys at a time as you iterate. The listing isn't a snapshot, even if
-        it is shorter than that, and can include writes that happened after you started.
+        it has fewer than 500 keys, and can include writes that happened after you started.
 
         Args:
             prefix: List only keys that start with this string. By default, all keys are listed.
@@ -313,8 +316,8 @@ class Client:
                 permits only some of the keys, the others are left out without an error.
             Unavailable: If the node doesn't respond, or is still downloading the data. A node that
                 is incomplete only because its storage quota is full still lists its keys. The
-                client tells the two apart by requesting `/readyz`, so a reverse proxy must forward
-                that path.
+                client distinguishes a full quota from an unfinished download by requesting
+                `/readyz`, so a reverse proxy must forward that path.
             Unreachable: If the client can't connect to any node.
 
         Examples:
@@ -499,6 +502,7 @@ class Client:
         Args:
             prefix: Export only keys that start with this string. By default, all keys are exported.
             partial: Export whatever the node has, even if its data is incomplete or partly corrupt.
+                A node that is actively downloading the data still refuses the export.
 
         Yields:
             Lines of JSON as `bytes`, each ending with a newline. The first line identifies the
@@ -542,10 +546,11 @@ class Client:
                 return
 
     def forget(self, node_id: str) -> None:
-        """Remove a member that has gone permanently from the member list of every node.
+        """Remove a retired member from the member list of every node.
 
         Use this method after you retire a machine. Otherwise, a lost member keeps the cluster's
         health `degraded` for three days. Forgetting a member doesn't prevent it from joining again.
+        A legacy (TypeScript) member is removed only from the list of the node that you ask.
 
         Args:
             node_id: The member's node ID.
@@ -703,7 +708,8 @@ class Client:
 
         Raises:
             BadRequest: If an argument is invalid or too large. Nothing was sent.
-            MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            MemberMissing: If the member in `to` is unknown or lost, has left, or can't receive
+                messages.
             Refused: If the client isn't allowed to send to this topic. Sending needs write access,
                 or a token that permits the topic.
             Congested: If the node's queue of outgoing messages is still full after the retries, or
@@ -737,7 +743,8 @@ class Client:
 
         Raises:
             BadRequest: If an argument is invalid or too large. Nothing was sent.
-            MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            MemberMissing: If the member in `to` is unknown or lost, has left, or can't receive
+                messages.
             Refused: If the client isn't allowed to send to one of the topics. Sending needs write
                 access, or a token that permits the topic.
             Congested: If the node's queue of outgoing messages is still full after the retries, or
@@ -859,7 +866,8 @@ class Client:
 
         Raises:
             BadRequest: If an argument is invalid or too large. Nothing was sent.
-            MemberMissing: If the member in `to` is unknown, has left, or can't receive messages.
+            MemberMissing: If the member in `to` is unknown or lost, has left, or can't receive
+                messages.
             Refused: If the client isn't allowed to send to this topic. Sending needs write access,
                 or a token that permits the topic.
             Congested: If the node's queue of outgoing messages is still full after the retries, or
@@ -925,8 +933,8 @@ class Client:
         To avoid reporting an old value after a failover, the watch keeps the version of every
         watched key, and of the last 100,000 deletes, in memory. A version can still go down if a
         node that had the newer version loses it, for example when you restore a backup. The watch
-        then logs a warning and yields the older state, within about a minute. A key that has
-        vanished is reported as a delete whose `version` is `None`.
+        then logs a warning and yields the older state, usually within about a minute. A key that
+        has vanished is reported as a delete whose `version` is `None`.
 
         Args:
             prefix: Watch only keys that start with this string. By default, all keys are watched.
@@ -1050,8 +1058,8 @@ class Client:
         stops only when that attempt times out.
 
         Loops over `watch`, `watch_members` and `listen` end without an error. A write, `send` or
-        `ask` that is in progress raises `AnswerLost`. A pending `wait`, a `listen` that hasn't
-        connected yet, and all later calls raise `BadRequest`.
+        `ask` that is waiting for its response raises `AnswerLost`. A pending `wait`, a `listen`
+        that hasn't connected yet, and all later calls raise `BadRequest`.
 
         Returns:
             `None`. It isn't an error to close a client twice.

@@ -16,8 +16,9 @@ DEFAULT_RETRY_AFTER: Final = 1.0
 MAX_RETRY_AFTER: Final = 86_400.0
 """The largest delay that an error reports, so that callers can safely pass it to `sleep()`."""
 MAX_CALL_WAIT: Final = 10.0
-"""The longest `Retry-After`, in seconds, that a call waits for. After a longer one, the call raises
-an error instead of blocking its caller."""
+"""The longest `Retry-After`, in seconds, that a call waits for. The call skips a node that asks for
+a longer wait, and raises an error if no other node is left.
+"""
 MAX_WAIT: Final = 60.0
 """The most seconds for which streams and health checks avoid a throttled node. Without this limit,
 one wrong header could stop a watch for hours."""
@@ -58,7 +59,7 @@ class Throttles:
         self._until: dict[int, float] = {}
 
     def note(self, node: int, error: ClientError) -> None:
-        """Record the latest error of a node."""
+        """Record when the node may be contacted again, using the error's `Retry-After` delay."""
         self._until[node] = self._clock() + min(retry_after(error) or 0.0, MAX_WAIT)
 
     def remaining(self, node: int) -> float:

@@ -69,7 +69,9 @@ DRAINED_AFTER: Final = 0.25
 """After the client has waited this many seconds for data, the stream is assumed to have no backlog.
 """
 DEADLINE_SLACK: Final = 0.5
-"""The seconds by which `Client.wait` may overrun its time limit, for each node that it tries."""
+"""The seconds by which the event stream's read timeout may extend past the time limit of
+`Client.wait`. It is also the shortest timeout that a connection attempt gets.
+"""
 
 T = TypeVar("T")
 
@@ -77,11 +79,14 @@ _log = logging.getLogger("gossipnode.client")
 
 
 class BacklogEstimator:
-    """Estimates whether a stream has a backlog, from the time that the client waits for it."""
+    """Estimates whether unread data (a backlog) is queued on a stream.
+
+    If the client has to wait for the next chunk, it has probably read everything sent so far.
+    """
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self.is_empty = False
-        """Whether the backlog was known to be empty when the last chunk arrived."""
+        """Whether the client appeared to have no other unread data when the last chunk arrived."""
         self._clock = clock
         self._empty_at = clock()
         self._waiting_since = math.inf
@@ -89,7 +94,7 @@ class BacklogEstimator:
 
     @property
     def age(self) -> float:
-        """An upper bound on how many seconds a chunk has spent in the backlog."""
+        """The longest time, in seconds, that the latest chunk can have been waiting to be read."""
         return self._clock() - self._empty_at
 
     def begin_waiting(self) -> None:
@@ -180,7 +185,8 @@ class Watcher(Generic[T]):
     def attempts(self, timeout: float) -> Attempts:
         """Return the retry policy for the `to_read` request, which goes to a single node.
 
-        If the request fails, the whole watch fails over.
+        The request doesn't fail over by itself. If it fails, `retry_delay()` decides whether the
+        whole watch switches nodes.
         """
         retries = 0 if self._has_others else self._retries
         timeout = min(timeout, SHORT_IDLE_TIMEOUT) if self._has_others else timeout
@@ -220,8 +226,8 @@ class Watcher(Generic[T]):
     def take(self, read: Any) -> Iterator[T]:
         """Yield the changes in the response to `to_read`. Raises `Unavailable`."""
         if self._on_synced is not None and read.stale in INCOMPLETE:
-            # The caller would treat an incomplete listing as all of the data, and might write an
-            # empty configuration file, for example.
+            # Reject an incomplete listing. The `on_synced` callback would treat it as all of the
+            # data, and might write an empty configuration file, for example.
             raise Unavailable(f"the node may lack the state of its cluster ({read.stale})")
         yield from self._target.take(read)
         if self.to_read is not None:
@@ -231,9 +237,9 @@ class Watcher(Generic[T]):
             interval = DISPUTED_POLL_INTERVAL if is_disputed else POLL_INTERVAL
             self._next_reading = self._clock() + (interval if is_small else 2 * POLL_INTERVAL)
             self._wants_heartbeats = self._has_others or is_disputed
-            # Schedule listings on the nodes that served newer data than this node has (the
-            # witnesses). After a connection's first listing, wait for one interval, because the
-            # watch may have just failed over from a witness that is frozen.
+            # If other nodes have served newer data than this node has, schedule listings on them to
+            # check that they still have that data. After a connection's first listing, wait for
+            # `POLL_INTERVAL`, because the watch may have just left one of them for not responding.
             if not self._complete:
                 self._witnesses, self._next_witnesses = [], self._clock() + POLL_INTERVAL
             elif self._clock() >= self._next_witnesses:
@@ -273,7 +279,8 @@ class Watcher(Generic[T]):
             self.node, self._move_to, self._complete = self._move_to, None, False
             return 0.0
         if self._reading_node != self.node and self.to_read is not None:
-            # The failed request went to a witness, so the stream's own node is still usable.
+            # The failed request was listing another node's keys for comparison. The node that
+            # serves the event stream hasn't failed, so reconnect to it.
             self._target.distrust(self._reading_node)
             self._target.to_read = None
             return 0.0
@@ -348,8 +355,9 @@ class Watcher(Generic[T]):
 
     def _plan_reading(self, *, is_silent: bool) -> None:
         is_time = self._clock() >= self._next_reading
-        # Repeat a one-page listing while the stream is idle. Default heartbeats are 15 seconds
-        # apart, so repeat it on each one. With frequent heartbeats, wait until the listing is due.
+        # While the stream is idle, list the keys or members again if they fit on one page. Do so on
+        # every heartbeat if heartbeats arrive at the default interval of 15 seconds. If they arrive
+        # more often, wait until `_next_reading`.
         may_poll = is_silent and self._target.is_small and (is_time or not self._has_heartbeats)
         if self._witnesses:
             self._begin_reading(self._witnesses.pop())

@@ -1,9 +1,9 @@
 """Tracks the keys or members that a watch has reported, to avoid repeating them. No I/O.
 
-After reconnecting, a watch reports only what has changed. The node first replays its recent events.
-If those don't go back far enough, the watch lists the keys again (a "reading") and compares them
-with what it has reported. If a change that was found this way later arrives as an event, the event
-is dropped.
+After reconnecting, a watch reports only what has changed. If possible, the node replays the events
+that the watch missed. If it can't, or if the watch has switched nodes, the watch lists the keys
+again (a "reading") and compares them with what it has reported. If a change that was found this way
+later arrives as an event, the event is dropped.
 
 When a node has an older version of a key, or doesn't have the key, it is usually just lagging.
 Another process of the same node can lag by milliseconds, and another node by any amount. The watch
@@ -93,10 +93,10 @@ class SeenVersions:
         return bool(self._disputes.get(self._node))
 
     def witnesses(self) -> list[int]:
-        """Return the nodes to cross-check for the keys that are outdated on the connected node.
+        """Return the nodes that have served a newer version of a key than the connected node has.
 
-        These are the nodes that served the latest version of such a key. A key is skipped if the
-        connected node once served that version itself.
+        The watch lists their keys to check whether that version still exists. This check is skipped
+        for versions that the connected node once served itself.
         """
         bits = 0
         for key in self._disputes.get(self._node, ()):
@@ -105,13 +105,20 @@ class SeenVersions:
         return [node for node in range(bits.bit_length()) if bits >> node & 1]
 
     def connect(self, node: int, source: Hashable) -> None:
-        """Switch to this node's events. `source` differs for each node and after each restart."""
+        """Record that the event stream is now connected to `node`.
+
+        `source` identifies one run of the node, so it changes when the node restarts.
+        """
         if source != self._source:
             self._node, self._source = node, source
             self._disputes.clear()
 
     def distrust(self, node: int) -> None:
-        """Restart the `SETTLE` timer of a node that has failed or sent a stale response."""
+        """Record that a node has failed or sent a stale response.
+
+        The node must then be healthy for `SETTLE` seconds before the watch accepts older data from
+        it.
+        """
         self._unmarked_since.pop(node, None)
 
     def trust(self, node: int) -> None:
@@ -121,8 +128,9 @@ class SeenVersions:
     def on_event(self, change: Change) -> bool:
         """Remember the change in an event; return whether to report it."""
         was_unreported = change.key in self._unreported
-        # The watch's first listing can overtake events that the same node has yet to deliver.
-        # Report those events even though their versions look outdated.
+        # The watch's first listing may already include writes whose events the same node hasn't
+        # delivered yet. If the listed key wasn't reported to the caller, report its event even if
+        # the listing had a newer version.
         is_early = was_unreported and self._unreported[change.key] == self._source
         if self._is_outdated(change) and not is_early:
             if change.key in self._values or not change.deleted:
@@ -132,7 +140,7 @@ class SeenVersions:
         return self._record(change) or was_unreported
 
     def begin_reading(self, node: int) -> None:
-        """Prepare to list all keys, either on the stream's node or on a witness."""
+        """Prepare to list all keys, on the connected node or on another node for comparison."""
         self._reading_node, self._reading_began = node, self._clock()
         self._unseen = set(self._disputes.get(self._node, ()))
         if node == self._node:
@@ -196,7 +204,7 @@ class SeenVersions:
         self._disputes.get(node, {}).pop(key, None)
 
     def _settles(self, key: str) -> bool:
-        """Record that the node being listed is missing the latest version of a key.
+        """Record that the node whose keys we are listing doesn't have a key's latest version.
 
         Return whether that version counts as lost. It does if the node once served the version, and
         has now been healthy but without the version for `SETTLE` seconds.
@@ -245,7 +253,7 @@ class WatchTarget(ABC, Generic[T]):
 
     @property
     def is_disputed(self) -> bool:
-        """Whether the node has older data than was reported, so that polling must continue."""
+        """Whether the connected node returns older data than the watch has already reported."""
         return False
 
     def witnesses(self) -> list[int]:
@@ -257,7 +265,10 @@ class WatchTarget(ABC, Generic[T]):
 
     @abstractmethod
     def connect(self, node: int, source: Hashable) -> None:
-        """Switch to this node's events. `source` differs for each node and after each restart."""
+        """Record that the event stream is now connected to `node`.
+
+        `source` identifies one run of the node, so it changes when the node restarts.
+        """
 
     @abstractmethod
     def begin_reading(self, node: int) -> None:

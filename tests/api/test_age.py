@@ -32,7 +32,7 @@ async def test_no_age_header_if_node_status_report_is_fresh(
 
 
 @pytest.mark.parametrize("path", OF_THE_NODE)
-async def test_age_header_is_sent_if_node_status_report_is_old(
+async def test_age_header_reports_staleness_of_response_in_whole_seconds(
     client: httpx.AsyncClient, port: FakePort, path: str
 ) -> None:
     port.stale_for = 7.9

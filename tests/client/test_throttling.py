@@ -74,7 +74,7 @@ def test_throttled_conditional_write_is_retried_on_same_node(connect, server, ot
     assert (len(server.requests), other_server.requests) == (2, [])
 
 
-def test_throttled_key_listings_do_not_count_towards_retry_limit_of_watch(connect, server):
+def test_watch_retries_rate_limited_key_listing_even_with_retries_disabled(connect, server):
     server.throttle(3, "0", path="/state")
     assert next(connect(server.url, retries=0).watch(current=True)).key == "k"
     assert server.refusals == 0

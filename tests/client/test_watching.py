@@ -92,7 +92,7 @@ def closed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
         yield node
 
 
-def test_client_sends_token_and_missing_token_error_mentions_setting(
+def test_protected_node_accepts_client_with_token_and_refuses_client_without_token(
     connect: Connect, closed: NodeProcess
 ) -> None:
     client = connect(url(closed), "secret")

@@ -32,7 +32,7 @@ def test_diagram_shows_no_missing_connections_for_dead_or_legacy_members() -> No
     assert (len(drawn.lines), drawn.gaps) == (2, [])
 
 
-def test_diagram_draws_suspected_member_without_connections() -> None:
+def test_diagram_shows_suspected_member_as_dot_and_omits_lines_to_that_member() -> None:
     silent = member("c", "me", "a", status="suspected")
     drawn = picture(ME, [member("a", "me", "b", "c"), member("b", "me", "a"), silent])
     assert drawn is not None

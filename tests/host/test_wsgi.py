@@ -185,7 +185,7 @@ def test_wsgi_application_without_embed_receives_no_signals(site: Site) -> None:
     assert (page["price"], page["senders"]) == (100, 0)
 
 
-def test_embedded_wsgi_application_starts_no_signal_sender_during_django_tests() -> None:
+def test_wsgi_request_does_not_start_django_signal_thread_while_tests_run() -> None:
     response = iter([b"home"])
     assert gossip.embed(lambda environ, start_response: response)({}, print) is response
     assert wsgi._senders == {}

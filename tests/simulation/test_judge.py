@@ -567,7 +567,7 @@ class TestDroppedTombstones:
         assert tale.read("abc", b"1").found() == found
 
     @pytest.mark.parametrize(("caught_up", "found"), [(True, {"silent"}), (False, set())])
-    def test_new_node_need_not_warn_of_key_resurrected_during_initial_sync(
+    def test_checker_requires_warning_about_resurrected_key_only_after_initial_sync(
         self, caught_up: bool, found: set[str]
     ) -> None:
         """The warning is required once the node has caught up."""

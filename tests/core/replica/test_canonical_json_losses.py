@@ -63,6 +63,6 @@ def test_integer_is_reported_only_if_rounding_changes_it() -> None:
         assert reasons(text) == (["rounded"] if read != signed else []), text
 
 
-def test_loss_message_shows_first_rounded_integer_and_counts_others() -> None:
+def test_rounding_warning_shows_first_rounded_integer_and_how_many_more_were_rounded() -> None:
     (loss,) = losses(b"[1152921504606846976,9007199254740993,9007199254740995]")
     assert "1152921504606846976 was rounded to 1152921504606847000 (and 2 more)" in loss.message

@@ -69,7 +69,9 @@ def test_reply_from_older_release_ends_shutdown_handover_without_confirming_stor
 
 
 @pytest.mark.parametrize("confirms", [True, False])
-def test_handover_prefers_and_waits_for_peer_that_can_confirm(confirms: bool) -> None:
+def test_shutdown_handover_waits_for_peer_that_supports_storage_confirmations(
+    confirms: bool,
+) -> None:
     subject = node(OLDER, OLDER, OLDER, CURRENT, peer_root=root(0, 0))
     assert asked(subject.handle(HandOverRequested())) == [1, 2, 4]
     assert end(subject.receive(1, RECEIVED)) is None

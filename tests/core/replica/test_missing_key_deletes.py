@@ -52,7 +52,7 @@ def test_delete_of_missing_key_beats_earlier_write_that_arrives_later(held) -> N
     [KeyWrite.delete("k", Absent()), KeyWrite("k", None, skip_absent=True)],
     ids=["conditional", "cache"],
 )
-def test_delete_of_missing_key_writes_no_tombstone_if_conditional_or_made_by_cache(delete) -> None:
+def test_conditional_delete_and_cache_delete_write_no_tombstone_for_missing_key(delete) -> None:
     effects = written(Subject(), delete)
     assert [(reply.refused, reply.entries) for reply in replies(effects)] == [(None, ())]
     assert commits(effects) == []

@@ -32,16 +32,17 @@ _WARNINGS = frozenset(
 _LIBRARY_LEVELS: Final = {
     # Daphne logs every connection and rejected request, so anyone could fill the log.
     "daphne": logging.ERROR,
-    # This logs a traceback every second while Redis is down. The node reports the outage once.
+    # channels_redis logs a traceback every second while Redis is down. The node reports the outage
+    # once.
     "channels_redis.pubsub": logging.CRITICAL,
     "django.channels.server": logging.ERROR,
     "django.request": logging.ERROR,
-    # Logs a traceback for each suspicious request.
+    # Django logs a traceback for each suspicious request.
     "django.security": logging.CRITICAL,
     "django.server": logging.ERROR,
     "uvicorn.access": logging.ERROR,
     "websockets": logging.CRITICAL,
-    # At DEBUG it logs every SQL statement, twice in the same line.
+    # At DEBUG, Django logs every SQL statement, twice in the same line.
     "django.db.backends": logging.INFO,
     # At DEBUG, asyncio logs event loop internals, which don't help to debug the node.
     "asyncio": logging.WARNING,
@@ -81,7 +82,7 @@ def configure(level: str, *, embedded: bool = False) -> None:
         _configure_root(loggers, ours)
         theirs = {name for name, logger in loggers.items() if "level" in logger}
     else:
-        # This does nothing if the root logger has a handler.
+        # `basicConfig` does nothing if the root logger already has a handler.
         logging.basicConfig(level=ours, handlers=[_handler()])
         # Find the loggers whose level the operator has set. Exclude `uvicorn.access`, because
         # uvicorn sets that level itself.

@@ -95,7 +95,10 @@ class Journal(Protocol):
         """
 
     def forget_entry(self, tombstone: Entry) -> None:
-        """Replace a tombstone with its hash in the background, unless a newer entry is stored."""
+        """Delete a tombstone in the background, keeping only its version and a hash of its key.
+
+        If the database has a newer entry for the key, that entry stays.
+        """
 
     def store_sync_status(
         self, sync_status: SyncStatus, stored: Callable[[SyncStatus], None]
@@ -120,7 +123,10 @@ class Journal(Protocol):
 
     @property
     def commit_seconds(self) -> Histogram:
-        """A histogram of the time from `commit` to disk, for each transaction's oldest write."""
+        """A histogram of the seconds between a call to `commit` and the write reaching the disk.
+
+        If a transaction has several writes, only the one that waited longest is measured.
+        """
 
     @property
     def backlog(self) -> int:
@@ -146,7 +152,10 @@ class Journal(Protocol):
         """
 
     async def close(self) -> None:
-        """Flush the queue if the database allows, and end the thread, within two seconds."""
+        """Try to save the queued changes, and stop the journal's thread.
+
+        This returns within two seconds, even if the thread is still stuck in a database call.
+        """
 
 
 class OwnershipGuard(Protocol):
@@ -154,16 +163,19 @@ class OwnershipGuard(Protocol):
 
     @property
     def late(self) -> bool:
-        """Whether ownership is in doubt, so that the node must await `check` before it continues.
+        """Whether another process may have taken over the node.
 
-        This is cheap to read.
+        If so, await `check` before handling more events. This property is cheap to read.
         """
 
     async def check(self) -> None:
         """Return once it is certain that this process owns the node; raise `TakenOver` if not."""
 
     async def run(self) -> None:
-        """Keep the ownership until cancelled. Raises `TakenOver` once it is lost."""
+        """Maintain this process's ownership of the node until the task is cancelled.
+
+        Raises `TakenOver` if another process takes over the node.
+        """
 
 
 Committed = Callable[[tuple[RequestId, ...]], None]
@@ -200,8 +212,8 @@ class Incomplete(Unsure):
     """The node hasn't finished its initial sync, and doesn't expect to finish soon.
 
     Either the node is provisional (no bootstrap peer has responded), or the sync has stalled. The
-    endpoints `/gossip/data`, `data/:key` and `state` still respond, but with a `Gossip-Stale`
-    header.
+    endpoints `/gossip/data`, `/gossip/data/:key` and `/gossip/state` still respond, but with a
+    `Gossip-Stale` header.
     """
 
 
@@ -219,8 +231,10 @@ class NodePort(Protocol):
 
     During the initial sync, any call that depends on a key being absent waits briefly. If the sync
     still isn't finished, `get`, `watch` and the first chunk of `entries` raise `Unsure`, and
-    conditional writes are rejected. If the sync can't make progress at present, `get` raises
-    `Incomplete` for a missing key, and `entries` yields the entries that the node has.
+    conditional writes are rejected.
+
+    If the sync has stalled or the node has stopped waiting for a peer, calls don't wait. `get` then
+    raises `Incomplete` for a missing key, and `entries` yields the entries that the node has.
     """
 
     @property
@@ -235,8 +249,9 @@ class NodePort(Protocol):
     def stale_for(self) -> float:
         """Seconds since the worker last responded to this process, or 0 while it is responding.
 
-        This is also 0 if the node runs in this process. If the worker saved a status snapshot after
-        its last response, the time is counted from that snapshot.
+        The worker is the process that runs the node. In the worker itself, this is always 0. If the
+        worker saved a status snapshot after its last response, the time is counted from that
+        snapshot.
 
         Reads still work while the worker is unresponsive, but they may miss expirations and changes
         from peers.
@@ -246,13 +261,14 @@ class NodePort(Protocol):
     def stale(self) -> str | None:
         """The reason why the latest result may be stale, or None if it isn't.
 
-        The reason is a value of `Node.stale`, or `worker`. Read this property immediately after the
-        call that returned the result. It makes no call to the node.
+        The reason is `provisional`, `behind` or `minority` (see `Node.stale`), or `worker` if the
+        process that runs the node didn't respond. Read this property immediately after the call
+        that returned the result. It makes no call to the node.
         """
 
     @property
     def partial(self) -> bool:
-        """Whether the latest `entries` listing skipped keys whose stored data is corrupt.
+        """Whether the latest `entries` listing may be missing keys whose stored data is corrupt.
 
         Read this property immediately after the listing.
         """
@@ -308,7 +324,7 @@ class NodePort(Protocol):
         """Return the present state of this node."""
 
     async def vitals(self) -> Vitals:
-        """Return the present metrics of the runtime."""
+        """Return the node's current performance metrics, such as queue lengths and commit times."""
 
     async def history(self, kind: str, before: int | None, limit: int | None) -> list[Record]:
         """Return up to `limit` history records, newest first, filtered as in `History.page`."""
@@ -337,9 +353,9 @@ class NodePort(Protocol):
     ) -> Written[list[Entry]]:
         """Write several distinct keys atomically, in one commit. The batch must be within `Limits`.
 
-        Returns the new entries in order. If a delete has `skip_absent` set and its key had no
-        value, the result omits that key, even if a tombstone was written. Raises the same errors as
-        `write`.
+        Returns the new entries in order. If a delete has `skip_absent` set and the node is sure
+        that its key had no value, the result omits that key, even if a tombstone was written.
+        Raises the same errors as `write`.
         """
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
@@ -349,7 +365,7 @@ class NodePort(Protocol):
         """
 
     async def ask_for_links(self) -> None:
-        """Ask the other members to report their connections.
+        """Ask the directly connected members to report their connections.
 
         The reports appear in the result of `members` shortly afterwards.
         """

@@ -1,8 +1,9 @@
 """Lets `gossip.services` find the node, in this process or in another one.
 
-An engine registers itself here while it is running. A server process that is a client of the worker
-registers its connection to the worker. Any other process, such as a background job or a shell, asks
-its `Fallback` instead. The fallback for Django projects is in `gossip.lookup`.
+An engine registers itself here while it is running. If another process (the worker) runs the node,
+an ASGI server process registers its connection to that worker. Any other process, such as a
+background job or a shell, asks its `Fallback` instead. The fallback for Django projects is in
+`gossip.lookup`.
 """
 
 import asyncio
@@ -40,9 +41,9 @@ class Fallback:
         return None
 
     def writer(self) -> NodeHandle | None:
-        """Return a node that can handle writes and other non-read calls when none is running.
+        """Provide a node for a call that needs one, such as a write, when no node is running.
 
-        Returns None if no such node can be provided.
+        For example, a subclass may start a development node. Returns None if it can't provide one.
         """
         return None
 
@@ -107,7 +108,7 @@ def has_own_node() -> bool:
 def claim() -> None:
     """Record that this process will register a node, so that `running` skips the fallback.
 
-    The node may be an engine, or a connection to the worker.
+    It will register either its own `Engine`, or a connection to the process that runs the node.
     """
     global _runs_itself  # noqa: PLW0603
     _runs_itself = True
@@ -131,7 +132,7 @@ def register(node: NodeHandle) -> None:
 
 
 def register_development(node: NodeHandle) -> None:
-    """Register the development node that a write started in this process.
+    """Register the development node that this process started on demand.
 
     It is stored separately from a normal node, so `running` relies on the `Fallback` to find it.
     """
@@ -139,7 +140,7 @@ def register_development(node: NodeHandle) -> None:
 
 
 def development() -> NodeHandle | None:
-    """Return the development node that a write started in this process, if it is still running."""
+    """Return the development node that this process started on demand, if it is still running."""
     return _lookup.development
 
 

@@ -1,17 +1,21 @@
-"""Replicates tags that were set at run time to the node's other processes, to survive a takeover.
+"""Copies tags that were set at run time to the node's other processes, so they survive a takeover.
 
-These tags aren't saved to disk. Instead, the node's standbys and its other ASGI server processes
-are *followers*, which keep a replica of the tag table (see `gossip.rpc.tag_follower`). A call that
-changes a tag returns only after each follower has confirmed the change or has been disconnected.
+These tags aren't saved to disk. Instead, the *engine*, which runs the node in one process, holds
+them in a table. The node's standbys and its other ASGI server processes are *followers*, which keep
+a replica of the tag table (see `gossip.rpc.tag_follower`). A call that changes a tag returns only
+after each follower has confirmed the change or has been disconnected.
 
-A new engine starts with the replica in its own process. For its first seconds, it also accepts a
-newer table if another process offers one, except for tags that the new engine has already changed.
+A new engine starts with the replica in its own process. For `OFFERS_WITHIN` seconds, it also merges
+a more recent replica if another process offers one. That merge skips the tags that clients have
+changed since the takeover.
 
 A server may recycle all its processes at the same time. Without Redis, a recycled process therefore
 delays its exit until another one holds the tags, for up to `REPLACED_WITHIN` seconds (see
-`release`). An engine marks its table as `orphaned`, and exits once a follower has confirmed that. A
-follower with tags exits only while it is connected to the engine and its table isn't `orphaned`.
-This prevents two processes from both exiting, each relying on the other.
+`release`).
+
+Two processes must not both exit, each relying on the other. So an exiting engine marks its table as
+`orphaned`, and waits for a follower to confirm that. An exiting follower with tags waits until it
+is connected to an engine whose table isn't `orphaned`.
 """
 
 import asyncio
@@ -31,9 +35,10 @@ OFFERS_WITHIN: Final = 30.0
 Those processes normally find the new engine within three seconds.
 """
 REPLACED_WITHIN: Final = 15.0
-"""Seconds that an exiting process waits for its server to start a replacement to hold the tags.
+"""The most seconds that a recycled web process delays its exit until another one has the tags.
 
-This must stay below 30, after which gunicorn kills a process that hasn't stopped.
+This must stay below 30 seconds, after which gunicorn by default kills a process that hasn't
+stopped.
 """
 _MAX_CHANGED: Final = 1_000
 """The most tag names that an engine remembers as changed by its clients.
@@ -52,9 +57,9 @@ class TagTable(msgspec.Struct, frozen=True, array_like=True):
     The epoch increases with each takeover, and the count with each update of the table.
     """
     tags: dict[str, tuple[str, float | None]] = {}
-    """Maps each tag name to its value and its expiry time in monotonic seconds, or None."""
+    """Maps each name to `(value, expiry)`. The expiry is a monotonic time, or None for never."""
     orphaned: bool = False
-    """Whether the engine is about to stop, and relies on the followers to keep the tags."""
+    """Whether the process that runs the node is exiting, and relies on others to keep the tags."""
 
     def shifted(self, seconds: float) -> Self:
         """Return a copy with `seconds` added to all expiry times.
@@ -85,9 +90,10 @@ class TagReplica:
 
 
 class SharedTags:
-    """The engine's tag table, which it replicates to the followers.
+    """Holds the tags that were set at run time, and copies them to the node's other processes.
 
-    `apply` passes an inherited tag change to the node, and returns whether the node accepted it.
+    The `apply` callback is used to restore tags after a takeover. It sets or removes one tag on the
+    node, and returns whether the node accepted that change.
     """
 
     def __init__(self, apply: Callable[[TagRequested], bool]) -> None:
@@ -101,7 +107,9 @@ class SharedTags:
         self._other_left = -inf
         """The monotonic time at which a follower last disconnected, or an offered table was merged.
 
-        Either shows that the node had another process, so `release` waits for a replacement.
+        Both events show that the node recently had another process, which the server may be
+        replacing. `release` allows `REPLACED_WITHIN` seconds from this time for the new process to
+        connect.
         """
         self._on_tags: Callable[[], None] = lambda: None
 
@@ -119,8 +127,9 @@ class SharedTags:
     def offer(self, offered: TagTable) -> None:
         """Merge a tag table that a process has kept from before this engine took over.
 
-        The table is ignored if an equal or later revision was already merged, or if the period for
-        offers has ended. Tags that clients have changed since the takeover are left alone.
+        The table is ignored if an equal or later revision was already merged, or if the engine has
+        stopped accepting tables (see `OFFERS_WITHIN`). Tags that clients have changed since the
+        takeover are left alone.
         """
         earlier = offered.revision[0] < self.table.revision[0]
         if not earlier or offered.revision <= self._inherited or monotonic() > self._offers_end:
@@ -159,15 +168,18 @@ class SharedTags:
             self._progress.set()
 
     def confirm(self, copy: TagReplica, revision: tuple[int, int]) -> None:
-        """Record that a follower has confirmed this revision."""
+        """Record that another process has confirmed receiving this revision of the tag table."""
         copy.revision = revision
         self._progress.set()
 
     def release(self) -> bool:
-        """Prepare to exit, and return whether this process can now exit without losing tags.
+        """Prepare to exit, and return True if there is no need to wait for another process.
 
-        It can if there are no tags, if a follower has confirmed the `orphaned` table, or if no
-        other process is expected to connect.
+        If there are tags, this marks the table as `orphaned`, which asks the node's other processes
+        to keep them. The result is True once one of those processes has confirmed that.
+
+        The result is also True if no other process has been seen for `REPLACED_WITHIN` seconds. The
+        tags can then be lost when this process exits.
         """
         if not self.table.lasting().tags:
             return True

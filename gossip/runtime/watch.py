@@ -177,12 +177,12 @@ class Subscription(Generic[T]):
     ) -> None:
         """Create a subscription that can queue up to `bound` bytes for its reader.
 
-        The feed adds items in the node's event loop. The reader removes them in its own loop, which
-        may run in another thread, so each side writes fields that the other only reads.
+        `put` adds items in the node's event loop. The reader removes them in the loop `reader`,
+        which may run in another thread. To avoid a lock, each side updates its own byte counter.
         """
         self.interest = interest
         self.turn: Callable[[], Awaitable[None]] | None = None
-        """Throttles readers in the node's event loop. It is awaited before taking many items."""
+        """A function that a reader awaits before it takes many items, to let other tasks run."""
         self._bound = bound
         self._leave = leave
         self._reader_loop = reader
@@ -227,8 +227,8 @@ class Subscription(Generic[T]):
     def sweep(self, *, strict: bool) -> bool:
         """End the subscription and return False if its reader has stalled. Otherwise, return True.
 
-        A reader has stalled if an item that was queued at the previous call is still unread. If
-        `strict` is False, skip the check, and only record the queue's position for the next call.
+        A reader has stalled if it still hasn't read an item that was waiting at the previous
+        `sweep`. If `strict` is False, skip the check, and only note which items are waiting now.
         """
         if strict and self._bytes_taken < self._put_at_sweep:
             return self._drop_as_slow()
@@ -274,8 +274,8 @@ class Subscription(Generic[T]):
         while True:
             if len(self._queue) > FEW:
                 await self.wait_for_turn()
-            # Read `_ended` before checking the queue, because the feed may run in another thread.
-            # If the subscription has ended, all its items are then already in the queue.
+            # Read `_ended` before checking the queue, because `put` and `end` may run in another
+            # thread. If the subscription has ended, all its items are then already in the queue.
             ended = self._ended
             if self._queue and (changes := self._take()):
                 return changes
@@ -329,7 +329,8 @@ class Subscription(Generic[T]):
             self._bytes_taken = self._bytes_put
             return taken
         size = 0
-        # The queue may run empty, or the feed's thread may clear it to drop a slow reader.
+        # Stop when the queue is empty. Checking its length first wouldn't be safe, because the
+        # node's thread may clear the queue at any time to drop a slow reader.
         with suppress(IndexError):
             while size < BATCH:
                 change = self._queue.popleft()
@@ -377,6 +378,6 @@ class Watch(Subscription[Change]):
     ) -> None:
         super().__init__(interest, leave, reader=reader, bound=QUEUED, missed=missed)
         self.start = start
-        """The ID of the position at which this watch started."""
+        """The ID to pass to `watch` as `after`, to resume from where this watch started."""
         self.resumed = missed is not None
         """Whether the watch continues from the requested ID without missing any changes."""

@@ -2,8 +2,8 @@
 
 Watchers share the `Change` objects in their queues, so the limit for each queue says little about
 total memory use. A separate check, the *sweep*, limits the total. It runs after every `HELD / 2`
-bytes of changes. If more than that amount is unread, the sweep drops each watcher that still hasn't
-read the changes that were in its queue at the previous sweep.
+bytes of changes. If the queues together hold more than `HELD / 2` bytes, the sweep drops each
+watcher that still hasn't read the changes that were in its queue at the previous sweep.
 
 Message listeners are kept in a second set, with the same rules.
 """
@@ -20,11 +20,12 @@ from gossip.runtime.watch import Filter, Subscription, T, WatchRefused
 from gossip.utils.log import ThrottledWarnings, get_logger
 
 WATCHERS: Final = 1_024
-"""The maximum number of watchers, enough for a thousand services and a few status pages."""
+"""The maximum number of watchers, enough for a thousand clients and a few status pages."""
 INTERNAL: Final = 64
 """The maximum number of internal watchers, in addition to `WATCHERS`.
 
-A process uses one to publish changes on the channel layer (see `gossip.layer.publisher`).
+For example, gossipnode uses an internal watcher to publish changes on the channel layer (see
+`gossip.layer.publisher`).
 """
 DESCRIPTORS: Final = 4
 """The process's file descriptor limit is divided by this number to limit the number of watchers.
@@ -33,9 +34,9 @@ A watcher in a web process uses two descriptors, so watchers can use half of all
 rest remain for peers, clients and files.
 """
 HELD: Final = 64 * 1_048_576
-"""The limit in bytes for the unread changes of all watchers together."""
+"""The approximate limit in bytes for the unread changes of all watchers together."""
 AT_ONCE: Final = 16
-"""The most readers that can take a large batch in one event loop iteration."""
+"""How many subscribers may read a long queue in one iteration of the node's event loop."""
 
 _log = get_logger()
 
@@ -49,9 +50,9 @@ class WatchCounts(msgspec.Struct, frozen=True):
     watching: int
     """The number of watches or listeners that are open now."""
     refused: int
-    """The number of subscriptions rejected since the node started, because too many were open."""
+    """The number of subscriptions rejected so far, because too many were open."""
     dropped: int
-    """The number of subscriptions dropped for being read too slowly, since the node started."""
+    """The number of subscriptions dropped so far, because they were read too slowly."""
 
 
 class ReaderKind(NamedTuple):
@@ -69,7 +70,10 @@ OF_CHANGES: Final = ReaderKind("watcher", DESCRIPTORS)
 
 
 class Watchers(Generic[T]):
-    """A set of subscriptions in one event loop. It calls `leave` when it drops a slow one."""
+    """A set of subscriptions in one event loop.
+
+    The `leave` callback is called to remove a subscription whose reader is too slow.
+    """
 
     def __init__(
         self,
@@ -159,14 +163,14 @@ class Watchers(Generic[T]):
         for watch in matching:
             if not watch.put(change, size):
                 self.drop(watch)
-        # Count the change even if no watcher matched, because a watcher that resumes may queue it
-        # later.
+        # Count the change's size even if no watcher matched. A client that resumes a watch later
+        # may still get this change added to its queue.
         self.count_change(change)
 
     def count_change(self, change: T) -> None:
         """Add a change's size to a running total, and check for stalled readers at intervals.
 
-        Call this once per change, because all watchers share the same object in memory.
+        Call this once per change, not once per watcher, because their queues share one object.
         """
         self._bytes_since_sweep += change.size
         if self._bytes_since_sweep >= self._between_sweeps:
@@ -184,7 +188,10 @@ class Watchers(Generic[T]):
         self._leave(watch)
 
     async def _throttle(self) -> None:
-        """Let only `AT_ONCE` readers continue per iteration, so they don't block the event loop."""
+        """Wait for a turn to read, so that many subscribers together don't block the event loop.
+
+        Up to `AT_ONCE` subscribers get a turn in each iteration of the loop.
+        """
         if len(self._all) > AT_ONCE:
             async with self._slots:
                 await asyncio.sleep(0)

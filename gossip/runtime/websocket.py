@@ -2,9 +2,9 @@
 
 In each iteration, the event loop reads once from every socket that has data, and parses everything
 that it has read. An HTTP request needs several iterations, so large reads would slow it down.
-Connections with more data waiting therefore share one budget of bytes per iteration. Several
-flooding connections then cause no more delay than a single one, until their shares fall to `LEAST`.
-The budget doesn't apply to incoming connections under Daphne.
+Busy connections therefore share one budget of bytes per iteration, so that several of them cause no
+more delay than a single one. However, each connection may always read `LEAST` bytes. The budget
+doesn't apply to incoming connections under Daphne.
 """
 
 import asyncio
@@ -31,8 +31,9 @@ other peers.
 UNPROVEN_LIMIT: Final = 4 * Limits().frame_of_stranger
 """The total number of bytes that a peer may send before it has authenticated.
 
-Authentication takes two frames. The rest is room for frame headers and pings, and lets a slightly
-oversized frame reach the core, which then rejects it.
+This applies in the admission mode `require`. The peer needs two frames to authenticate. The rest of
+the limit is room for frame headers and pings, and lets a slightly oversized frame reach the core,
+which then rejects it.
 """
 PING_INTERVAL: Final = 20.0
 """Seconds between WebSocket pings. Daphne uses its own interval and timeout instead."""
@@ -42,7 +43,7 @@ PING_TIMEOUT: Final = 20.0
 On an outgoing connection to a peer, any received data counts as a pong.
 """
 BUDGET: Final = 16_384
-"""The bytes per event loop iteration that are shared among connections with a backlog to read.
+"""How many bytes all busy connections together may read in one event loop iteration.
 
 That is about 100 short frames.
 """
@@ -78,9 +79,9 @@ class UnprovenInput:
     class counts raw bytes instead.
 
     It detects authentication by counting the frames that our node sends. An unauthenticated peer
-    receives only one frame (the challenge) on an incoming connection, or two (our greeting and our
-    proof) on an outgoing one. Any further frame means that the peer was accepted. A real member
-    waits for that frame before it sends more.
+    receives only one frame (the challenge) on an incoming connection, or two (`join` and `proof`)
+    on an outgoing one. Any further frame means that the peer was accepted. A well-behaved peer
+    waits to be accepted before it sends other data.
     """
 
     def __init__(self, admission: Admission, *, dialed: bool = False) -> None:
@@ -94,7 +95,7 @@ class UnprovenInput:
         self._proven |= self._frames_sent > self._frames_for_strangers
 
     def waive(self) -> None:
-        """Remove the limit on unauthenticated input, because this client isn't a peer."""
+        """Remove the byte limit, for a client of one of the Django project's own consumers."""
         self._proven = True
 
     def admit(self, nbytes: int) -> bool:
@@ -123,7 +124,11 @@ class BudgetedReads(asyncio.Protocol):
         return self._read_into
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Pass the data on. A connection counts as flooding while its reads fill the buffer."""
+        """Pass the bytes that were just read to `data_received`.
+
+        A full buffer suggests that more data is waiting, so the connection gets a share of `BUDGET`
+        for its next read.
+        """
         if nbytes == len(self._read_into):
             _flooding.add(self)
         else:

@@ -84,7 +84,7 @@ async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> li
 
     Returns:
         A list with one result for each write, in the same order. The result is the new `Entry`, or
-        `None` for the delete of a key that didn't exist.
+        `None` for the delete of a key that the node knows didn't exist.
 
     Raises:
         EntryFault: If a write is invalid, a key is repeated, or the batch is too large. Nothing was
@@ -133,7 +133,7 @@ def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entr
 
     Returns:
         A list with one result for each write, in the same order. The result is the new `Entry`, or
-        `None` for the delete of a key that didn't exist.
+        `None` for the delete of a key that the node knows didn't exist.
 
     Raises:
         EntryFault: If a write is invalid, a key is repeated, or the batch is too large. Nothing was

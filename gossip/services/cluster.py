@@ -103,7 +103,7 @@ async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
             hyphens. It can't start with a dot or a hyphen.
         value: The tag's value, which must be a string.
         ttl: Remove the tag after this many seconds. Setting the same value again renews the tag
-            without any network traffic. By default the tag lasts until the node stops.
+            without contacting other nodes. By default the tag lasts until the node stops.
 
     Returns:
         `None`.
@@ -138,7 +138,7 @@ def tag(name: str, value: str, *, ttl: float | None = None) -> None:
             hyphens. It can't start with a dot or a hyphen.
         value: The tag's value, which must be a string.
         ttl: Remove the tag after this many seconds. Setting the same value again renews the tag
-            without any network traffic. By default the tag lasts until the node stops.
+            without contacting other nodes. By default the tag lasts until the node stops.
 
     Returns:
         `None`.
@@ -228,7 +228,7 @@ async def atags() -> dict[str, str]:
         `GOSSIP_TAGS` setting, and changes that the node hasn't published yet.
 
     Raises:
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
 
     Examples:
@@ -250,7 +250,7 @@ def tags() -> dict[str, str]:
         `GOSSIP_TAGS` setting, and changes that the node hasn't published yet.
 
     Raises:
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
 
@@ -270,7 +270,7 @@ async def amembers(
     This is the async version of `members`.
 
     Without `tag`, the result contains only the other members. With `tag`, the local node is
-    included if it matches, so that every node returns the same list.
+    included if it matches, so that you can search the whole cluster from any node.
 
     Args:
         status: Return only members with this status, which can be `"active"`, `"suspected"`
@@ -286,7 +286,7 @@ async def amembers(
 
     Raises:
         EntryFault: If `status` is unknown or `tag` is invalid, for example a dictionary.
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
 
     Examples:
@@ -315,7 +315,7 @@ def members(
     """List the members of the cluster, optionally filtered by status or by tag.
 
     Without `tag`, the result contains only the other members. With `tag`, the local node is
-    included if it matches, so that every node returns the same list.
+    included if it matches, so that you can search the whole cluster from any node.
 
     In async code, use `amembers` instead.
 
@@ -333,7 +333,7 @@ def members(
 
     Raises:
         EntryFault: If `status` is unknown or `tag` is invalid, for example a dictionary.
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
 
@@ -362,7 +362,7 @@ async def ask_for_links() -> None:
     attribute of the members that `members` returns. There is no synchronous version.
 
     The node sends the request at most once every 10 seconds, and not at all if it has 50 or more
-    connections. TypeScript nodes aren't asked.
+    connections. TypeScript nodes are neither asked nor counted.
 
     Returns:
         `None`.
@@ -466,7 +466,7 @@ async def aoverview() -> Overview:
         - `reasons` describes the node's current problems.
 
     Raises:
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
 
     Examples:
@@ -497,7 +497,7 @@ def overview() -> Overview:
         - `reasons` describes the node's current problems.
 
     Raises:
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
 
@@ -519,7 +519,7 @@ async def avitals() -> Vitals:
         A `Vitals` object.
 
     Raises:
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
 
     Examples:
@@ -540,7 +540,7 @@ def vitals() -> Vitals:
         A `Vitals` object.
 
     Raises:
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
 
@@ -633,7 +633,7 @@ async def ahealth() -> Health:
         `reasons` describe any problems. A node without other active members is isolated.
 
     Raises:
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
 
     Examples:
@@ -657,7 +657,7 @@ def health() -> Health:
         `reasons` describe any problems. A node without other active members is isolated.
 
     Raises:
-        Unavailable: If the node doesn't respond.
+        Unavailable: If the node doesn't respond, and this process has no cached result to return.
         NoEngine: If the local node isn't running.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
 
@@ -672,8 +672,11 @@ def health() -> Health:
 def ready() -> Readiness:
     """Return whether the local node can serve requests.
 
-    This function doesn't wait for the node, so you can call it from any thread or event loop. It
-    never raises an exception. If no node is running, that is reported in the result.
+    You can call this function from any thread or event loop. It normally returns immediately.
+    However, in a process that connects to the node on first use, such as a shell, it can block for
+    a few seconds during that connection attempt.
+
+    If no node is running, this function reports that in the result instead of raising an exception.
 
     Returns:
         A `Readiness` object. Test its `ready` attribute, because the object itself is always
@@ -699,8 +702,12 @@ def stale_for() -> float:
     """Return how long this process has been without a response from the local node.
 
     While the node doesn't respond, reads still include every write that it has acknowledged, but
-    they may miss other changes. This function doesn't wait for the node, so you can call it from
-    any thread or event loop.
+    they may miss other changes.
+
+    You can call this function from any thread or event loop. It normally returns immediately.
+    However, in a process that connects to the node on first use, such as a shell, it can block for
+    a few seconds during that connection attempt. In development mode, it starts a node if none is
+    running, and waits for that.
 
     Returns:
         The time in seconds. It is `0.0` while this process is connected to the node, and in the
@@ -719,8 +726,8 @@ def stale_for() -> float:
 def mark(*, listing: bool = False) -> str | None:
     """Return the value of the `Gossip-Stale` header for the last read, or None if it isn't needed.
 
-    Pass `listing=True` if that read listed keys. This function doesn't wait for the node, and never
-    raises an exception.
+    Pass `listing=True` if that read listed keys. The value is already known from the read, so the
+    node isn't asked again. Returns None if there is no node or database to read from.
     """
     try:
         port = reading_port()
@@ -769,8 +776,8 @@ async def _forget(port: NodePort, node_id: str) -> None:
 
 async def _overview(port: NodePort) -> Overview:
     now = await port.overview()
-    # Add this process's own problems. It may see a different copy of a file than the process that
-    # runs the node.
+    # Add this process's own problems. For example, its copy of the tokens file may be unreadable,
+    # although the process that runs the node has a good copy.
     own = [problem for problem in process_problems() if problem not in now.reasons]
     if now.suspected > now.active > 0:
         counts = f"{now.suspected:,} members, against {now.active:,} active"

@@ -31,9 +31,9 @@ from gossip.services.validation import (
 )
 
 _NO_KEY: Final = ""
-"""A key that can't exist, which is read to check that a listing would be complete.
+"""A key that can't exist. It is read before a listing, to check that the node has caught up.
 
-A node reports a key as missing only after it has caught up with its cluster.
+Until the node has caught up with its cluster, reading a missing key raises `Unsure`.
 """
 
 
@@ -68,9 +68,9 @@ async def aget(key: str) -> Entry | None:
         version, and `entry.expires_at` is the expiry as Unix time in milliseconds, or `None`.
 
     Raises:
-        Unavailable: If the node doesn't respond, or can't tell whether the key exists. The node
-            can't tell while it is new and still downloading the data, or when its stored copy of
-            the key is corrupt.
+        Unavailable: If neither the node nor its database responds, or the node can't tell whether
+            the key exists. The node can't tell while it is new and still downloading the data, or
+            when its stored copy of the key is corrupt.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `key` isn't a string.
 
@@ -116,7 +116,8 @@ def get(key: str) -> Entry | None:
     In the node's own event loop, such as in an async view, this function doesn't wait for a new
     node to finish its download. If the node runs in another process that is frozen, a call from
     such a view reads the node's database instead. The first such call blocks the event loop for up
-    to 3.5 seconds. Later calls go straight to the database, and wait at most 2.5 seconds each.
+    to 3.5 seconds, or longer if it also has to connect to the node. Later calls go straight to the
+    database, and wait at most 2.5 seconds each.
 
     Args:
         key: The key to read.
@@ -127,9 +128,9 @@ def get(key: str) -> Entry | None:
         version, and `entry.expires_at` is the expiry as Unix time in milliseconds, or `None`.
 
     Raises:
-        Unavailable: If the node doesn't respond, or can't tell whether the key exists. The node
-            can't tell while it is new and still downloading the data, or when its stored copy of
-            the key is corrupt.
+        Unavailable: If neither the node nor its database responds, or the node can't tell whether
+            the key exists. The node can't tell while it is new and still downloading the data, or
+            when its stored copy of the key is corrupt.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `key` isn't a string.
 
@@ -166,9 +167,9 @@ async def aget_value(key: str, default: Any = None) -> Any:
         than `default`.
 
     Raises:
-        Unavailable: If the node doesn't respond, or can't tell whether the key exists. The node
-            can't tell while it is new and still downloading the data, or when its stored copy of
-            the key is corrupt.
+        Unavailable: If neither the node nor its database responds, or the node can't tell whether
+            the key exists. The node can't tell while it is new and still downloading the data, or
+            when its stored copy of the key is corrupt.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `key` isn't a string.
 
@@ -202,9 +203,9 @@ def get_value(key: str, default: Any = None) -> Any:
         than `default`.
 
     Raises:
-        Unavailable: If the node doesn't respond, or can't tell whether the key exists. The node
-            can't tell while it is new and still downloading the data, or when its stored copy of
-            the key is corrupt.
+        Unavailable: If neither the node nor its database responds, or the node can't tell whether
+            the key exists. The node can't tell while it is new and still downloading the data, or
+            when its stored copy of the key is corrupt.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `key` isn't a string.
 
@@ -232,8 +233,8 @@ async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
         deleted, or have expired are left out.
 
     Raises:
-        Unavailable: If the node doesn't respond, or can't tell whether one of the keys exists, for
-            example because it is still downloading the data.
+        Unavailable: If neither the node nor its database responds, or the node can't tell whether
+            one of the keys exists, for example because it is still downloading the data.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `keys` is a single string, or contains something other than strings.
 
@@ -265,8 +266,8 @@ def get_many(keys: Iterable[str]) -> dict[str, Entry]:
         deleted, or have expired are left out.
 
     Raises:
-        Unavailable: If the node doesn't respond, or can't tell whether one of the keys exists, for
-            example because it is still downloading the data.
+        Unavailable: If neither the node nor its database responds, or the node can't tell whether
+            one of the keys exists, for example because it is still downloading the data.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `keys` is a single string, or contains something other than strings.
 
@@ -461,8 +462,8 @@ async def adelete(
 
     An unconditional delete of a missing key still stores a record of the delete (a tombstone)
     before it raises `UnknownKey`, unless the quota has no room for it or another node owns the key.
-    The tombstone replicates, and removes a value that was just set on another node and hasn't
-    arrived yet. A conditional delete of a missing key changes nothing.
+    The tombstone replicates, and normally removes a value that was just set on another node and
+    hasn't arrived yet. A conditional delete of a missing key changes nothing.
 
     Args:
         key: The key to delete.
@@ -514,8 +515,8 @@ def delete(
 
     An unconditional delete of a missing key still stores a record of the delete (a tombstone)
     before it raises `UnknownKey`, unless the quota has no room for it or another node owns the key.
-    The tombstone replicates, and removes a value that was just set on another node and hasn't
-    arrived yet. A conditional delete of a missing key changes nothing.
+    The tombstone replicates, and normally removes a value that was just set on another node and
+    hasn't arrived yet. A conditional delete of a missing key changes nothing.
 
     In async code, use `adelete` instead.
 
@@ -584,8 +585,9 @@ def aslices(
     The result isn't a snapshot. A write that happens during the iteration may or may not be
     included.
 
-    Other tasks can run between two chunks. In the node's own event loop, the first chunk has the
-    keys that exist at the time of the call, so it is consistent with what you read just before.
+    Other tasks can run between two chunks. In the node's own event loop, the keys of the first
+    chunk are selected at the time of the call, provided that the node runs in this process and has
+    caught up.
 
     Args:
         prefix: Return only keys that start with this string.
@@ -600,8 +602,8 @@ def aslices(
         KiB.
 
     Raises:
-        Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
-            also be raised during iteration.
+        Unavailable: If neither the node nor its database responds, or the node is new and still
+            downloading the data. This can also be raised during iteration.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
 
@@ -648,8 +650,8 @@ def slices(
         An iterator of lists of `Entry` objects. Each list has up to 500 entries or about 64 KiB.
 
     Raises:
-        Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
-            also be raised during iteration.
+        Unavailable: If neither the node nor its database responds, or the node is new and still
+            downloading the data. This can also be raised during iteration.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
@@ -674,8 +676,10 @@ def aentries(
     The entries are read in chunks, so even a short result isn't a snapshot. A write that happens
     during the iteration may or may not be included.
 
-    If the local node is stopped, the entries are read from its database. A node that is missing
-    keys only because its quota is full lists the keys that it has, so that you can delete some.
+    If the local node is stopped, the entries are read from its database.
+
+    If a running node fills its quota after its initial download, it may be missing keys. It still
+    lists the keys that it has, so that you can delete some.
 
     Args:
         prefix: Return only keys that start with this string.
@@ -687,8 +691,8 @@ def aentries(
         An async iterator of `Entry` objects. Deleted and expired keys are left out.
 
     Raises:
-        Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
-            also be raised during iteration.
+        Unavailable: If neither the node nor its database responds, or the node is new and still
+            downloading the data. This can also be raised during iteration.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
 
@@ -709,8 +713,10 @@ def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> I
     The entries are read in chunks, so even a short result isn't a snapshot. A write that happens
     during the iteration may or may not be included.
 
-    If the local node is stopped, the entries are read from its database. A node that is missing
-    keys only because its quota is full lists the keys that it has, so that you can delete some.
+    If the local node is stopped, the entries are read from its database.
+
+    If a running node fills its quota after its initial download, it may be missing keys. It still
+    lists the keys that it has, so that you can delete some.
 
     In async code, use `aentries` instead.
 
@@ -724,8 +730,8 @@ def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> I
         An iterator of `Entry` objects. Deleted and expired keys are left out.
 
     Raises:
-        Unavailable: If the node doesn't respond, or is new and still downloading the data. This can
-            also be raised during iteration.
+        Unavailable: If neither the node nor its database responds, or the node is new and still
+            downloading the data. This can also be raised during iteration.
         NoEngine: If no node is running and there is no database to read from.
         EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
         RuntimeError: If you call it from the node's own event loop, such as in an async view.
@@ -896,7 +902,7 @@ async def _delete(
 async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> None:
     """Write a tombstone for a key that has no value on this node.
 
-    The tombstone removes a value that was just set on another node and hasn't arrived yet.
+    The tombstone normally removes a value that was just set on another node and hasn't arrived yet.
     """
     try:
         checked_key(key)

@@ -3,7 +3,7 @@
 `gossip.services` calls the node through the `NodePort` interface. In this module, `port` is an
 object that implements that interface, not a network port.
 
-How one of its coroutines runs depends on where the caller is:
+How a `NodePort` coroutine runs depends on where the caller is:
 
 - In the node's event loop, the caller awaits it directly, without a task or a future.
 - In another event loop, it runs in the node's loop and the caller awaits the result.
@@ -24,7 +24,8 @@ from gossip.runtime.tasks import running_loop
 TIMEOUT = 10.0
 """How many seconds to wait for the node.
 
-A commit takes milliseconds, and a write waits at most five seconds for its copies.
+This leaves time for a write to commit, which normally takes milliseconds, and then to wait up to
+five seconds for other nodes to confirm it.
 """
 
 T = TypeVar("T")
@@ -45,7 +46,7 @@ class NoEngine(GossipError):
     """
 
     def __init__(self, *, ours: bool = False) -> None:
-        """Choose the message. `ours` is True if this process is supposed to run the node."""
+        """Build the error message. `ours` is True if this process is supposed to run the node."""
         why = _OWN_NODE_DOWN if ours else registry.fallback().why_no_node()
         super().__init__(registry.why_given_up() or registry.fallback().why_refused() or why)
 

@@ -489,8 +489,8 @@ def ask(
 def is_reply(message: Outgoing) -> bool:
     """Return whether a message has a single recipient and a topic that is reserved for replies.
 
-    The API lets a token that permits listening send such a message. That is safe because a reply's
-    topic is random, so the sender must have received the query to know it.
+    In the HTTP API, a token needs only the `listen` right to send such a message. That is safe
+    because a reply's topic is random, so the sender must have received the query to know it.
     """
     return message.to is not None and message.topic.startswith(REPLIES)
 
@@ -507,7 +507,10 @@ def skip_expired(item: Message | Gap) -> bool:
 def listener_counts() -> WatchCounts:
     """Return how many listeners and queries are open, and how many were rejected or dropped.
 
-    This function doesn't wait for the node, so you can call it from any thread or event loop.
+    You can call this function from any thread or event loop. It normally returns immediately.
+    However, in a process that connects to the node on first use, such as a shell, it can block for
+    a few seconds during that connection attempt. In development mode, it starts a node if none is
+    running, and waits for that.
 
     Returns:
         A `WatchCounts` object, whose `watching` attribute counts both listeners and open queries.
@@ -557,7 +560,8 @@ class Blocking(Generic[T]):
         self._next: futures.Future[list[T]] | None = None
         """The read that is in progress.
 
-        It is kept if the thread is interrupted, so that the messages that it returns aren't lost.
+        If the waiting thread is interrupted, the next read reuses this future, so that no messages
+        are lost.
         """
         self._closed = False
 

@@ -29,7 +29,10 @@ only once.
 
 
 def checked_key(key: str) -> str:
-    """Check that a string is a valid key, without contacting the node.
+    """Check that a string has a valid length and encoding for a key.
+
+    This doesn't contact the node or check whether you may write the key. For example, a write is
+    still rejected if another node owns the key.
 
     Args:
         key: The string to check.
@@ -59,7 +62,10 @@ def checked_topic(topic: str) -> str:
 
 
 def checked_string(what: str, given: object) -> str:
-    """Return `given`, or raise `EntryFault` with the reason `what` if it isn't a string."""
+    """Return `given` if it is a string, and otherwise raise `EntryFault`.
+
+    `what` names the argument, such as `"key"`, and becomes the exception's `reason`.
+    """
     if not isinstance(given, str):
         raise EntryFault(what, f"a {what} is text, not {type(given).__name__}")
     return given
@@ -121,8 +127,8 @@ def checked_condition(
 ) -> Condition | None:
     """Return the condition that `only_if`, `if_version` or `if_absent` describes, if any.
 
-    The node doesn't check the types inside a condition, and would fail or decide wrongly if they
-    were wrong. This function checks them and raises `EntryFault`.
+    The node doesn't check the types inside a condition, and a wrong type could cause an error or an
+    incorrect result there. So this function checks the types, and raises `EntryFault`.
     """
     if if_absent or if_version is not None:
         if only_if is not None:

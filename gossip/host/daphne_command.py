@@ -34,9 +34,10 @@ def prepare() -> None:
 
 
 def install() -> None:
-    """Make Daphne use `GuardedServer`. Exit if `PORT` or `HOST` now contradicts its address.
+    """Make Daphne use `GuardedServer`. Exit if `PORT` or `HOST` contradicts Daphne's address.
 
-    Call this while the command imports the application. Never call it in a host project.
+    Call this while the `daphne` command imports the application. It is for standalone nodes only,
+    because a site that embeds a node keeps its own server.
     """
     from daphne.cli import CommandLineInterface
 
@@ -99,5 +100,8 @@ def is_running() -> bool:
 
 
 def settle_address(environ: MutableMapping[str, str], arguments: Sequence[str]) -> None:
-    """Make `PORT` and `HOST` agree with Daphne's arguments, for the `asgi.py` of older releases."""
+    """Set `PORT` and `HOST` from Daphne's arguments, or check them if they are already set.
+
+    This function remains because the `asgi.py` of releases before 0.8 calls it.
+    """
     Launch("daphne", arguments).settle(environ)

@@ -36,7 +36,11 @@ _WATCH_EVERY: Final = 0.1
 _log = get_logger()
 _starting: Final[dict[int, Lock]] = {}
 _threads: Final[dict[int, "_NodeThread"]] = {}
-"""`_starting` and `_threads` are keyed by process ID, because threads don't survive a fork."""
+"""The thread that runs the development node, by process ID.
+
+A forked child inherits this dictionary but not the thread. The locks in `_starting` are keyed by
+process ID too.
+"""
 
 
 def start() -> registry.NodeHandle:
@@ -54,8 +58,8 @@ def start() -> registry.NodeHandle:
                 thread = _threads[pid] = _NodeThread()
                 thread.start()
         thread.join(_POLL)
-        # Retry after `DirectoryTaken`, because the process that holds the lock may be about to
-        # start serving, or to exit.
+        # Keep trying if another process has locked the data directory. That process may be about to
+        # start serving, or to exit. Give up after any other error.
         if (error := thread.error or error) and not isinstance(error, DirectoryTaken):
             raise Unavailable(f"the node cannot start: {error}") from error
     return node
@@ -67,8 +71,8 @@ def refuse_if_forked() -> None:
     if connection.settings_dict["OPTIONS"].get("factory") is sqlite.Connection:
         inherited = sqlite.is_inherited(connection.settings_dict["NAME"])
     else:
-        # The site defined this database itself, so its connections aren't tracked. We can only
-        # detect whether the parent process started a development node.
+        # This database doesn't use our connection class, so its connections aren't tracked. Assume
+        # that one was inherited if a parent process started a development node.
         inherited = connection.vendor == "sqlite" and bool(_threads.keys() - {os.getpid()})
     if inherited:
         raise Unavailable(

@@ -62,7 +62,7 @@ def register() -> None:
     """Register the admin pages and the `pre_migrate` check, once the apps have loaded."""
     pre_migrate.connect(_refuse_unsupported, sender=apps.get_app_config("gossip"))
     if apps.is_installed("django.contrib.admin"):
-        # Imported here, because a standalone node loads the admin only on the first admin request.
+        # Imported here, so that importing this module doesn't load Django's admin.
         from gossip.admin import tables
 
         tables.register()

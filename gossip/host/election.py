@@ -27,7 +27,10 @@ from gossip.utils.log import get_logger
 POLL_INTERVAL: Final = 0.25
 """Seconds between attempts to win the election, in a process that has lost it."""
 GIVE_WAY_WITHIN: Final = 5.0
-"""Seconds to wait for a development node to release the lock. Its process may be suspended."""
+"""Seconds to wait for a node that started automatically in development to release its lock.
+
+The wait is limited because that node's process may be suspended.
+"""
 RUNS_ELSEWHERE: Final = (
     "another process runs the node, with the peers and other settings that it was given"
 )
@@ -117,8 +120,8 @@ class _LockElection:
             "it was replaced, or its lock deleted: restart this process, or it cannot take over"
         )
         _log.error("data_dir_lost", data_dir=str(self._settings.data_dir), detail=detail)
-        # Keep running instead of exiting. This process may have the only HTTP port through which
-        # the worker's keys can still be exported.
+        # Keep running even though the data directory is gone. The operator may need this process's
+        # HTTP port to export the data that the worker still has in memory.
         await asyncio.Event().wait()
 
     def _has_directory(self) -> bool:
@@ -145,8 +148,9 @@ class _LockElection:
             )
         except DirectoryTaken as taken:
             if development:
-                # Fail instead of waiting for the lock. A development node runs without peers, and
-                # the lock's current holder might join a cluster before releasing the lock.
+                # A node that starts automatically in development doesn't wait for the lock. The
+                # current holder might join a cluster in the meantime, and this node would then run
+                # on that cluster's data without any peers.
                 raise
             if self._gives_way(taken):
                 self._lock.request()

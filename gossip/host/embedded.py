@@ -118,8 +118,8 @@ class EmbeddedApplication:
             try:
                 await self._site(scope, receiving, sending)
             except Exception:
-                # In ASGI, an exception during startup means that the application doesn't support
-                # the lifespan protocol, so continue without the site's lifespan.
+                # Re-raise the error if the site's startup is already over. Otherwise, continue
+                # without the site's lifespan, as ASGI requires of a server.
                 if phase not in {"new", "lifespan.startup"}:
                     raise
                 if phase != "new":
@@ -153,9 +153,10 @@ class EmbeddedApplication:
                 _drain_before_the_server_stops(settings.GOSSIP.drain_time / 1000)
             yield
         finally:
-            # Call `recycle` if the server may be replacing only this process, so that the node's
-            # tags are handed over first. That isn't the case under Daphne (which passes `ending`),
-            # since it runs a single process, or after a stop signal has started a drain.
+            # The server may be replacing only this process, so call `recycle`, which waits for
+            # another process to copy the node's run-time tags. Just stop under Daphne (where
+            # `ending` is given), since it runs a single process. Also just stop if the node is
+            # draining, since that follows a stop signal.
             if ending is None and not registry.draining():
                 runner.recycle()
             else:
@@ -171,21 +172,23 @@ async def _end_streams_at_stop(listener: process.Listener) -> None:
     """End streams and peer connections when the server starts waiting for connections to close."""
     found = await listener.end_streams_once_closed()
     if not found and not settings.GOSSIP.drain_time:
-        # The listening socket wasn't found, so end the streams on a stop signal instead. This
-        # doesn't cover a server that replaces a single process, because it sends no signal. With
-        # `GOSSIP_DRAIN_TIME`, no handler is needed: the streams end after the drain.
+        # The listening socket wasn't found, so end the streams on a stop signal instead. This won't
+        # help if the server replaces this process without sending a signal.
+        #
+        # If `GOSSIP_DRAIN_TIME` is set, `_drain_before_the_server_stops` handles the signal and
+        # ends the streams.
         process.chain_stop_handler(STREAMS.end)
 
 
 async def _detect_stop_once_tagged(runner: Runner) -> None:
-    """Watch for stop signals once this process holds tags that were set at run time.
+    """Tell the runner about stop signals, once the application has set a node tag at run time.
 
-    If the server replaces only this process, the process waits to hand the node's tags to another
-    one. A stop signal means that the whole server is stopping, so the process skips that wait.
-    Until there are tags, this function leaves the signal handlers alone.
+    Before this process exits, the runner may wait up to `REPLACED_WITHIN` seconds for another
+    process to copy those tags. A stop signal suggests that the whole server is stopping, so the
+    runner then skips that wait.
 
-    A signal that arrives before the first tag is set goes unnoticed. Shutdown may then be delayed
-    by up to `REPLACED_WITHIN` seconds.
+    The signal handlers are left alone until the first tag is set. An earlier signal therefore goes
+    unnoticed, and doesn't prevent the wait.
     """
     await runner.tagged.wait()
     process.chain_stop_handler(runner.note_stop_signal)

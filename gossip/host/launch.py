@@ -57,7 +57,7 @@ class Role(Enum):
 
     @property
     def is_guest(self) -> bool:
-        """Whether the process belongs to a site.
+        """Whether the node runs inside one of a site's own processes, such as its web server.
 
         The node doesn't change the resource limits or the garbage collector of such a process.
         """
@@ -65,11 +65,12 @@ class Role(Enum):
 
 
 class Launch(NamedTuple):
-    """The command that started a process.
+    """The command that started a process, and the address that its server will listen on.
 
-    Addresses are dictionaries with the keys `PORT` and `HOST`, like the variables that they set.
-    The arguments are parsed only when an address is needed, because Daphne's parser exits if a
-    program that merely imports Daphne has arguments of its own.
+    An address is a dictionary such as `{"HOST": "127.0.0.1", "PORT": "8000"}`.
+
+    The arguments aren't parsed until an address is needed. Another program that imports
+    `daphne.cli` is mistaken for Daphne, and Daphne's parser would exit on that program's arguments.
     """
 
     command: Literal["daphne", "runserver", "rungossip", "other"]
@@ -94,9 +95,9 @@ class Launch(NamedTuple):
     def settle(self, environ: MutableMapping[str, str]) -> None:
         """Make `PORT` and `HOST` agree with the address of a standalone `daphne` or `runserver`.
 
-        Call this before the settings are loaded. If `PORT` isn't set, the server normally also uses
-        the same data directory as the other `manage.py` commands. The exception is `daphne -p`,
-        which runs a separate node.
+        Call this before the settings are loaded. If `PORT` isn't set, this normally also points
+        the server at the data directory that other `manage.py` commands use. With `daphne -p`,
+        the default data directory remains `data/<PORT>`.
 
         Raises:
             ConfigurationError: A variable contradicts the command line, or neither the variables

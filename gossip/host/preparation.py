@@ -56,9 +56,9 @@ def prepare_tables(settings: NodeSettings) -> None:
     _keep_files_private(settings)
     is_separated = alias != "default" and not settings.embedded
     if is_separated:
-        # Check whether the node's keys are still in the project's database, which aborts startup.
-        # Do so before creating the node's tables, or later commands would find those empty tables
-        # and report that there are no keys.
+        # Abort startup if the node's data was left behind in the project's database. Check this
+        # before creating the node's tables, or later commands would find those empty tables and
+        # report that there is no data.
         _wait_for_project_database(settings)
     prepare_database(alias=alias)
     if unused := unused_state(settings.data_dir, alias=alias):
@@ -130,6 +130,6 @@ def _keep_files_private(settings: NodeSettings) -> None:
     names = (KEY_FILE, SECRET_FILE, ELSEWHERE_FILE)
     keep_private(*(settings.data_dir / name for name in names))
     if connections[settings.database_alias].vendor != "sqlite":
-        # Restrict the permissions of any SQLite files left over from before a move to PostgreSQL.
-        # The node normally does that when it opens them, but it no longer opens these.
+        # Also protect any SQLite files left over from before a move to PostgreSQL. The node no
+        # longer opens these files, so it wouldn't otherwise restrict their permissions.
         keep_private(*files_of(settings.data_dir / SQLITE_FILE))

@@ -39,7 +39,8 @@ into the spare file descriptors.
 OTHERS: Final = Limits().links + WATCHERS + 52
 """File descriptors to reserve in addition to those for accepted sockets.
 
-They are for outgoing connections to peers, watches between our processes, and about 30 files.
+They are for outgoing connections to peers, sockets that carry watch events between the node's
+processes, and about 30 files.
 """
 LISTENER_POLL: Final = 0.25
 """Seconds between checks of whether the server's listening socket is still open."""
@@ -69,7 +70,8 @@ def on_stop(stop: Callable[[signal.Signals], None]) -> Callable[[], None]:
 
     def handle(number: int, _frame: FrameType | None) -> None:
         for each in former:
-            # Ignore signals with an empty handler, because child processes would inherit `SIG_IGN`.
+            # From now on, SIGINT kills the process and the other stop signals are ignored. Use a
+            # no-op handler rather than `SIG_IGN`, which child processes would inherit.
             signal.signal(each, signal.SIG_DFL if each is signal.SIGINT else lambda *_: None)
         loop.call_soon_threadsafe(stop, signal.Signals(number))
 
@@ -123,9 +125,10 @@ class Listener:
         self._connected = asyncio.Event()
 
     def note_connection(self, scope: Scope) -> None:
-        """Record the server's address from a connection's scope.
+        """Record the server's address from an ASGI scope, so that we can find its listening socket.
 
-        We can't look for the socket earlier, because it may not exist yet during lifespan startup.
+        The search waits for the first connection, because that socket may not exist yet during
+        lifespan startup.
         """
         self._address = scope.get("server")
         self._connected.set()
@@ -136,8 +139,8 @@ class Listener:
         Start this before the server accepts connections. Returns False if the socket can't be
         found.
         """
-        # Reset the state, because a program may run several servers in turn, each in its own event
-        # loop.
+        # Create a new event and allow streams again. An earlier server may have run and stopped in
+        # this process, in a different event loop.
         self._connected = asyncio.Event()
         STREAMS.allow()
         await self._connected.wait()
@@ -188,8 +191,9 @@ def _is_at(name: object, address: Sequence[Any]) -> bool:
     if not isinstance(name, str) or name.endswith(f"/{SOCKET}"):
         return False
     # For a Unix socket, gunicorn reports the first two characters of the path as the host and port,
-    # so `/run/web.sock` becomes `("/", "r")`. The node's RPC socket could match those too. It is
-    # excluded above, because it closes whenever the node fails, even if the server keeps running.
+    # so `/run/web.sock` becomes `("/", "r")`. The path of the node's RPC socket may start with the
+    # same characters, which is why that socket is excluded above. Otherwise, a node failure that
+    # closes the RPC socket would look like the server stopping.
     return name == host or tuple(name[:2]) == (host, port)
 
 

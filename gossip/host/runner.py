@@ -17,8 +17,9 @@ its clients. `rungossip --no-web` doesn't serve HTTP, so it is either the worker
     a site in development         DEVELOP-  its first write    the process's end   `development`
                                     MENT
 
-A standalone node stops before its server does, so that peers receive its `leave` message. An
-embedded node stops after the site's last request, and reconnects to a peer to send `leave`.
+On a stop signal, a standalone node stops before its server does, so that peers receive its `leave`
+message. An embedded node stops after the site's last request, and reconnects to a peer to send
+`leave`.
 
 Without Redis, all of these processes take part in the election. With Redis, only `--no-web` does,
 and the others are always clients. Outside development, shells, commands and WSGI processes don't
@@ -160,8 +161,8 @@ class Runner:
         Unlike `stop`, this makes `run` wait, for up to `REPLACED_WITHIN` seconds, until another
         process holds the tags that were set at run time.
         """
-        # With Redis, don't wait to hand over the node's tags. The `rungossip --no-web` process
-        # keeps them, so they survive the exit of a web process.
+        # With Redis, don't wait for another process to copy the node's run-time tags. The
+        # `rungossip --no-web` process keeps them, so they survive the exit of a web process.
         self._recycled = self._settings.redis_url is None
         self._stop_requested.set()
 
@@ -181,9 +182,9 @@ class Runner:
         the call keeps waiting until it is stopped.
         """
         if self._role is not Role.DEVELOPMENT:
-            # Declare that this runner provides the process's node. Skip this for a node that
-            # started automatically in development: after that node stops, the process must be able
-            # to use a node in another process.
+            # Stop `gossip.services` from searching for a node, because this runner will register
+            # one. A node that started automatically in development skips this. It may stop before
+            # its process does, and `gossip.services` must then be able to find a node elsewhere.
             registry.claim()
         if not self._role.is_guest:
             # Raise the file descriptor limit, even under `rungossip --no-web`. That process needs a
@@ -197,8 +198,9 @@ class Runner:
             if self._drain_for:
                 await _first(task, registry.drain(self._drain_for))
             if self._recycled:
-                # Stop the background jobs before waiting to hand over the tags. The site has
-                # already shut down, and may have closed resources that the jobs need.
+                # Stop the background jobs first, because the next step may wait a while for another
+                # process to copy the node's run-time tags. The site has already shut down, and may
+                # have closed resources that the jobs need.
                 await self._jobs.stop()
                 await _first(task, self._hand_over_tags())
         finally:
@@ -211,7 +213,11 @@ class Runner:
         task.result()
 
     async def _hand_over_tags(self) -> None:
-        """Wait until another process holds the tags that were set at run time, so they survive."""
+        """Give another process time to copy the node tags that were set at run time.
+
+        This waits for at most `REPLACED_WITHIN` seconds. It returns early if the whole server is
+        stopping, or if no other process is expected to connect.
+        """
         try:
             async with asyncio.timeout(REPLACED_WITHIN):
                 while not (self._server_stopping or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # `_tags` can change
@@ -263,9 +269,9 @@ class Runner:
         async with AsyncExitStack() as held, AsyncExitStack() as until_won:
             # With Redis, only `--no-web` processes take part in the election.
             is_client = settings.redis_url is not None and self._role is not Role.WORKER
-            # Pin the database file, so that this process never switches to a replacement. The
-            # exception is a site's web process with Redis. It never runs the node, and must be able
-            # to read a restored database without a restart.
+            # Keep this process from switching to a new SQLite file if the current one is replaced.
+            # The exception is a site's web process with Redis. That process never runs the node,
+            # and must be able to read a restored database without a restart.
             if not (is_client and settings.embedded):
                 # If the database file was replaced, remember that across retries. A site restarts
                 # its node after a failure, and the restarted node must reject the new file too.
@@ -321,7 +327,11 @@ class Runner:
         return node
 
     async def _follow(self, node: RemoteNode, until_won: AsyncExitStack, tags: TagFollower) -> None:
-        """Replicate the worker's tags and compare settings with the worker, until we take over."""
+        """Follow the worker until this process takes over the node.
+
+        This keeps a copy of the node's tags, and checks whether the worker's settings differ from
+        ours.
+        """
         await until_won.enter_async_context(tags.following(node.client))
         comparing = Tasks()
         until_won.push_async_callback(comparing.stop)
@@ -334,7 +344,11 @@ class Runner:
         remote: RemoteNode | None,
         tags: TagTable,
     ) -> None:
-        """Run the engine. Until it has loaded, `remote` serves requests from the database."""
+        """Load the node's data and run the engine, now that this process has won the election.
+
+        `remote` is this process's client for the previous worker, if it has one. That client serves
+        reads from the database until the engine has loaded.
+        """
         await self._wait(in_thread(lambda: prepare_tables(self._settings)))
         engine, database = await self._wait(in_thread(lambda: builder.build(election.last_epoch)))
         async with AsyncExitStack() as held:
@@ -435,15 +449,15 @@ async def _first(kept: "asyncio.Future[Any]", other: Coroutine[Any, Any, object]
 
 
 async def _wait_for_a_link(engine: Engine) -> None:
-    """Wait until the node has a connection to a peer, on which it can send `leave`.
+    """Wait up to `REDIAL_WITHIN` seconds for a peer connection on which to send `leave`.
 
     A site's server closes all incoming WebSockets before the node stops, so the node has to open a
     new connection.
     """
     with suppress(TimeoutError):
         async with asyncio.timeout(REDIAL_WITHIN):
-            # Check whether any active member accepts connections. Just after a takeover, `_active`
-            # doesn't return until the node has made its first connection attempts.
+            # Check whether any active member has an address that we can connect to. Just after a
+            # takeover, `_active` first waits for the node's initial connection attempts.
             if any(view.record.gossip_endpoint for view in await _active(engine)):
                 # Close incoming connections, so that the node opens outgoing ones. An incoming
                 # connection may pass through another process of the server, which could close it at

@@ -17,16 +17,16 @@ _log = get_logger()
 
 
 class PortServed(Exception):
-    """The node's web server already uses the port, so this `rungossip` can only be a worker."""
+    """The node's web server already uses the port, so this `rungossip` must run as `--no-web`."""
 
 
 def check_same_node(node: NodeSettings, role: Role, taken: DirectoryTaken | None) -> None:
-    """Check the result of an attempt to take the lock, and warn about URLs that look wrong.
+    """Check that no other node has locked our data directory, and warn about suspicious URLs.
 
     Args:
         node: The settings of this process.
         role: The role of this process.
-        taken: The error from the attempt, or None if this process now holds the lock.
+        taken: The error from trying to lock the directory, or None if we now hold the lock.
 
     Raises:
         ConfigurationError: The lock is held by a process of another node.
@@ -66,14 +66,16 @@ def _port_advice(node: NodeSettings, role: Role) -> str | None:
 def _is_ours(node: NodeSettings, role: Role, holder: LockHolder) -> bool:
     """Return True if the holder of the lock is a process of our own node."""
     if holder.shared:
-        # The node's workers use Redis, but `GOSSIP_REDIS_URL` isn't set in this process.
+        # A shared lock means that the holder uses Redis. This process has no `GOSSIP_REDIS_URL`, so
+        # treat the holder as a different node.
         return False
     if holder.development:
         # Don't become a client of a development node, which would ignore our settings, such as
         # peers and cluster keys.
         return False
-    # Don't compare ports if either process has no port. Don't compare them in a site either, which
-    # may run two servers on different ports during a deployment.
+    # Different ports normally suggest different nodes. Skip that test if either process has no
+    # port. Also skip it in a site, which may run two servers on different ports during a
+    # deployment.
     if role in {Role.WORKER, Role.IN_SITE} or holder.port == NO_PORT:
         return True
     if holder.port == node.port:
@@ -89,10 +91,10 @@ def _is_ours(node: NodeSettings, role: Role, holder: LockHolder) -> bool:
 
 
 def _is_web_and_rungossip(node: NodeSettings, role: Role, holder: LockHolder) -> bool:
-    """Return True if one process is the web server and the other `rungossip` on the default port.
+    """Return True if this process and the lock's holder are one node's web server and `rungossip`.
 
-    These two may have different URLs. By default, whichever runs the engine announces its own port,
-    so peers can reach the node either way.
+    `rungossip` must be on the default port. The two processes may have different URLs. By default,
+    whichever runs the engine announces its own port, so peers can reach the node either way.
     """
     # If one process has the other as a bootstrap peer, they are meant to be two nodes.
     if holder.port in data_dir.local_peer_ports(node) or node.port in holder.joins:

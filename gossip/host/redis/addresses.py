@@ -26,9 +26,9 @@ def worker_hosts(settings: NodeSettings) -> tuple[str, str]:
     for name, _ in redis.hosts:
         if (address := _route(name)) is None:
             continue
-        # Redis runs on this machine, and its host name resolves to a loopback address here. A fixed
-        # worker port suggests that there are other machines, so listen on all interfaces and
-        # announce that host name.
+        # If Redis's host name resolves to a loopback address here, other machines couldn't reach us
+        # at that address. A fixed worker port suggests that there are such machines, so in that
+        # case listen on all interfaces and announce the host name.
         if settings.worker_port and _is_loopback_only_here(name, address):
             return _EVERYWHERE, name
         return address, address
@@ -36,9 +36,9 @@ def worker_hosts(settings: NodeSettings) -> tuple[str, str]:
 
 
 def _is_loopback_only_here(name: str, address: str | None) -> bool:
-    """Return True if a host name that isn't a loopback name leads to a loopback address.
+    """Return True if an ordinary host name (unlike `localhost`) leads to a loopback address here.
 
-    This happens with the machine's own host name, which Debian resolves to 127.0.1.1.
+    For example, Debian resolves the machine's own host name to 127.0.1.1.
     """
     return address is not None and is_loopback(address) and not is_loopback(name)
 

@@ -1,7 +1,7 @@
 """Notifies the node's other processes through the channel layer when the lease's holder changes.
 
-Those processes then read the lease immediately. They also poll it, because the channel layer can
-lose messages.
+A standby then tries to acquire the lease, and clients look up the worker's address again. Both also
+poll Redis, because the channel layer can lose messages.
 """
 
 import asyncio

@@ -26,7 +26,7 @@ class RedisUnavailable(Unavailable):
 
 
 class RedisUnfit(RedisUnavailable):
-    """Redis can't be used until it is reconfigured, for example because it forbids scripts."""
+    """Redis is configured in a way that the node can't use. For example, it forbids Lua scripts."""
 
 
 @asynccontextmanager

@@ -29,9 +29,10 @@ GRACE: Final = 2
 LEFT: Final = 1 / 3
 """If a lease disappears with more than this fraction of its term left, Redis must have lost it.
 
-A healthy worker renews its lease before so little is left. Until that point, a standby polls in
-`cautious` mode, in which it acquires only a released lease. Otherwise, a request that was delayed
-in a hanging Redis could acquire a lease that expired during the hang.
+While more than this is left, a standby polls in `cautious` mode: it acquires a released lease, but
+not a missing one. A healthy worker renews the lease early enough to keep the standby in that mode.
+This matters if Redis hangs, because a delayed poll could otherwise acquire a lease that expired
+during the hang.
 """
 RENEWED: Final = 1 / 12
 """If a lease's expiry time moves by more than this fraction of a term, the lease was renewed.
@@ -39,15 +40,15 @@ RENEWED: Final = 1 / 12
 The holder renews its lease six times per term.
 """
 
-# The scripts use these Redis keys:
+# The Lua scripts below receive these Redis keys, numbered as in `KEYS`:
 #
 # 1. The lease, which is an empty string after it has been released.
 # 2. The greatest epoch of any worker that has renewed the lease.
 # 3. A key that exists while a standby is polling.
-# 4. In `_RENEW`, the active worker's address. In `_TAKE`, the remaining keys are obsolete ones that
-#    it deletes.
+# 4. In `_RENEW`, the active worker's address. In `_TAKE`, this key and the following ones are
+#    obsolete keys to delete.
 #
-# A `cautious` caller acquires a free lease only if it was released, not if it is missing.
+# With the argument `cautious`, `_TAKE` acquires a released lease, but not one whose key is missing.
 _TAKE = """
 local holder = redis.call('GET', KEYS[1])
 if holder and holder ~= '' and holder ~= ARGV[1] then
@@ -68,9 +69,11 @@ redis.call('UNLINK', unpack(KEYS, 4))
 return {'taken', tonumber(redis.call('GET', KEYS[2]) or '') or 0}
 """
 
-# This script renews the lease. It normally fails if the lease was released, because a delayed
-# renewal must not undo the release. However, if the epoch in Redis is lower than the one that we
-# wrote earlier, Redis has restored an old snapshot. The release is then outdated, and the renewal
+# This script renews the lease. It normally fails if the lease is marked as released, because a
+# delayed renewal must not undo our own release.
+#
+# The exception is when the epoch in Redis is lower than the one that we wrote earlier. Redis has
+# then restored an old snapshot, in which an earlier worker had released the lease, so the renewal
 # succeeds.
 _RENEW = """
 local holder = redis.call('GET', KEYS[1])
@@ -117,8 +120,8 @@ class Lease:
     ) -> None:
         """Create a handle, without acquiring the lease.
 
-        `owner` must be unique among all workers that the node has ever had. `term` is the lifetime
-        of the lease in seconds. A standby takes over within twice that time.
+        `owner` must be unique among all workers that the node has ever had. `term` is the number of
+        seconds after which the lease expires unless it is renewed.
         """
         self._prefix = prefix
         self._node_id = node_id
@@ -153,7 +156,11 @@ class Lease:
 
     @property
     def age(self) -> float:
-        """Seconds since we sent the last successful acquisition or renewal; `inf` if not held."""
+        """Seconds since we sent the last request that acquired or renewed the lease.
+
+        This is `inf` before the first acquisition, after a release, and after Redis has refused us
+        the lease.
+        """
         return inf if self._sent is None else self._clock() - self._sent
 
     @property
@@ -175,21 +182,22 @@ class Lease:
     async def try_acquire(self) -> bool:
         """Try to acquire the lease as a standby, and return True on success.
 
-        Unlike `acquire`, this doesn't take a lease that Redis lost until `GRACE` terms have passed.
+        If Redis has lost the lease, this returns False for `GRACE` lease terms, so that the active
+        worker can reacquire it. `acquire` would take it immediately.
         """
         try:
             return await self._try(cautious=self._clock() < self._free_from)
         except RedisUnavailable:
-            # Redis may lose the lease or let it expire during the outage, so restart the grace
-            # period when Redis responds again.
+            # Redis may lose the lease or let it expire during this outage. If the lease is missing
+            # afterwards, give the active worker the full `GRACE` terms to reacquire it.
             self._free_from, self._vacant = inf, False
             raise
 
     async def renew(self, address: bytes, epoch: int) -> bool:
         """Extend the lease, or reacquire it if Redis lost it, and publish this worker's address.
 
-        Returns False if another worker holds the lease or has held it in the meantime. This worker
-        must then stop.
+        Returns False if another worker holds the lease, if the lease was released, or if Redis has
+        a greater epoch than ours. This worker must then stop.
         """
         sent, again = self._clock(), "again" if self._renewed else ""
         ours = await self._renew(self._keys, self._value, self._milliseconds, epoch, address, again)
@@ -222,8 +230,9 @@ class Lease:
             return True
         holder, milliseconds = found
         before, self._ends = self._ends, sent + milliseconds / 1000
-        # Set `stood_by` only if the lease's expiry time has advanced, which shows that its holder
-        # is alive. A killed worker's lease also remains for a while, but isn't renewed.
+        # Count this process as a standby only once it has seen the lease's expiry time advance,
+        # which shows that the holder is alive. A killed worker's lease also remains for a while,
+        # but isn't renewed.
         self.stood_by = self.stood_by or self._ends - before > RENEWED * self.term
         self._free_from = self._ends - LEFT * self.term
         self._check_node(holder)

@@ -101,8 +101,8 @@ class LeaseElection:
 
     @property
     def has_successor(self) -> bool:
-        # If our lease has expired, don't expect an immediate takeover. A worker that starts later
-        # will find the members in the database.
+        # Don't count on a standby once our lease has expired, because `has_standby` dates from the
+        # last renewal. A worker that starts later will find the cluster's members in the database.
         return self._lease.held and self._lease.has_standby
 
     async def campaign(self) -> bool:
@@ -124,8 +124,9 @@ class LeaseElection:
         checked = False
         try:
             while not await self._is_ours(self._lease.try_acquire()):
-                # Compare databases only with a worker that is known to be alive. If the worker is
-                # dead, the operator may have replaced its database on purpose.
+                # Check that this standby is connected to the same database as the active worker,
+                # but only after seeing that worker renew its lease. If the worker is dead, the
+                # operator may have replaced the database on purpose.
                 if self._lease.stood_by and not checked:
                     checked = await self._check_store()
                 with suppress(TimeoutError):
@@ -260,7 +261,7 @@ class StandbyMonitor:
 
     @property
     def since(self) -> int | None:
-        """The Unix time in milliseconds since which there has been a standby, or None."""
+        """When a standby was found, as Unix time in milliseconds, or None if there is none now."""
         now = self._wall()
         if self._lease.has_standby:
             self._seen = now
@@ -289,7 +290,10 @@ class StandbyMonitor:
 
 
 async def _epoch_holds(epoch: int, alias: str) -> bool:
-    """Return True if the database's epoch is still this one. Retries while the database fails."""
+    """Return True if the database still stores `epoch`, which means that no worker has taken over.
+
+    This retries until the database responds.
+    """
     while True:
         try:
             return await in_thread(lambda: _stored_epoch(alias)) == epoch

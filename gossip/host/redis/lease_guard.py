@@ -1,4 +1,4 @@
-"""Renews the lease in Redis, and stops a worker that has lost the lease or the database's epoch.
+"""Renews the lease in Redis, and stops this worker if another one has taken over the node.
 
 The worker renews the lease several times per term. A worker that was paused, for example by a
 signal, a suspended virtual machine or a slow disk, may have lost the lease without noticing. So if
@@ -6,8 +6,8 @@ its ownership was last confirmed more than a third of a term ago, the node handl
 either the lease is renewed or the database confirms that the epoch is unchanged. Reads from other
 processes wait for such a confirmation only once the lease has expired.
 
-While Redis is unreachable, the epoch decides. Normally no other worker can acquire the lease then,
-but it is possible that only this worker is cut off from Redis.
+While Redis is unreachable, the worker checks the database's epoch, which each takeover increases.
+A takeover is still possible then, because this may be the only worker that is cut off from Redis.
 
 The journal already rejects writes from a worker with an old epoch. This guard also prevents such a
 worker from talking to peers and from serving reads. A worker that has been replaced never resumes.
@@ -27,15 +27,18 @@ from gossip.utils.log import Outage
 RENEWALS: Final = 6
 """How many times the lease is renewed per term."""
 TRUSTED: Final = 3
-"""After a confirmation, the lease is trusted without another check for `term / TRUSTED` seconds."""
+"""Divide the lease term by this number to get how long an ownership check stays valid.
+
+After that time, the worker must confirm again that it still owns the node before it handles events.
+"""
 
 
 class LeaseGuard:
     """Confirms that this worker still owns the node (see `gossip.runtime.ports.OwnershipGuard`).
 
-    `outage` logs Redis failures for the lease, and may have begun before the takeover.
-    `epoch_holds` checks the epoch in the database, and waits until the database responds.
-    `announce` is called once our address has been published in Redis.
+    `outage` logs Redis failures. The election uses the same object, so it may already be tracking a
+    failure. `epoch_holds` returns whether the database still has our epoch, and waits until the
+    database responds. `announce` is called once our address has been published in Redis.
     """
 
     def __init__(
@@ -66,7 +69,10 @@ class LeaseGuard:
         return self._taken_over or self._clock() - self._confirmed_at > self._lease.term / TRUSTED
 
     async def check(self) -> None:
-        """Return once it is certain that this worker still runs the node. Raises `TakenOver`."""
+        """Wait until Redis or the database confirms that this worker still owns the node.
+
+        Raises `TakenOver` if another worker has taken over.
+        """
         called = self._clock()
         while not self._taken_over and self._confirmed_at < called:
             # Ask both Redis and the database, because either may hang. Repeat if the check that
@@ -78,10 +84,11 @@ class LeaseGuard:
         self._raise_if_taken_over()
 
     async def check_call(self) -> None:
-        """Check before serving a call from another process that this worker still owns the node.
+        """Check that this worker still owns the node, before serving a call from another process.
 
-        Without a valid lease, another worker can take over at any time, so every call is checked.
-        Raises `Unavailable` if another worker has taken over.
+        This returns immediately while our lease is valid. Otherwise, another worker can take over
+        at any time, so this asks Redis and the database on every call. It raises `Unavailable` if
+        they show a takeover.
         """
         if not self._lease.held:
             try:
@@ -90,7 +97,7 @@ class LeaseGuard:
                 raise Unavailable(str(over)) from over
 
     async def run(self) -> None:
-        """Renew the lease until cancelled. Raises `TakenOver`."""
+        """Renew the lease until cancelled. Raises `TakenOver` if another worker takes over."""
         announced = False
         try:
             while True:

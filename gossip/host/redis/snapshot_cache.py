@@ -31,14 +31,14 @@ LIFETIME: Final = 86_400
 POLL_INTERVAL: Final = 1.0
 """Seconds between checks for changes. All changes in one interval cause a single cache write."""
 LOCAL_POLL_INTERVAL: Final = 9.0
-"""The polling interval in seconds for an in-memory cache. It is a second less than `REFRESH`."""
+"""Seconds between checks for changes if the cache is in memory, and so has no other readers."""
 REFRESH: Final = 10.0
 """Seconds after which an unchanged snapshot is written again, in case the cache has lost it."""
 REST: Final = 100
 """The pause between snapshots, as a multiple of the CPU time spent listing the members.
 
-This limits a large cluster's snapshots to 1% of the event loop's time. The pause is at least
-`POLL_INTERVAL` and at most `REFRESH`.
+The aim is to spend at most 1% of the event loop's time on that listing. However, the pause is never
+shorter than `POLL_INTERVAL` or longer than `REFRESH`.
 """
 
 
@@ -52,8 +52,8 @@ async def publish_snapshots(
     the other worker's snapshot isn't overwritten.
     """
     if settings.embedded and settings.redis_url is None:
-        # Don't publish. No other process could read the snapshot, and the node shouldn't fill the
-        # site's caches.
+        # Don't cache a snapshot in a site without Redis. No other process could read it, and the
+        # node shouldn't fill the site's caches.
         yield
         return
     # Poll less often without Redis, because no other process reads the snapshot.
@@ -104,9 +104,10 @@ async def _publish(
 
 
 def _fingerprint(now: Overview) -> object:
-    """Return a value that changes with each gossip round and each change of a member.
+    """Return a summary of the node's status, which is compared to detect an outdated snapshot.
 
-    A watch could detect changes too, but would make the node record every write.
+    It consists of the health warnings and the counts of gossip rounds, members and connections. A
+    watch could detect changes too, but would make the node record every write.
     """
     links = now.stats.links_opened, now.stats.links_closed
     return now.stats.gossip_rounds, now.listed, now.active, now.suspected, links, now.reasons

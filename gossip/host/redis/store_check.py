@@ -25,13 +25,13 @@ from gossip.stores.location import database_name
 from gossip.utils.log import get_logger
 
 RETRY_INTERVAL: Final = 2.0
-"""Seconds between attempts to compare the databases while this process can't read its own."""
+"""Seconds between attempts to check that we share the worker's database, while ours is down."""
 
 _log = get_logger()
 
 
 class Match(Enum):
-    """The result of comparing this process's database with the worker's."""
+    """Whether this process is connected to the same database as the worker."""
 
     SAME = auto()
     OTHER = auto()
@@ -53,7 +53,10 @@ def is_nearby(theirs: Store) -> bool:
 
 
 async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
-    """Compare the worker's database with our database `alias`, reading ours through `stored`."""
+    """Return whether our database `alias` is the same database that the worker uses.
+
+    `theirs` is the description that the worker published. `stored` reads from our database.
+    """
     name, nearby = database_name(alias), is_nearby(theirs)
     if nearby and name == theirs.database:
         return Match.SAME
@@ -63,11 +66,12 @@ async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
     except Unavailable:
         return Match.UNKNOWN
     with suppress(OSError):
-        # Compare the files too, because a copy made while the worker was running has the same
-        # incarnation.
+        # If the worker is on this machine, check that both paths lead to the same SQLite file. A
+        # copy made while the worker was running would pass the incarnation check below.
         if nearby and not await in_thread(lambda: Path(name).samefile(theirs.database)):
             return Match.OTHER
-    # Accept a greater incarnation, which means that a standby is taking over.
+    # Our database may have a greater incarnation than the worker published. That happens during a
+    # takeover, when the new worker has saved its incarnation but not yet published it.
     same = ours.node_id == theirs.node_id and ours.incarnation >= theirs.incarnation
     return Match.SAME if same else Match.OTHER
 
@@ -96,10 +100,10 @@ class WorkerCheck:
         self._match = Match.SAME
 
     async def verify(self, theirs: Store | None) -> None:
-        """Raise `WrongWorker` if this process must not use the worker that published `theirs`.
+        """Raise `WrongWorker` if this process must reject the worker for using another database.
 
-        The database is only read when the worker has changed. `theirs` is None for workers of
-        earlier releases, which don't describe their database and are always accepted.
+        `theirs` is the worker's description of its database. The check is repeated only when that
+        description changes. Workers of earlier releases don't publish one, and are always accepted.
         """
         if theirs is None:
             self._theirs, self._node.refusal = None, ""
@@ -109,17 +113,17 @@ class WorkerCheck:
             raise WrongWorker(self._node.refusal)
 
     async def retry_unchecked(self) -> None:
-        """Repeat a comparison that failed because the database was down. Runs until cancelled.
+        """Retry the check that we share the worker's database, if our database was down last time.
 
-        This is a separate task because `verify` is called before each health check of the worker,
-        and a database that hangs must not delay those checks.
+        This runs until cancelled. It is a separate task because `verify` is called before each
+        health check of the worker, and a database that hangs must not delay those checks.
         """
         while True:
             await asyncio.sleep(RETRY_INTERVAL)
             if (theirs := self._theirs) is None or self._match is not Match.UNKNOWN:
                 continue
             match = await self._compare(theirs)
-            # Another worker may have taken over during the comparison.
+            # Discard the result if another worker has taken over during the check.
             if match is not Match.UNKNOWN and theirs == self._theirs:
                 self._record(theirs, match)
                 if match is Match.SAME and registry.has_own_node():
@@ -129,10 +133,10 @@ class WorkerCheck:
         return await compare(theirs, self._settings.database_alias, self._node.stored)
 
     def _record(self, theirs: Store, match: Match) -> None:
-        """Store the result of a comparison, and log what the operator has to do about it."""
+        """Record whether we share the worker's database, and log advice if there is a problem."""
         self._theirs, self._match, self._node.refusal = theirs, match, ""
-        # If this process's database is unused or unreadable, warn only in a server. A shell or a
-        # job can use the worker without having a database.
+        # There is nothing to report if both use the same database. In a shell or a job, also accept
+        # an unused or unreadable database, because such a process can use the worker without one.
         if match is Match.SAME or (match is not Match.OTHER and not registry.has_own_node()):
             return
         if match is Match.UNKNOWN:
@@ -144,9 +148,9 @@ class WorkerCheck:
             return
         ours, nearby = database_name(self._settings.database_alias), is_nearby(theirs)
         detail = advice(self._settings)
-        # Refuse the worker if it shares our file system, or if our database has different data.
-        # Otherwise only warn: our database is unused, and we may simply be in another container,
-        # without access to the worker's SQLite file.
+        # Our database isn't the worker's. Refuse the worker if it runs on this machine, or if a
+        # node has ever run on our database. Otherwise, only warn: we may simply be in another
+        # container, without access to the worker's SQLite file.
         if nearby or match is Match.OTHER:
             self._node.refusal = f"{detail} (see store_differs in the log of this process)"
         if not nearby and match is Match.OTHER and _is_file(ours) and _is_file(theirs.database):
@@ -166,7 +170,7 @@ def _is_file(database: str) -> bool:
 
 
 def _leftover_advice(settings: NodeSettings, file: str) -> str:
-    """Return the log message for an SQLite file that the worker on another host doesn't use."""
+    """Return advice for when this process and a worker on another host each have an SQLite file."""
     return (
         "the worker has another SQLite file on its own host. If both processes belong to one node,"
         f" stop this process, remove {file} and its -wal and -shm files here (not at the worker),"

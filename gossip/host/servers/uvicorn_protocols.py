@@ -31,17 +31,21 @@ from gossip.utils.log import ThrottledWarnings
 LINKS: Final = 0.4
 """The fraction of the sockets that may be WebSockets. The rest is reserved for HTTP clients.
 
-With the default of 3,000 sockets, this allows more than `Limits.links`, so the node reaches its own
-limit first and decides which connection to close.
+By default, this allows 1,200 WebSockets, which is more than the node's own limit on peer
+connections (`Limits.links`). The node can therefore choose which peer to disconnect before the
+server has to refuse one.
 """
 IDLE_ENOUGH: Final = 30.0
 """Seconds that a socket must be idle before a full server may close it to accept another."""
 READS: Final = 8 * 1_048_576
-"""Total bytes that all sockets may read in one event loop iteration, before any are processed."""
+"""How many bytes all HTTP sockets together may read in one iteration of the event loop."""
 LONGEST_READ: Final = 262_144
 """The maximum number of bytes in one read, which is the same as asyncio's."""
 MAX_BLOCKED: Final = 128
-"""How many responses may be waiting for slow clients. Each keeps one or two values in memory."""
+"""How many responses may be waiting for slow clients to read them.
+
+This limits memory use, because each waiting response holds on to the data that it is sending.
+"""
 REQUEST_TIMEOUT: Final = 30.0
 """Seconds that a client has to send a whole request or handshake. See also `PROGRESS`."""
 PROGRESS: Final = 65_536
@@ -132,7 +136,10 @@ class Sockets:
         self._idle_since.pop(socket, None)
 
     def read_buffer(self) -> memoryview:
-        """Return a buffer for one socket's share of `READS`. All sockets reuse the same memory."""
+        """Return a read buffer of at most `READS` bytes divided by the number of open sockets.
+
+        All sockets reuse the same memory.
+        """
         return self._buffer[: READS // max(1, len(self._open))]
 
     def mark_blocked(self, socket: Socket) -> None:

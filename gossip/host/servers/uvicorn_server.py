@@ -1,4 +1,4 @@
-"""The server of `rungossip`: uvicorn, with httptools."""
+"""Runs uvicorn, with the httptools parser, for `rungossip` and a standalone `runserver`."""
 
 import asyncio
 import errno
@@ -216,11 +216,12 @@ def _is_a_defect(record: logging.LogRecord) -> bool:
     """Filter uvicorn's log: return False for expected errors, which don't need a traceback."""
     error = record.exc_info[1] if record.exc_info else None
     if isinstance(error, GossipError):
-        # The node became unavailable in the middle of a response. uvicorn closes the connection.
+        # The node became unavailable in the middle of a response, so uvicorn closes the connection.
+        # Log a one-line warning instead of uvicorn's traceback.
         _log.warning("answer_broken_off", error=str(error))
         return False
-    # These errors aren't bugs: stopping the server cancels requests, and any client can send a text
-    # frame that isn't valid UTF-8.
+    # Don't log cancelled requests or invalid UTF-8, because neither is a bug. Stopping the server
+    # cancels requests, and any client can send an invalid text frame.
     cancelled = isinstance(error, asyncio.CancelledError)
     return not (cancelled or str(record.msg).startswith("Invalid UTF-8"))
 

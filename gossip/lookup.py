@@ -9,9 +9,12 @@
     the node is stopped             the database                      (error)
     no node has ever run            (error)                           (error)
 
-Every function of `gossip.services` counts as a write, except those that read keys. `Lookup.running`
-implements the third row, and `Lookup.reader` and `Lookup.writer` the others. A process without
-threads never starts a node, and the error of the fourth row applies to its reads too.
+"Reads" are calls that read keys. Other calls that need a node, such as `members`, count as writes.
+`Lookup.running` implements the third row, and `Lookup.reader` and `Lookup.writer` the others.
+
+"No threads" means a process that can't use background threads, as under gevent. It never starts a
+node. "Development data in a cluster" means that the data directory was created in development, but
+the settings now describe a cluster. Reads then fail even in a process without threads.
 
 Outside tests and development, a read that can't be served raises an error instead of returning an
 empty result, because the key may have a value on another machine. Only `gossip.constance` falls
@@ -50,14 +53,15 @@ if TYPE_CHECKING:
 _PROBE_TIMEOUT: Final = 0.5
 """Seconds to wait for a response when checking whether the node is running.
 
-Under gevent, a read makes this check at most once a minute, and waits this long for a frozen node.
+Under gevent, this check runs during a read, at most once a minute. If the node hangs, that read is
+delayed by this long.
 """
 
 _log = get_logger()
 
 
 class _EmptyState:
-    """A stand-in for the reading methods of `NodePort` that contains no entries."""
+    """Implements the read methods of `NodePort` as if the node had no entries."""
 
     loop: Final = NO_LOOP
     stale: Final = None
@@ -79,7 +83,10 @@ _EMPTY: Final = cast("NodePort", _EmptyState())
 
 
 class Lookup(registry.Fallback):
-    """Chooses what serves reads and writes in a Django project, as the module docstring shows."""
+    """Chooses whether `gossip.services` uses a running node, its database, or a new node.
+
+    The module docstring has a table of the cases.
+    """
 
     def __init__(self) -> None:
         self._connected: dict[int, RemoteNode | None] = {}
@@ -87,8 +94,9 @@ class Lookup(registry.Fallback):
         `_project_node` would take a fifth of each read's time.
         """
         self._laptop_has_entries = False
-        """Whether the development database is known to have entries. From then on, reads use the
-        database without calling `_development_store`.
+        """Whether the development database is known to have entries.
+
+        Once this is true, reads skip the check that the database is safe for development mode.
         """
         self._why_deployed = ""
         """The reason why the last check found the database unsafe for development mode, or ""."""
@@ -164,15 +172,15 @@ class Lookup(registry.Fallback):
         return None if self._development_store() is None else development.start()
 
     def why_refused(self) -> str | None:
-        # Skip this check in tests. They don't use the data directory, and the test runner turns
-        # `DEBUG` off, which could trigger the error.
+        # Don't check for development data during tests. Tests don't use the data directory, and the
+        # test runner turns `DEBUG` off, which could make the project look like production.
         return None if is_tested() else data_dir.refusal(settings.GOSSIP)
 
     def why_no_node(self) -> str:
         node = settings.GOSSIP
         directory = f"GOSSIP_DATA_DIR={node.data_dir}"
-        # The site's own server uses the default port. Suggest a second port only if the node needs
-        # one to communicate with peers.
+        # Choose the command to suggest. A site's web server already uses the default port, so
+        # suggest `--no-web`, unless the node needs its own port to communicate with peers.
         if node.embedded and (node.redis_url or not node.bootstrap_peers):
             command = "`manage.py rungossip --no-web`"
         else:
@@ -207,14 +215,17 @@ def _project_node() -> "RemoteNode | None":
 
 
 def _node_has_run() -> bool:
-    """Return True if the project's node may have left a database."""
+    """Return True if the project's node may have run before, so that its database may exist."""
     node = settings.GOSSIP
     # `Path.exists` would raise an exception for the directory of another user.
     return _may_run_elsewhere(node) or os.path.exists(EngineLock(node.data_dir).path)  # noqa: PTH110
 
 
 def _may_run_elsewhere(node: NodeSettings) -> bool:
-    """Return True if workers may be on other machines, and so leave no lock and no socket here."""
+    """Return True if the node may run on another machine, using Redis and a database server.
+
+    Such a node leaves no lock file or socket in this machine's data directory.
+    """
     return bool(node.redis_url) and connections[node.database_alias].vendor != "sqlite"
 
 
@@ -268,11 +279,11 @@ def _can_use_thread_pools() -> bool:
 def _judge_store() -> "tuple[Contents | None, str]":
     """Check whether the node's database is safe to use in development mode.
 
-    Returns a summary of its contents and "", or else None and the reason why it isn't safe.
+    Returns `(contents, "")` if it is safe, and `(None, reason)` if it isn't.
 
-    `DEBUG` alone isn't enough. A node that knows other members must not join them from a shell, and
-    its database may be missing their writes. Also, starting a node on another node's database would
-    stop that node permanently.
+    It is unsafe if it lists other cluster members. A node started from a shell would connect to
+    them, and the database may be missing their writes. It is also unsafe if it belongs to another
+    data directory's node, because starting a node on it would stop that other node.
     """
     try:
         stored = _stored_contents()
@@ -282,7 +293,8 @@ def _judge_store() -> "tuple[Contents | None, str]":
             name = database_name(settings.GOSSIP.database_alias)
             return None, f"another data directory's node last used the database {name}"
     except (ConfigurationError, Unavailable) as error:
-        # Assume the worst, because a database that we can't read may list other members.
+        # Treat an unreadable database as unsafe for development mode, because it may list other
+        # cluster members.
         return None, str(error)
     return stored, ""
 
@@ -297,9 +309,9 @@ def _is_of_another_directory(node: NodeSettings, stored: "Contents") -> bool:
     if stored.node_id is None or connections[alias].vendor == "sqlite":
         return False
     if node.node_id or node.node_state_file:
-        # A configured node ID can't tell data directories apart, because all containers with these
-        # settings share it. Instead, compare the database's URL with the URL that is saved in
-        # this data directory.
+        # The node ID comes from the settings, so containers with different data directories may
+        # share it. Instead of comparing IDs, check whether this data directory has a record of
+        # using this database.
         return external_database(node.data_dir) != database_name(alias)
     from gossip.stores.identity import resolve
 

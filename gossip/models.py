@@ -60,7 +60,7 @@ class DamagedRow(models.Model):
 
 
 class HashBlockRow(models.Model):
-    """A block of hashes of discarded tombstones, by which the node still recognizes deleted keys.
+    """A block of hashes that let the node recognize deleted keys once their tombstones are gone.
 
     Signed tombstones are stored in full instead. See `gossip.stores.tombstone_hashes`.
     """
@@ -123,7 +123,7 @@ class HistoryRow(models.Model):
 
 
 class NodeRow(models.Model):
-    """This node itself: one row, whose primary key is always `ONLY`."""
+    """The local node's ID, incarnation and epoch. The table has one row, with the key `ONLY`."""
 
     ONLY = 1
 

@@ -22,10 +22,12 @@ def websocket_application(
 ) -> Application:
     """Return the ASGI application for WebSockets.
 
-    Peers connect at the path of `GOSSIP_PUBLIC_URL`. All other connections go to `elsewhere`, or
-    are rejected if it is None. Peers can also connect at `/ws`, because a proxy may strip a path
-    prefix. The exception is a site that passes its own application as `elsewhere`, and may use
-    `/ws` itself.
+    Peers connect at the path of `GOSSIP_PUBLIC_URL`, or at `/ws` by default. Other connections go
+    to `elsewhere`, or are rejected if it is None.
+
+    A proxy may strip a path prefix, so `/ws` normally accepts peers even if the URL has another
+    path. However, if a site passes `elsewhere`, that extra route is left out, because the site may
+    have its own consumer at `/ws`.
     """
     public = unquote(urlsplit(settings.GOSSIP.gossip_public_url or "").path) or PATH
     paths = {public, PATH} if elsewhere is None or standalone else {public}

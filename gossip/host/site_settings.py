@@ -1,8 +1,8 @@
-"""Builds the settings of a site's node.
+"""Builds the settings of a node that is installed in the user's Django project (a site).
 
-A variable can come from three places. In order of priority, they are the address that the running
-command listens on, the dictionary `GOSSIP` in the site's settings, and the environment.
-`docs/reference/settings.md` describes the variables.
+The `GOSSIP` dictionary in the site's settings overrides environment variables. For `HOST` and
+`PORT`, the address that the running server listens on overrides both. `docs/reference/settings.md`
+describes each setting.
 """
 
 import os
@@ -31,9 +31,9 @@ def node_settings(settings: Any) -> NodeSettings:
     if server.command != "runserver":
         return node
     if not any(app.partition(".")[0] == "daphne" for app in settings.INSTALLED_APPS):
-        # Ignore the port of `runserver` when choosing the data directory, so that it uses the same
-        # one as the other `manage.py` commands. Without Daphne, `runserver` has no WebSockets, so
-        # it can't run a separate node on its port.
+        # Use the same data directory as the other `manage.py` commands, whatever the port of
+        # `runserver`. Without Daphne, `runserver` can't serve WebSockets, so it can't be a separate
+        # node with its own directory.
         return data_dir.borrow(node, _load(settings, _without(server.address, {"PORT"})).data_dir)
     if not server.typed:
         data_dir.warn_of_ignored_port(node, _load(settings, {}))
@@ -58,9 +58,9 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
         node = load_given(given, environ, Path(getattr(settings, "BASE_DIR", "")).absolute())
     except ConfigurationError as error:
         raise ImproperlyConfigured(f"GOSSIP: {error}") from None
-    # Under `runserver` and `rungossip`, trust `HOST` to show whether other machines can reach the
-    # node. Assume that any other server is reachable even on a loopback address, because a proxy
-    # may forward remote requests to it.
+    # Under `runserver` and `rungossip`, a loopback `HOST` is taken to mean that other machines
+    # can't reach the node. Don't assume that under other servers, because a proxy may forward
+    # remote requests to them.
     ours = launch().command in {"runserver", "rungossip"}
     misplaced = tuple(
         f"{variable.name} is ignored as a top-level setting: move it into the GOSSIP dictionary"

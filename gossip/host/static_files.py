@@ -2,8 +2,8 @@
 
 Django's finders locate the files, so `collectstatic` isn't needed. The files are listed once, on
 the first request for a static file. This costs nothing if nobody opens the node's pages, and
-request paths are never used to access the disk. Later changes to the files take effect after a
-restart, or immediately if `DEBUG` is on.
+request paths are never used to access the disk. Restart the node after changing the files. With
+`DEBUG` on, that isn't necessary, because they are listed again for each request.
 
 In a site, `rungossip` serves only the files for the node's own pages. It ignores the site's static
 file settings, which are meant for the site's web server.

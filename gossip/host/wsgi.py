@@ -1,9 +1,10 @@
-"""Sends the node's Django signals in processes without an event loop, such as WSGI or Celery's.
+"""Sends the node's Django signals in synchronous processes, such as WSGI and Celery workers.
 
-Such a process doesn't run background jobs, and runs a node only in development. Otherwise it is a
-client of `manage.py rungossip`. It sends the signals from a thread, which starts on the first
-request rather than at import time, because the server may still fork after the import, and threads
-don't survive a fork.
+Such a process is normally a client of `manage.py rungossip`, and starts its own node only in
+development. It doesn't run the jobs of `gossip.background`.
+
+A thread sends the signals. Under WSGI, the thread starts on the first request. Import time would be
+too early, because the server may fork afterwards, and threads don't survive a fork.
 """
 
 import asyncio
@@ -44,7 +45,7 @@ def is_wsgi(application: object) -> bool:
 
 
 def embed(site: WSGIApplication) -> WSGIApplication:
-    """Wrap a WSGI application so that each process that serves it sends the node's signals."""
+    """Wrap a WSGI application so that each server process sends the node's Django signals."""
 
     def application(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         start_signals()
@@ -72,13 +73,16 @@ class _Sender:
 
     def __init__(self) -> None:
         self._used_before = registry.was_used()
-        """Whether the process used the node before it started sending signals.
+        """Whether this process, or its parent, used the node before signal delivery started.
 
-        That can happen at import time under `--preload`, possibly days before this process was
-        forked.
+        If so, it may have cached old values, so the receivers are first sent the current state. For
+        example, under Gunicorn's `--preload`, the parent may have read keys days before the fork.
         """
         self._admitted = Event()
-        """Set once requests may proceed. From then on, the site may cache values that it reads."""
+        """Set once requests stop waiting for signal delivery to start.
+
+        From then on, a view may have read and cached a value (see `_has_read`).
+        """
         self._beginning = {"changes", "messages"}
 
     def wait_begun(self) -> None:

@@ -29,15 +29,20 @@ from gossip.services import Change, Gap, Message
 ENTRIES: Final = "gossip.entries"
 MEMBERS: Final = "gossip.members"
 MESSAGES: Final = "gossip.messages"
-"""The `type` of each group's messages, which is also the prefix of the group's name."""
+"""The `type` of the channel layer messages that carry application messages.
+
+Like `ENTRIES` and `MEMBERS`, it is also the prefix of the group's name.
+"""
 
 Item: TypeAlias = Change | Message | Gap
 
 _encode = msgspec.json.Encoder().encode
 
 _used: Final[Future[None]] = Future()
-"""A future that completes when this process first asks for a group. An `asyncio.Event` would be
-bound to one event loop."""
+"""A future that completes when this process first asks for a group name.
+
+It isn't an `asyncio.Event`, because an event can be used from only one event loop.
+"""
 # Mark the future as running, so that cancelling a task that awaits it doesn't cancel the future.
 _used.set_running_or_notify_cancel()
 

@@ -1,6 +1,6 @@
 """Sends the node's changes and application messages to its groups on the channel layer.
 
-The publisher reads changes through an ordinary watch, so it never delays the node. The watch ends
+The publisher reads changes through an ordinary watch, so writes don't wait for it. The watch ends
 if the publisher falls too far behind, or if the engine moves to another process. The publisher then
 opens a new watch and starts a new stream.
 
@@ -128,7 +128,8 @@ async def _publish(
             if ended.reason == "slow":
                 _log.info("publishing_behind", detail="consumers miss changes")
         except GossipError as error:
-            # The node is catching up, or another process is about to take it over.
+            # Retry later. For example, the node may still be catching up, or another process may be
+            # taking it over.
             _log.debug("publishing_waits", detail=str(error))
         await asyncio.sleep(RETRY)
 
@@ -156,7 +157,7 @@ class _Group:
         """The monotonic time at which the next message must be sent, even if it is empty."""
 
     async def send(self, changes: list[Item]) -> None:
-        """Send these changes. If there are none, send an empty message only if one is due."""
+        """Send these changes. If there are none, send an empty heartbeat once `due` has passed."""
         if not changes and monotonic() < self.due:
             return
         self._number += 1

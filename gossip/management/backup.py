@@ -140,7 +140,7 @@ def _damage(copy: Path) -> str | None:
 
     The database may have been written by any release.
     """
-    # Imported here: models need Django's apps, which are loaded once a command runs.
+    # Import these lazily, because they load our models, which need Django to be set up first.
     from gossip.stores.damage import named
     from gossip.stores.row_scan import lenient
     from gossip.stores.rows import ENTRY_COLUMNS

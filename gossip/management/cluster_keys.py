@@ -1,7 +1,7 @@
 """Implements `manage.py gossip keys`, which lists the cluster keys that each member accepts.
 
-The list shows when it is safe to take the next step of a key rotation. That step locks out every
-member that doesn't have the new key, including members that are currently offline.
+During a key rotation, the list shows whether all members have the new key. Removing the old key
+locks out any member that doesn't, so the list includes members that are offline.
 """
 
 import json
@@ -17,7 +17,7 @@ from gossip.core.errors import GossipError
 from gossip.utils.escaping import in_line
 
 ABSENT: Final = "absent"
-"""The status of a member that shut down cleanly so long ago that other listings omit it."""
+"""The status of a member that shut down cleanly, and was later removed from the member list."""
 _HTTP_TIMEOUT: Final = 10.0
 """The timeout for HTTP requests to the node, in seconds."""
 _WILDCARD_HOSTS: Final = {"0.0.0.0", "::", ""}  # noqa: S104  # only compared, never bound
@@ -46,8 +46,8 @@ def holders() -> Iterator[str]:
     # Remove duplicates. Current and absent members are fetched separately, so a member that becomes
     # absent in between is listed twice.
     for holder in sorted({holder.node_id: holder for holder in found}.values(), key=_order):
-        # Show "unknown" for a lost member without cluster keys. After a restart, the node knows
-        # that member's address, but doesn't learn its keys until it reaches the member.
+        # For a lost member, an empty list may mean that we don't know its cluster keys. That
+        # happens after a restart if the member's saved membership entry is missing or unreadable.
         keys = ",".join(holder.keys) or ("unknown" if holder.status == "lost" else "none")
         yield "\t".join(map(in_line, (keys, holder.status, holder.node_id, holder.name or "-")))
 

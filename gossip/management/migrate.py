@@ -23,7 +23,7 @@ class Command(migrate.Command):
     """Django's command, with one transaction around the migrations of the node."""
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Apply the node's migrations as at startup, and those of added apps as Django would."""
+        """Apply the node's migrations in one transaction, and those of other apps as usual."""
         alias = settings.GOSSIP.database_alias
         if alias == ALIAS:
             self._name_tables_left_behind()
@@ -43,7 +43,8 @@ class Command(migrate.Command):
             if pending.ours and options["verbosity"]:
                 self.stdout.write(f"Applied {len(pending.ours)} migrations of the node's apps.")
         if connection.vendor == "postgresql":
-            # Reconnect without the node's short timeouts, which would abort a slow migration.
+            # Reconnect without the node's short timeouts for locks and idle transactions, which
+            # could abort a migration.
             connection.close()
             connection.settings_dict["OPTIONS"] = usual_options(connection.settings_dict)
         super().handle(*args, **options)
@@ -55,8 +56,8 @@ class Command(migrate.Command):
             try:
                 warnings = list(left_behind(ALIAS))
             except ConfigurationError as error:
-                # The node's keys are still in the project's database. Warn instead of failing,
-                # because the operator may need to run `migrate` before importing those keys.
+                # The node's entries are in the `default` database, and its own database has none.
+                # Only warn, because the operator may need to run `migrate` before importing them.
                 warnings = [str(error)]
             for warning in warnings:
                 self.stderr.write(f"gossipnode: {warning}")

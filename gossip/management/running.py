@@ -1,10 +1,14 @@
 """Runs a standalone node's `manage.py`: Django's commands, with friendlier messages.
 
-If the node's tables are in the `default` database, a command prints which database it uses on
-standard error when it first connects (except for the commands in `SILENT`). In that case, database
-errors are also printed as one line, unless you pass `--traceback` or run `migrate` with migrations
-of added apps. Neither applies to `shell`, `test` or commands of added apps, which behave as in any
-Django project.
+If the node's tables are in the `default` database, commands differ from Django's in two ways.
+
+First, a command prints the database's name on standard error when it first connects. The commands
+in `SILENT` don't.
+
+Second, a database error is printed as one line. You get the traceback if you pass `--traceback`, or
+if you run `migrate` and your own apps have migrations.
+
+`shell`, `test` and the commands of your own apps behave as in any Django project.
 """
 
 import gc
@@ -33,15 +37,16 @@ the other two start a node, which checks and logs its database itself.
 """
 RUN_OWNERS_CODE: Final = {"shell", "test"}
 USER_COMMANDS: Final = {"changepassword", "createsuperuser"}
-"""Commands for which we check first that the tables exist. Otherwise, Django would print its advice
-about unapplied migrations before our error message.
+"""Commands that need the user tables, and so check first that the database has been migrated.
+
+Without the check, Django would print its advice about unapplied migrations before our error.
 """
 HARMS: Final = {
     "flush": "`flush` deletes the node's keys and members, with the users and all other rows",
     "loaddata": "rows of the app `gossip` in a fixture replace the node's keys, also at its peers:"
     " `--exclude gossip` skips them",
 }
-"""Warnings about Django commands that can damage the node's data in a shared database."""
+"""Warnings for Django commands that can damage the node's data in the `default` database."""
 
 
 class _Commands(ManagementUtility):

@@ -32,7 +32,10 @@ _log = get_logger()
 
 
 class Command(BaseCommand):
-    """Runs the node at the address that `gossip.management.running` has put into the settings."""
+    """Runs a node for development, and restarts it when the code changes.
+
+    `gossip.management.running` copies the address argument to `HOST` and `PORT` beforehand.
+    """
 
     help = (
         "Run a node for development. This is like `rungossip`, but the default port is 8000 and"
@@ -49,9 +52,9 @@ class Command(BaseCommand):
         )
 
     def execute(self, *args: Any, **options: Any) -> None:
-        """Run the command. If the project is broken, print the error and wait for an edit.
+        """Run the command. If the project's code fails, print the error and restart after an edit.
 
-        Usage errors and `GossipError` are raised instead, as is every error with `--noreload`.
+        Usage errors and `GossipError` end the command instead. With `--noreload`, every error does.
         """
         try:
             # For `runserver`, Django defers errors from `django.setup()`. Raise any such error now.

@@ -8,7 +8,7 @@ from django.db import migrations
 def order_by_code_point(_apps: Any, schema_editor: Any) -> None:
     connection = schema_editor.connection
     if connection.vendor != "postgresql":
-        # SQLite compares UTF-8 bytes, which already gives this order.
+        # SQLite compares UTF-8 bytes, so it already sorts by code point.
         return
     for table, column in (("gossip_entry", "key"), ("gossip_peer", "node_id")):
         with connection.cursor() as cursor:

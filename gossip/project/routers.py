@@ -60,17 +60,17 @@ waited, for example for a commit (see `Lane.outward`).
 LOGINS_AT_ONCE: Final = 4
 """How many admin logins can run at the same time. This is low because each may hash a password."""
 BODIES: Final = 8 * 1_048_576
-"""The total size in bytes of request bodies in progress, other than authorized API writes.
+"""The limit on the total size of the request bodies that are being handled at once, in bytes.
 
-This includes bodies from clients that haven't logged in yet. The limit is raised if necessary to
-fit three bodies of the maximum size.
+Bodies from clients that haven't logged in count too, but authorized API writes have a separate
+limit. If this limit wouldn't fit three bodies of the maximum size, it is raised to fit them.
 """
 
 _log = get_logger()
 
 
 def http_router() -> Application:
-    """Return the application that routes each HTTP request either through the middleware or not."""
+    """Return the ASGI application that decides whether each request runs Django's middleware."""
     # Load the URLconf now, so that a mistake in it stops startup instead of failing each request.
     _ = get_resolver().url_patterns
     for_headers = _HEADER_MIDDLEWARE if _given("SECURE_", "X_FRAME_") else ()
@@ -83,8 +83,8 @@ def http_router() -> Application:
     async def choose(scope: Scope, receive: Receive, send: Send) -> None:
         path = path_info(scope)
         is_short = (not rules and short.serves(path)) or (
-            # Send disallowed remote clients to `ApiHandler`, which rejects them without reading the
-            # request body.
+            # With `GOSSIP_HTTP_ACCESS=local`, send requests from other machines to `ApiHandler`,
+            # which rejects them without reading the body. Health probes are exempt.
             is_refused_as_remote(scope) and path.removesuffix("/") not in PROBES
         )
         await (short if is_short else long)(scope, receive, send)
@@ -114,15 +114,17 @@ def long_path(short: handler.ApiHandler) -> Application:
     # The `Host` header is checked first, whatever `MIDDLEWARE` contains.
     checked = HostCheck(respond)
     project = ProjectHandler(checked, budget)
-    # Each kind of request has its own queue, so that it can't block the others. In particular,
-    # token clients keep working while logged-in users wait for a stalled database.
+    # Give each kind of request its own queue, so that one kind can't block the others. For example,
+    # if the user database hangs, requests with a session cookie wait for it, but requests with only
+    # an API token keep working.
     clients, users, probes = (
         NodeHandler(handler.with_middleware(respond), budget, Lane(name, AT_ONCE), short)
         for name in ("clients", "users", "probes")
     )
     admin = AdminHandler(checked, budget, Lane("admin", AT_ONCE))
     login = AdminHandler(checked, budget, Lane("login", LOGINS_AT_ONCE))
-    # Added middleware may find a view for a path that we can't resolve, as `LocaleMiddleware` does.
+    # If the project has added middleware, a path that doesn't resolve here may still reach one of
+    # its views. `LocaleMiddleware` does this for paths with a language prefix.
     may_reroute = not NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE)
 
     def handler_of(scope: Scope) -> Application:

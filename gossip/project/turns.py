@@ -21,8 +21,8 @@ from gossip.utils.log import ThrottledWarnings
 MAX_WAIT: Final = 10.0
 """Seconds that a new request may wait for a slot in its queue.
 
-The queue's length is limited only by the number of sockets. A request that holds its slot for
-longer than this is logged as stalled.
+The queue has no maximum length. A request that holds its slot for this many seconds is logged as
+stalled.
 """
 
 
@@ -33,9 +33,10 @@ class Lane:
         self._name, self._warnings = name, ThrottledWarnings()
         self.inward = asyncio.Semaphore(at_once)
         self.outward = asyncio.Semaphore(at_once)
-        """Slots for requests that resume after their view has waited.
+        """Slots for requests that are returning through the middleware with their response.
 
-        These requests already have a thread, so they must not queue behind new ones in `inward`.
+        A request needs one if it released its `inward` slot while its view was waiting. It already
+        has a thread, so it must not queue behind new requests.
         """
 
     def warn(self, event: str, problem: str) -> None:
@@ -59,7 +60,7 @@ class Turn:
             await self._take(self._lane.inward)
 
     def end(self) -> None:
-        """Release the slot permanently."""
+        """Release the request's slot. A slot that it acquires later is released immediately."""
         self._ended = True
         self._release()
 

@@ -268,10 +268,10 @@ class RpcClient:
     async def _connect_to_latest(self) -> None:
         """Look up the worker's address, and connect to it if necessary.
 
-        Each takeover increases the worker's epoch number. If the address has a greater epoch than
-        our current connection, reconnect: that connection may lead to a paused worker that has been
-        replaced. Otherwise, keep the connection, because after a failover, Redis may return the
-        address of a previous worker.
+        With Redis, the address includes an epoch number, which increases at each takeover. If the
+        epoch is greater than that of our current connection, reconnect: that connection may lead to
+        a paused worker that has been replaced. Otherwise, keep the connection, because after a
+        failover, Redis may return the address of a previous worker.
         """
         if (address := await self._find()) is None:
             raise Unavailable(NO_WORKER)
@@ -322,8 +322,8 @@ class RpcClient:
         then, now = self._listed_after, self.last(RemotePort.overview)
         if then is not None and not members_outdated(then, now, monotonic() - self.kept_at(method)):
             return True
-        # A starting node delays its member list until its first connection attempts have finished,
-        # for up to `START_TIMEOUT` seconds. A refresh would block for that time.
+        # Skip the refresh while the node is starting. The node answers `members` only after its
+        # first attempts to connect to peers, so the call could block for about two seconds.
         return Problem.STARTING in now.problems
 
     def _note_lost(self, session: "_Session") -> None:

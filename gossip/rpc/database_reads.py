@@ -74,7 +74,7 @@ class StoredEntries:
         self._thread.shutdown(wait=False)
 
     def disconnect(self) -> None:
-        """Close the database connection once the queued reads finish, without the idle delay."""
+        """Close the connection once queued reads finish, skipping the `KEEP_OPEN` delay."""
         self._more_work.set()
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
@@ -176,7 +176,8 @@ def _file_identity(alias: str) -> object:
         with suppress(OSError):
             status = (file := Path(connection.settings_dict["NAME"])).stat()
             # Include the change time, because copying over the file keeps its inode. Include
-            # `is_read_only`, because a read-only connection doesn't see later writes.
+            # `is_read_only`, because a read-only file is opened as `immutable`, and such a
+            # connection doesn't see later writes.
             return status.st_dev, status.st_ino, status.st_ctime_ns, is_read_only(file)
     return None
 
@@ -209,7 +210,7 @@ class DirectReads:
             after = step[-1].key
 
     def read_now(self, read: Callable[[], T]) -> T:
-        """Run these queries, and close the connection."""
+        """Call `read` in the current thread, and then close the database connection."""
         try:
             return read()
         except ConfigurationError as error:

@@ -95,8 +95,8 @@ class ForwardedLink:
     def closed(self, code: int | None) -> None:
         """Handle the peer's disconnection: forward its queued frames, and then its close code."""
         if not self._upstream.connected:
-            # Discard the queued frames to save memory. A worker may never come to receive them, and
-            # thousands of peers could leave some behind.
+            # No worker is connected, so discard the queued frames. Otherwise, the frames of
+            # thousands of disconnected peers could stay in memory while we wait for one.
             self._waiting.clear()
         self._tasks.start(self._close_upstream(code if code and code in _SENDABLE else 1000))
 

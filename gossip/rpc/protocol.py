@@ -53,7 +53,10 @@ LOCAL_PEER: Final = "/peer/local"
 BY_TLS: Final = "/tls"
 """The suffix for a peer's path if the peer connected over TLS."""
 WORKER: Final = Mark.WORKER
-"""The value of `NodePort.stale` for a result that was produced while the worker was unavailable."""
+"""The value of `NodePort.stale` for a result that the worker didn't provide.
+
+For example, the result was read directly from the database, or is a cached earlier response.
+"""
 WRITING: Final = frozenset({"write", "batch", "merge", "send", "tag"})
 """The RPC methods that raise `WriteUnanswered` if their response is lost.
 
@@ -63,10 +66,10 @@ The caller then can't tell whether the worker has made the change.
 GROUP: Final = 64
 """The maximum number of requests or responses to send in one WebSocket message."""
 GROUP_BYTES: Final = 4_194_304
-"""The size in bytes at which a group of requests or responses is full.
+"""The size in bytes at which no more requests or responses are added to a WebSocket message.
 
-The last item may exceed this, but even with a batch write, the group stays far below the server's
-message size limit.
+The last item may take the message over this size. Even if that item is a batch write, the message
+stays far below the RPC server's limit of 16 MiB.
 """
 _TICK: Final = 0.05
 
@@ -219,10 +222,11 @@ def to_exception(fault: RpcFault) -> GossipError:
 
 
 class SendBuffer:
-    """Collects the messages from one event loop iteration, and sends them as one group.
+    """Collects the RPC messages from one event loop iteration, and sends them in groups.
 
-    Sending a group costs little more than sending one message. For example, the responses to all
-    writes in the same commit are sent together.
+    Each group is one WebSocket message, limited by `GROUP` and `GROUP_BYTES`. Sending a group costs
+    little more than sending a single request or response. This helps when many writes finish in the
+    same commit, for example.
     """
 
     def __init__(self, connection: Connection, tasks: Tasks) -> None:
@@ -263,10 +267,12 @@ def abort(connection: Connection) -> None:
 
 @asynccontextmanager
 async def lag_tolerant_timeout(seconds: float | None) -> AsyncIterator[None]:
-    """A timeout that excludes local event-loop lag: one iteration counts for at most 50 ms.
+    """A timeout that doesn't count the time for which this process's event loop is overloaded.
 
-    A response takes several event loop iterations to reach its caller. During a burst of requests,
-    those can take seconds, so an ordinary timeout would expire although the other process responded
+    Time is counted in steps of 50 ms, and a step that runs late still counts as 50 ms.
+
+    A response takes several event loop iterations to reach its caller. Under heavy load, those can
+    take seconds, so an ordinary timeout would expire although the other process responded
     immediately.
     """
     if seconds is None:

@@ -141,7 +141,10 @@ class Command(BaseCommand):
         self.stderr.write(token, str)
 
     def _has_one_file(self) -> bool:
-        """Return True if stdout and stderr go to the same file or pipe, as they do after `2>&1`."""
+        """Return True if stdout and stderr go to the same file or pipe, as they do after `2>&1`.
+
+        A shared terminal doesn't count.
+        """
         try:
             same = os.path.sameopenfile(self.stdout.fileno(), self.stderr.fileno())
         except (OSError, AttributeError):

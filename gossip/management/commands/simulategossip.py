@@ -29,7 +29,10 @@ SETTINGS = (
     *("interval", "heartbeat_interval", "probe_interval", "suspicion_timeout", "cleanup_timeout"),
     "fanout",
 )
-"""The `Config` fields that have an option. Each is parsed like its `GOSSIP_…` variable."""
+"""The node settings (`Config` fields) that can be set with a command-line option.
+
+Each option is parsed like its environment variable, for example `--fanout` like `GOSSIP_FANOUT`.
+"""
 
 
 class Command(BaseCommand):

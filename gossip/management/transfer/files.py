@@ -137,7 +137,11 @@ def database_of(path: Path) -> Path | None:
 
 
 def backup_entries(file: Path, prefix: str) -> Iterator[Entry | Damaged]:
-    """Yield the entries and the damaged keys that begin with `prefix`. Raises `ArchiveFault`."""
+    """Yield the backup's entries and damaged keys that begin with `prefix`.
+
+    A row whose key is unreadable is reported whatever the prefix. Raises `ArchiveFault` if the
+    backup can't be read.
+    """
     try:
         with closing(sqlite3.connect(uri_to_read(file), uri=True)) as database:
             database.text_factory = lambda text: text.decode(errors="surrogateescape")
@@ -157,7 +161,7 @@ def _checked(row: Row) -> Entry | Damaged:
 
 def _moved_aside(database: sqlite3.Connection) -> Iterator[Damaged]:
     """Yield the keys that the node had found corrupt, and hadn't repaired before the backup."""
-    # Earlier releases have no such table.
+    # Backups from earlier releases have no `gossip_damaged` table.
     if database.execute("SELECT 1 FROM sqlite_master WHERE name = 'gossip_damaged'").fetchone():
         yield from (Damaged(str(key)) for [key] in database.execute(_MOVED_ASIDE))
 

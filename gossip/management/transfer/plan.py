@@ -70,8 +70,8 @@ class ImportPlan:
     def add(self, entry: Entry, line: int) -> None:
         """Add an entry from the source. Deleted and expired entries are kept only in a merge.
 
-        Raises `ArchiveFault` if the source has two different values for a key, except in a merge,
-        where the entries' versions decide.
+        If the source has two different entries for a key, a merge keeps the one with the greater
+        version. Any other import raises `ArchiveFault`.
         """
         if self.merges or entry.lasts(self._began):
             self.spool.add(entry, line, by_version=self.merges)
@@ -143,8 +143,7 @@ class ImportPlan:
         if not self.merges:
             return self._result(f"wrote {counted(changed)} from {self._source}", *self._notes())
         if changed < len(self.spool):
-            # Print this hint on a separate line, because scripts parse the last line for the
-            # result.
+            # Print this hint before the summary, so that scripts find the result on the last line.
             sys.stderr.write("gossipnode: a merge undoes no later write or delete: see --restore\n")
         return f"imported {len(self.spool):,} entries: {changed:,} were newer than what was here"
 

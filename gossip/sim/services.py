@@ -20,7 +20,7 @@ from gossip.sim.process import Process
 from gossip.sim.world import World
 
 CATCH_UP_WITHIN = 3.0
-"""The longest time, in seconds, that a request waits for the node to catch up."""
+"""The longest time, in seconds, that a request waits for the node's initial sync."""
 NOT_FOUND = "not found"
 """The reason that is recorded if a conditional delete finds no value, and so writes nothing."""
 _POLL = 0.02
@@ -41,8 +41,9 @@ class Unsure(Exception):
 class Services:
     """The calls that a client can make to one process.
 
-    `write` and `batch` return a request number immediately. Their outcome is recorded in the ledger
-    and in the history, and then the optional callback `then` is called.
+    `write` and `batch` return a request ID immediately. When the request finishes, its outcome is
+    recorded for the simulation's checks (in `World.ledger` and `World.history`), and the optional
+    callback `then` is called.
     """
 
     def __init__(self, process: Process, world: World) -> None:
@@ -58,9 +59,9 @@ class Services:
         Raises `Unsure` if the node can't tell whether the key exists. This doesn't wait for the
         initial sync; use `after_catch_up` for that.
 
-        `allow_stale` affects a node that is serving without having joined its cluster, or whose
-        initial sync is stuck. Such a node then returns None for a missing key, like the HTTP API,
-        which adds the `Gossip-Stale` header.
+        A node may serve incomplete data if it hasn't found its cluster, or if its initial sync is
+        stuck. With `allow_stale`, such a node returns None for a missing key instead of raising
+        `Unsure`. This imitates an HTTP response with the `Gossip-Stale` header.
         """
         entry = self._node.get(key)
         if entry is not None and entry.lasts(self._process.clock().wall):
@@ -79,7 +80,7 @@ class Services:
         return [entry for entry in self._node.entries(prefix) if entry.lasts(wall)]
 
     def after_catch_up(self, then: Callable[[], object]) -> None:
-        """Call `then` once the node has caught up, or when a real read would stop waiting."""
+        """Wait for the node's initial sync for as long as a real read would, then call `then`."""
 
         def call() -> _Call:
             yield from self._wait_for_catch_up()
@@ -119,7 +120,7 @@ class Services:
         return request
 
     def delete_prefix(self, prefix: str, copies: Copies = 1) -> None:
-        """Delete the keys with this prefix that the node has, like `services.delete_prefix`."""
+        """Delete the node's keys that start with `prefix`, like `services.delete_prefix`."""
 
         def delete_listed() -> None:
             try:
@@ -173,7 +174,7 @@ class Services:
         else:
             self._process.write(request, writes, copies, then)
 
-    # Waiting
+    # Helpers that make a request wait in virtual time
 
     def _wait_for_catch_up(self) -> _Call:
         return self._wait_while(lambda: self._node.catching_up, CATCH_UP_WITHIN)
@@ -191,7 +192,10 @@ class Services:
             yield
 
     def _run(self, call: _Call) -> None:
-        """Run a request until it has to wait. If the process dies, it is never answered."""
+        """Run a request until it has to wait, and schedule its next step.
+
+        If the process dies in the meantime, the request is never answered.
+        """
         if self._process.alive:
             with suppress(StopIteration):
                 next(call)

@@ -24,20 +24,23 @@ from gossip.sim.network import End
 HEADERS = 60
 """Bytes of TCP, IP and WebSocket headers that are counted for each frame."""
 _JOINS = 50.0
-"""Nodes to start per second. Large clusters start faster, to finish within `_STARTED` seconds."""
+"""The minimum number of nodes to start per second.
+
+A large cluster uses a higher rate, so that all its nodes start within `_STARTED` seconds.
+"""
 _STARTED = 2.0
-"""Maximum number of seconds in which all nodes are started."""
+"""The maximum number of seconds between starting the first node and starting the last."""
 _FORMED_WITHIN = 300.0
 _SETTLE = 20.0
-"""Seconds to let the cluster settle after startup or churn, before the next measurement.
+"""The minimum wait in seconds between startup or churn and the next measurement.
 
-The study also waits this much longer than the configured timeouts for killed members to be marked
-as lost.
+It is also a margin that is added to the configured timeouts when the study waits for killed members
+to be marked as lost.
 """
 _LULL = 10.0
 """The length in seconds of each traffic sample, while waiting for startup traffic to subside."""
 _FALLS = 0.8
-"""Traffic counts as falling if a window has less than this fraction of the previous window's bytes.
+"""Traffic counts as falling if a sample has less than this fraction of the previous one's bytes.
 Smaller drops happen by chance in small clusters.
 """
 _AT_REST_WITHIN = 300.0
@@ -63,7 +66,7 @@ class StudyPlan(msgspec.Struct, frozen=True, kw_only=True):
     seed: int = 1
     conditions: Conditions = Conditions()
     settings: dict[str, Any] = {}
-    """Fields of `Config` for all nodes."""
+    """Configuration for every node, as a mapping of `Config` field names to values."""
     quiet: float = 60.0
     """How long to measure the traffic of the idle cluster."""
     churn: float = 0.0
@@ -73,8 +76,9 @@ class StudyPlan(msgspec.Struct, frozen=True, kw_only=True):
     writes: int = 100
     """The number of writes. They are sent at ten per second, to five nodes in turn."""
     kills: int = 6
-    """The number of nodes to kill. Every second one is a power failure, which sends no
-    TCP reset.
+    """The number of nodes to kill.
+
+    The kills alternate between a process crash and a power failure, which sends no TCP reset.
     """
 
 
@@ -93,13 +97,13 @@ class Study(msgspec.Struct, kw_only=True):
     links: list[int] = []
     """The number of connections of each node in the idle cluster."""
     crashes: int = 0
-    """The number of nodes that crashed and restarted during the idle measurement."""
+    """The number of node crashes during the idle measurement (see `StudyPlan.churn`)."""
     frames: float = 0.0
     """Frames that a running node sends per second while idle."""
     bytes: float = 0.0
     """Bytes that a running node sends per second while idle, including headers."""
     arrivals: list[list[float]] = []
-    """For each write, the times until it arrived at the nodes, in ascending order."""
+    """One sorted list per write, with the seconds that the write took to reach each node."""
     everywhere: list[float | None] = []
     """For each write, the time until it arrived at the last node; None if that took too long."""
     hops: Counter[int] = msgspec.field(default_factory=Counter)
@@ -122,7 +126,7 @@ class Study(msgspec.Struct, kw_only=True):
     removed: int = 0
     """The number of times that any node marked a running member as lost."""
     gone: list[float] = []
-    """For each killed node, the times until the other nodes marked it as lost."""
+    """The seconds from a node being killed until a peer marked it as lost, for each such pair."""
 
     @property
     def coverage(self) -> list[float]:
@@ -186,7 +190,7 @@ class _Run:
         self._kill()
         return self._study
 
-    # Phases
+    # The phases of a study: startup, idle traffic, writes and node failures
 
     def _form(self) -> None:
         cluster, plan = self._cluster, self._plan
@@ -208,7 +212,7 @@ class _Run:
         self._study.links = [held[name] for name in cluster.hosts]
 
     def _settle(self) -> None:
-        """Wait until traffic stops falling after startup, which is slow under heavy packet loss."""
+        """Wait for the startup traffic to subside. Under heavy packet loss, this takes longer."""
         cluster, began = self._cluster, self._cluster.now
         before = inf
         while cluster.now - began < _AT_REST_WITHIN:
@@ -311,7 +315,10 @@ class _Run:
 
     @contextmanager
     def _tracing(self, spreading: dict[bytes, _Spreading]) -> Iterator[None]:
-        """Count how often these keys arrive, and after how many hops each node first gets them."""
+        """Within the block, count each copy of a study's write that the network delivers.
+
+        For the writes in `spreading`, also record how many hops the first copy took to each node.
+        """
         network, study = self._cluster.world.network, self._study
 
         def arrived(end: End, frame: bytes) -> None:

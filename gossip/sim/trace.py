@@ -14,7 +14,7 @@ class Trace:
         self.events = 0
         self.latest: deque[str] = deque(maxlen=keep)
         self.enabled = True
-        """Set this to False to skip hashing, which speeds up a run that doesn't need the digest."""
+        """Set this to False to speed up a run. Events are then counted, but not hashed or kept."""
         self._hash = blake2b(digest_size=16)
 
     def record(self, time: float, host: str, event: Event) -> None:

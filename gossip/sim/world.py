@@ -25,7 +25,7 @@ class Noticed(msgspec.Struct, frozen=True):
 
 
 class World:
-    """Virtual time, the network, and the records of what happens."""
+    """The state that all simulated hosts share: the clock, the network and the logs of the run."""
 
     def __init__(
         self,
@@ -43,9 +43,7 @@ class World:
         self.history = ClientHistory()
         self.notices: list[Noticed] = []
         self.noticed: Callable[[float, str, Notice], None] | None = None
-        """An optional callback for every notice, including kinds that aren't stored in
-        `notices`.
-        """
+        """An optional callback for every log event, even one that isn't stored in `notices`."""
         self._keep_notices = frozenset(keep_notices)
         self.set_conditions(conditions)
 
@@ -60,7 +58,11 @@ class World:
             self.history.add(InjectedFault(now, "", FaultKind.SLOW))
 
     def note(self, host: str, notice: Notice) -> None:
-        """Pass a node's notice to the callback, and store it if it is of a selected kind."""
+        """Handle a log event (a notice) from the node on `host`.
+
+        The `noticed` callback receives every notice. The kinds listed in `keep_notices` are also
+        stored in `notices`, and those in `_JUDGED` are added to `history`.
+        """
         if self.noticed is not None:
             self.noticed(self.scheduler.now, host, notice)
         if notice.kind in _JUDGED:

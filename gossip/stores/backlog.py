@@ -10,7 +10,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.history import Record
 
 RECORDS = 1_000
-"""The maximum number of history records to keep queued while the database is failing."""
+"""The maximum number of queued history records. Beyond this, the oldest are dropped."""
 
 K = TypeVar("K")
 T = TypeVar("T")
@@ -32,7 +32,7 @@ class BacklogBatch(NamedTuple):
     peers: dict[str, PeerRecord | None]
     """Maps each node ID to the member to save, or to None to delete that member."""
     records: dict[int, Record]
-    """History records, by number."""
+    """The history records to save, keyed by `Record.number`."""
     sync_status: QueuedSyncStatus | None = None
 
     @property
@@ -120,7 +120,8 @@ class Backlog:
 
     def put_back(self, learned: BacklogBatch) -> None:
         """Requeue a batch that failed to commit, without overwriting changes queued since then."""
-        # The entries return to the head of the queue, so the sync status stays behind them.
+        # Put the entries back at the front of the queue. A queued sync status must not be saved
+        # before them, because it may declare that the stored data is complete.
         entries = learned.entries | self._waiting.entries
         self._waiting = self._waiting._replace(entries=entries)
         self._ahead = min(self._ahead + len(learned.entries), len(entries))

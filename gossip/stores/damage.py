@@ -1,8 +1,8 @@
 """Moves damaged rows to a quarantine table, and reports which keys the database may be missing.
 
 A damaged row can't stay in the table of entries, because the upsert only replaces a row with a
-newer entry. An intact copy from a peer would be ignored, and if the damage increased the version,
-every later write would be ignored too. A key counts as damaged until it has an intact row again.
+newer entry. An intact copy from a peer could be ignored, and if the damage increased the version,
+later writes could be ignored too. A key counts as damaged until it has an intact row again.
 
 If the damage is in the key itself, `integrity.key_of` may be unable to recover the key. The node
 then doesn't know which key is damaged. Reading that key reports it as missing (404), instead of
@@ -49,8 +49,8 @@ def quarantine(alias: str, rows: Iterable[LocatedRow]) -> set[str]:
 def replace_damaged(alias: str, entries: Sequence[Entry]) -> int:
     """Quarantine any damaged rows for the keys of these entries, and save those entries again.
 
-    Call this after an upsert has skipped entries, because a damaged row may only appear to be
-    newer.
+    Call this after an upsert has skipped entries. Damage can make a stored row look newer than an
+    entry that should have replaced it.
 
     Returns:
         The number of entries that were saved.
@@ -69,9 +69,10 @@ def note_repairs(alias: str) -> None:
 
 
 def note_dropped(alias: str, keys: Iterable[str]) -> None:
-    """Mark these keys as repaired, because they had an intact tombstone that is being discarded.
+    """Mark these keys as repaired in the quarantine table when their tombstones are discarded.
 
-    Otherwise, a quarantined key would count as damaged again once its tombstone's row is gone.
+    Without this mark, a quarantined key counts as damaged whenever it has no row. A key that was
+    repaired by a tombstone would therefore become damaged again once that tombstone is gone.
     """
     waiting = DamagedRow.objects.using(alias).filter(repaired=False)
     if waiting.exists():
@@ -102,12 +103,13 @@ def repair_index(alias: str) -> None:
         log.error("index_damaged", detail=" ".join(verdict.split())[:200])
         cursor.execute("CREATE TABLE gossip_copy AS SELECT * FROM gossip_entry NOT INDEXED")
         [copied] = cursor.execute("SELECT count(*) FROM gossip_copy").fetchone()
-        # This counts the rows in the index, which SQLite prefers because it is smaller than the
-        # table.
+        # Count the rows in the index too, to detect rows that the table has lost. SQLite uses the
+        # index for `count(*)`, because it is smaller than the table.
         [indexed] = cursor.execute("SELECT count(*) FROM gossip_entry").fetchone()
         if copied < indexed:
             raise DatabaseError(f"the file is malformed: {indexed - copied:,} rows are missing")
-        # Without a `WHERE` clause, SQLite clears the table and the index without comparing them.
+        # Empty the table before refilling it from the copy. This works despite the damage, because
+        # a `DELETE` without `WHERE` doesn't look up each row in the index.
         cursor.execute("DELETE FROM gossip_entry")
         last = None
         while rows := select_after(alias, last, _AT_ONCE, "gossip_copy"):
@@ -135,7 +137,7 @@ def _has_row() -> Exists:
 
 
 def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str) -> str | None:
-    """Return the reason why the database may be missing entries, or None if it has them all.
+    """Return a message if the initial sync is unfinished or a key is damaged, or else None.
 
     This checks `key` if it is given, and otherwise the keys that start with `prefix` and sort after
     `after`. It leaves the connection open.
@@ -167,7 +169,7 @@ def export_gap(alias: str) -> str | None:
     that were rejected because of the quota, which don't make reads fail.
     """
     with explaining_errors(alias):
-        # Earlier releases have no quarantine table, so there is nothing to report.
+        # Report nothing if the database is from a release that had no quarantine table.
         if DamagedRow._meta.db_table not in connections[alias].introspection.table_names():  # noqa: SLF001  (documented)
             return None
         sync_status = stored_sync_status(alias)

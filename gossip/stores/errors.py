@@ -57,8 +57,8 @@ def open_error(alias: str) -> ConfigurationError:
     closed = os.access(file.parent, os.F_OK) and not os.access(file.parent, os.W_OK | os.X_OK)
     if exists or closed:
         return _refusal(alias, f"it is not open to you; {_FOREIGN}")
-    # Suggest `migrate` only for the default database, because that command doesn't create a
-    # separate database for the node.
+    # Suggest `migrate` only for the default database, because without `--database` it doesn't
+    # create the node's separate database.
     migrate = "run `manage.py migrate` or " if alias == DEFAULT_DB_ALIAS else ""
     return _refusal(alias, f"there is none; {migrate}{_START_FIRST}")
 

@@ -13,7 +13,7 @@ from gossip.core.errors import ConfigurationError
 def prepare_directory(data_dir: Path) -> None:
     """Create the data directory with access for its owner only, and check that it is writable.
 
-    Raises `ConfigurationError`.
+    Raises `ConfigurationError` if the directory can't be created or written to.
     """
     try:
         with suppress(FileExistsError):
@@ -74,7 +74,7 @@ def create_once(path: Path, content: bytes) -> None:
 
 
 def keep_private(*files: Path) -> None:
-    """Remove the permissions of group and others. Skips files that are missing or not ours."""
+    """Make these files accessible only to their owner. Skip any that can't be found or changed."""
     for file in files:
         with suppress(OSError):
             mode = file.stat().st_mode

@@ -42,8 +42,10 @@ def resolve(node_id: str | None, state_file: Path | None, data_dir: Path) -> Ide
     """Return the identity from `NODE_ID` or `NODE_STATE_FILE`, else from the node's own key.
 
     The first start always generates a private key in `data_dir`, because the node needs it to sign
-    its member descriptor. Unless `NODE_STATE_FILE` is set, the node's public key comes from this
-    key too. Raises `ConfigurationError`.
+    its member descriptor. `Identity.public_key` is read from `NODE_STATE_FILE` if that is set, and
+    is otherwise derived from the private key.
+
+    Raises `ConfigurationError` if the key file or the state file can't be used.
     """
     key = NodeKey(_own_key(data_dir / KEY_FILE).private_bytes_raw())
     if state_file is not None:
@@ -96,7 +98,8 @@ def _own_key(path: Path) -> Ed25519PrivateKey:
     try:
         if not path.exists():
             key = Ed25519PrivateKey.generate()
-            # Flush the key to disk, because a node that loses its key gets a new identity.
+            # Flush the private key to disk. By default, the node's ID is derived from it, so losing
+            # the key would change the ID.
             create_once(path, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
         # Read the file even after generating a key, because another process may have created the
         # file first.

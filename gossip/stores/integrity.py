@@ -66,7 +66,7 @@ def entry_from_row(row: Row) -> Entry:
 
 
 def stored_hash(hashes: bytes) -> int:
-    """Return the value of the `entry_hash` column for the result of `Entry.hashes`.
+    """Convert the result of `Entry.hashes()` to the integer for the `entry_hash` column.
 
     It is a signed integer, because the databases have no unsigned 64-bit type.
     """
@@ -77,6 +77,7 @@ def key_of(row: Row) -> str | None:
     """Return the key to which a damaged row belongs; None if it cannot be determined.
 
     If a single bit of the key has flipped, the entry's hash is used to recover the original key.
+    Otherwise, the key is returned as stored, so it is wrong if it has more serious damage.
     """
     stored = row[0].encode(errors="surrogateescape") if isinstance(row[0], str) else row[0]
     if not isinstance(stored, bytes) or not 0 < len(stored) <= _LONGEST_KEY:
@@ -89,8 +90,9 @@ def key_of(row: Row) -> str | None:
 def _plainly_has_hash(value: bytes | None, expected: bytes) -> bool:
     """Return True if the value matches the hash, either unchanged or with its object keys sorted.
 
-    This is much faster than computing canonical JSON. It recognizes all intact values except those
-    with unusual numbers or object keys.
+    This is much faster than computing canonical JSON, but False doesn't prove that the value is
+    damaged. Canonical JSON formats some numbers differently, and sorts some non-ASCII keys
+    differently.
     """
     if value is None:
         return not expected
@@ -109,7 +111,10 @@ def _sorted(value: bytes) -> bytes:
 
 
 def _unflipped(stored: bytes, row: Row) -> str | None:
-    """Return the key that matches the row's hash, trying `stored` and each one-bit change of it."""
+    """Recover a key in which at most one bit has flipped, or return None.
+
+    Try the key as `stored`, and then with each bit flipped, until it matches the row's hash.
+    """
     _, version, value, expires_at, _, _, value_hash, entry_hash, _ = row
     numbers = (version, entry_hash, expires_at or 0)
     if not (isinstance(value_hash, bytes) and all(isinstance(each, int) for each in numbers)):

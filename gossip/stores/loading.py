@@ -51,7 +51,7 @@ class Epoch(NamedTuple):
     """
 
     incarnation: int
-    """The version of this node's membership, which is greater than at any earlier start."""
+    """This run's incarnation number, which is greater than the one saved by the last start."""
     epoch: int
     """The fencing token of this run. Processes with a lower epoch can no longer write."""
     sync_status: SyncStatus
@@ -75,8 +75,8 @@ def contents(*, alias: str = "default") -> Contents:
         if "gossip_peer" not in table_names(alias):
             return Contents()
         with connections[alias].cursor() as cursor:
-            # Use plain SQL, because in development this runs for every read, and the ORM is much
-            # slower.
+            # Use plain SQL, because the ORM is much slower. In development, this can run for every
+            # read until the database has entries.
             cursor.execute(
                 "SELECT EXISTS (SELECT 1 FROM gossip_peer), EXISTS (SELECT 1 FROM gossip_entry),"
                 " (SELECT node_id FROM gossip_node), (SELECT incarnation FROM gossip_node)"
@@ -193,8 +193,8 @@ def begin_epoch(
     The new epoch is also greater than `after_epoch`, which is the latest epoch that other processes
     have seen. The stored epoch may be lower than that if the database was restored from a backup.
 
-    Once this returns, processes with an earlier epoch can no longer write. Load the entries only
-    after that, or their last writes could be missed.
+    Once this returns, processes with an earlier epoch can no longer write. Call it before loading
+    the entries, or you could miss the last writes of such a process.
 
     If the database was last used with another node ID or `cluster` name, this keeps the entries but
     deletes the stored members. The operator may just have renamed the node, but the database could
@@ -247,7 +247,7 @@ def _batch(prefix: str, after: str, most: int, size: int, alias: str) -> tuple[E
     with _reading(alias):
         clauses = "WHERE key >= %s AND key > %s ORDER BY key"
         rows = select_rows(alias, clauses, (prefix, after), most, size=size)
-    # The keys are in order, so those with the prefix come first.
+    # The rows are sorted by key and begin at `prefix`, so stop at the first key without it.
     wanted = takewhile(lambda placed: str(placed[1][0]).startswith(prefix), rows)
     return tuple(_entry(row, alias) for _, row in wanted)
 

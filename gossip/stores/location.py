@@ -60,8 +60,8 @@ def external_database(data_dir: Path) -> str | None:
     try:
         return (data_dir / ELSEWHERE_FILE).read_text(errors="replace").strip()
     except OSError:
-        # Ignore an unreadable file too, because the SQLite file next to it would also be
-        # unreadable.
+        # Treat an unreadable file as missing. If the whole directory is inaccessible, opening the
+        # SQLite database in it will report the problem.
         return None
 
 
@@ -98,7 +98,7 @@ def keep_location(data_dir: Path, *, alias: str = "default") -> None:
 
 
 def unused_state(data_dir: Path, *, alias: str = "default") -> str | None:
-    """Return a warning if the data directory has a SQLite file with entries that isn't in use."""
+    """Return a warning if the data directory has an unused SQLite file that contains entries."""
     file = data_dir / SQLITE_FILE
     if _may_be(file, alias) or not _has_entries(file):
         return None

@@ -1,8 +1,9 @@
-"""The lock that allows one engine per data directory.
+"""A file lock that prevents two nodes from running in the same data directory.
 
-Without Redis, the process that holds the lock runs the engine. With Redis, the workers share the
-lock, because the lease and the epoch decide which of them is active. An import that writes directly
-to the database also holds the lock, to keep the node from starting.
+Without Redis, the process that holds the lock runs the node. With Redis, the workers share the
+lock. A lease in Redis then selects the active worker, and a fencing token in the database (the
+epoch) stops the others from writing. An import that writes directly to the database also holds the
+lock, to keep the node from starting.
 
 This is an advisory lock (`flock`), so the kernel releases it when a process is killed. The lock
 file describes the process that holds the lock. Commands that can run while the node is running
@@ -24,7 +25,8 @@ from gossip.core.errors import ConfigurationError
 NO_PORT = 0
 """A placeholder port number in the lock file, which means that the process doesn't serve HTTP.
 
-It is written by a development node, and by `rungossip --no-web` without Redis.
+It is written by `rungossip --no-web` without Redis, and by the node that a site starts
+automatically in development.
 """
 
 
@@ -43,13 +45,16 @@ class LockHolder(msgspec.Struct, frozen=True):
     url: str = ""
     """The node's public URL."""
     development: bool = False
-    """Whether this is a development node, which releases the lock on `EngineLock.request`."""
+    """Whether a site started this node automatically in development.
+
+    Such a node releases the lock when another process calls `EngineLock.request`.
+    """
     web: bool = False
     """Whether the process is a standalone node that was started by `daphne` or `runserver`."""
     endpoint: str | None = None
     """The URL that the node announces to its peers."""
     joins: set[int] = set()
-    """The ports of those bootstrap peers of the node that are on this machine."""
+    """The ports of the node's bootstrap peers, excluding peers on other machines."""
 
 
 class DirectoryTaken(ConfigurationError):
@@ -114,7 +119,10 @@ class EngineLock:
             self._descriptor = None
 
     def request(self) -> None:
-        """Ask a development node to release the lock. Call this repeatedly until it does."""
+        """Ask the lock's holder to release it. Call this repeatedly until the lock is free.
+
+        Only a node that a site started automatically in development responds to this request.
+        """
         with suppress(OSError):
             os.utime(self.path)
 

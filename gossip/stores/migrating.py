@@ -7,9 +7,10 @@ lock, so they must win the lease first.
 If the database already has tables, the node applies only the migrations of `SHIPPED_APPS`. Any
 other migration on disk could be an unfinished one that would delete the user's data.
 
-If those migrations are already applied, the node imports no migration at all. A process may take
-over long after it has started, when a deployment has put new migrations on the disk. Importing them
-can fail, because they may refer to functions that the modules in this process don't have yet.
+If the migrations of `SHIPPED_APPS` are already applied, `prepare_database` imports no migration at
+all. A standby process may take over long after it has started, when a deployment has put new
+migrations on the disk. Importing them can fail, because they may refer to functions that the
+modules in this process don't have yet.
 """
 
 from collections.abc import Iterator
@@ -153,9 +154,10 @@ class Pending:
             (self.ours if is_ours else self.others).append(step)
 
     def apply_ours(self) -> None:
-        """Apply the migrations in `ours` atomically.
+        """Apply the pending migrations of gossipnode and Django's apps (`ours`) atomically.
 
-        This doesn't send `post_migrate`, because its receivers may need the migrations in `others`.
+        This doesn't send `post_migrate`, because its receivers may need the user's migrations,
+        which haven't been applied.
         """
         if self.ours:
             with atomic_migrations(self._executor.connection.alias):

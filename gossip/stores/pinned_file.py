@@ -40,11 +40,12 @@ class _Pin:
         self._first: os.stat_result | None = None
         self._lost = False
         self.connections = WeakSet[sqlite3.Connection]()
-        """The open connections to the file. It is emptied when the file is lost for good."""
+        """The open connections to the file. The set is cleared if the file is permanently gone."""
 
     def is_lost(self) -> bool:
-        # If the directory exists without the original file, the loss is permanent. Check the file
-        # again before concluding that, because both may have reappeared after the first check.
+        # If the directory exists without the original file, treat the file as permanently gone.
+        # Check the file a second time, because the directory may have reappeared, with the file in
+        # it, just after the first check.
         if self._check() and os.access(self._path.parent, os.F_OK) and self._check():
             self.connections.clear()
         return self._lost
@@ -72,7 +73,7 @@ def path_of(alias: str) -> Path:
 
 @contextmanager
 def pinned(alias: str, *, remember_loss: bool) -> Iterator[None]:
-    """Prevent this process from using another file for this database during the block.
+    """Pin the SQLite file for the block: record its inode, so that a replacement is rejected.
 
     If the file doesn't exist yet, the first one that appears is pinned. This does nothing for a
     database on a server.
@@ -94,12 +95,12 @@ def pinned(alias: str, *, remember_loss: bool) -> Iterator[None]:
 
 
 def is_lost(path: Path) -> bool:
-    """Return True if this process has pinned a file at this path, and that file is gone."""
+    """Return True if the file that `pinned()` recorded at this path was deleted or replaced."""
     return (pin := _pinned.get(path)) is not None and pin.is_lost()
 
 
 def connections_to(path: Path) -> WeakSet[sqlite3.Connection]:
-    """Return the set of open connections to this file, in which each connection must register.
+    """Return the set of open connections to this file. Each new connection must add itself.
 
     If the file disappears and comes back, it is used again only if a connection has stayed open.
     """

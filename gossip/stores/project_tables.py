@@ -83,7 +83,10 @@ def _names(models: set[type[Model]]) -> str:
 
 
 def refuse_writes(alias: str) -> None:
-    """Make the project's tables read-only, except for logins. For a temporary SQLite copy only."""
+    """Add triggers that reject writes to the project's tables, except those needed to log in.
+
+    The triggers stay in the database, so use this only on a temporary SQLite copy.
+    """
     connection = connections[alias]
     quoted = connection.ops.quote_name
     ours = {model._meta.db_table for model in apps.get_app_config("gossip").get_models()}

@@ -121,7 +121,10 @@ def _leniently(driver: sqlite3.Connection) -> Iterator[None]:
 
 
 def _length(placed: Sequence[Any]) -> int:
-    """Return the length of key and value, which in a damaged row may be numbers."""
+    """Return the combined length of a row's key and value.
+
+    In a damaged row, either may be a number instead of a string, and then counts as 0.
+    """
     return length_hint(placed[1]) + length_hint(placed[3])
 
 

@@ -35,7 +35,10 @@ CHECKPOINT: Final = 1_000
 This is SQLite's default. The commit doesn't return until the checkpoint has finished.
 """
 EARLIER: Final = 50
-"""The number of changed rows after which an idle journal runs a checkpoint ahead of time."""
+"""Once this many rows have changed, the journal runs a checkpoint if no local write is queued.
+
+This makes it less likely that a later commit has to wait for an automatic checkpoint.
+"""
 
 _FORKED: Final = (
     "this process was forked while its parent had the file open, so SQLite would lose writes here:"
@@ -88,7 +91,7 @@ class Connection(sqlite3.Connection):
         self._same_file.add(self)
         self.checkpoint_at(0)
         self._moved = 0
-        """The value of `total_changes` at the last early checkpoint."""
+        """The value of `total_changes` when `checkpoint_early` last attempted a checkpoint."""
 
     def cursor(self, factory: Any = sqlite3.Cursor) -> Any:
         self.open_cursors.add(made := super().cursor(_tracked(factory)))
@@ -189,7 +192,10 @@ def empty_log(driver: sqlite3.Connection) -> None:
 
 
 def is_read_only(file: Path) -> bool:
-    """Return True if the database is readable but not writable, and no process has it open."""
+    """Return True if the database is readable but not writable, and has no `-wal` file.
+
+    A `-wal` file means that a process has the database open, or didn't close it cleanly.
+    """
     writable = os.access(file, os.W_OK) and os.access(file.parent, os.W_OK)
     return not writable and os.access(file, os.R_OK) and not os.access(f"{file}-wal", os.F_OK)
 

@@ -50,9 +50,11 @@ def write_sync_status(alias: str, sync_status: SyncStatus) -> None:
 def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStatus:
     """Load the sync status at startup, or choose an initial one, and save and return it.
 
-    `before` is the node's row as the previous run left it. This start overwrites that row, so the
-    status must be saved now. Otherwise, the next start would mistake a new database for one from an
-    earlier release.
+    `before` is the node's row as the previous run left it.
+
+    The status is saved immediately, even for a new database. If the next start found a node row
+    without a status, it would assume that an earlier release wrote the database, and would treat
+    the data as complete.
     """
     try:
         sync_status = _load(alias, before)
@@ -104,7 +106,9 @@ def _load(alias: str, before: NodeRow) -> SyncStatus:
     withheld = _decoded(parts, "withheld", tuple[str, ...])
     sync_status = replace(_decoded(parts, "standing", SyncStatus), withheld=withheld)
     if _decoded(parts, "incarnation", int) != before.incarnation:
-        # Since the status was saved, the node has run an earlier release that doesn't update it.
+        # The node was downgraded to a release that doesn't update the status. Use that release's
+        # last start as the time of the last contact with the cluster, and have the size of the data
+        # measured again.
         return replace(sync_status, contact=before.incarnation, inherited=None)
     return sync_status
 

@@ -28,14 +28,14 @@ log = get_logger()
 
 _LIMITS: Final = Limits()
 _RECORDS: Final = 1_000
-"""The number of hashes in a full block. New hashes are added to the last block until it is full."""
+"""The number of hashes in a full block (one database row). New hashes fill the last block first."""
 BLOCKS: Final = _LIMITS.tombstone_hashes // _RECORDS + 1
 """The maximum number of blocks to keep, including one extra for the partly filled last block.
 
 The limit applies separately to blocks of hashes and blocks of signed tombstones.
 """
 _AT_ONCE: Final = 50
-"""The maximum number of blocks to fetch in one query."""
+"""The maximum number of rows of tombstone hashes to fetch in one query."""
 
 
 def append_hashes(alias: str, tombstones: Collection[Entry]) -> None:
@@ -106,7 +106,10 @@ def hashes_after(alias: str, last: int) -> tuple[Restored, int] | None:
 
 
 def load_hashes(alias: str) -> TombstoneHashes:
-    """Return all stored hashes, for an import. The database of an earlier release has none."""
+    """Return the hashes of all discarded tombstones, so that an import can skip deleted entries.
+
+    The result is empty if the database is too old to have the table of hashes.
+    """
     hashes, last = TombstoneHashes(_LIMITS.tombstone_hashes), 0
     if HashBlockRow._meta.db_table in connections[alias].introspection.table_names():  # noqa: SLF001
         while (found := hashes_after(alias, last)) is not None:

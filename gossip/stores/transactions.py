@@ -53,7 +53,10 @@ class Transactions:
         """Whether a failed commit may actually have succeeded. The next success resets this."""
         self.file = path_of(alias)
         self._rescue = f"{self.file}.lost-{time.time_ns() // 1_000_000}"
-        """The path for a rescue copy if the SQLite file is lost. Each start uses a new name."""
+        """Where to back up the open database if its SQLite file is deleted or replaced.
+
+        The name includes the time, so that it doesn't overwrite the backup of an earlier run.
+        """
         self._alias = alias
         self._epoch = epoch
         self._node_id = node_id
@@ -104,16 +107,18 @@ class Transactions:
         connections[self._alias].close()
 
     def _empty_lost_log(self) -> None:
-        """Save the lost database, empty its write-ahead log, and close the connection.
+        """Clean up after the SQLite file was deleted or replaced.
 
-        SQLite would otherwise leave the log behind, and apply it to the next file at this path.
+        Back up the database through the open connection, empty its write-ahead log, and close the
+        connection. SQLite would otherwise leave the log behind, and apply it to the next file at
+        this path.
         """
         # The journal calls this on every retry. After the first success, the connection is closed
         # and there is nothing to do.
         if (driver := connections[self._alias].connection) is not None:
             with suppress(OSError, sqlite3.Error):
-                # Make a rescue copy first, because the write-ahead log may have the only copy of
-                # acknowledged writes.
+                # Back up the database before emptying the write-ahead log, because the log may have
+                # the only copy of acknowledged writes.
                 if Path(f"{self.file}-wal").exists():
                     with closing(sqlite.Connection(self._rescue)) as copy:
                         driver.backup(copy)
@@ -161,8 +166,9 @@ class Transactions:
                 delete_tombstones(self._alias, learned.dropped.values())
                 append_hashes(self._alias, learned.dropped.values())
                 note_dropped(self._alias, learned.dropped)
-            # Save local writes after removing tombstones. Otherwise, a discarded tombstone would
-            # win over an imported entry with an older version.
+            # Save local writes after removing tombstones. An imported entry may be older than a
+            # tombstone that is being removed, and the upsert would skip it if that row still
+            # existed.
             self._upsert(written)
             if kept:
                 upsert_peers(self._alias, kept)

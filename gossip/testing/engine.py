@@ -74,7 +74,7 @@ def diff_members(
 
 
 def _status(view: MemberView | None) -> str:
-    # Lists leave out lost members by default, so a member that is not listed counts as lost.
+    # Treat a missing member (None) as lost, because member lists omit lost members by default.
     return Status.LOST if view is None else view.status
 
 
@@ -128,7 +128,7 @@ class MemoryEngine:
         return self.node.state
 
     async def restore(self, state: SavedState) -> None:
-        """Go back to this state, and notify watchers of the changes."""
+        """Restore the entries, members and tags in `state`, and notify watchers of the changes."""
         # Let pending writes finish before replacing the core, because only the core that accepted a
         # write can acknowledge it. That takes one or two iterations of the event loop.
         while self._driver.writes_waiting:  # noqa: ASYNC110

@@ -198,7 +198,7 @@ class Attack:
             elif isinstance(item, _Pull):
                 # A pull lists the hash ranges that differ, and there is a fixed number of ranges.
                 variables = inspect.getgeneratorlocals(item.requests)
-                for name in variables.keys() & {"differing", "large", "ranges", "requested"}:
+                for name in set(variables) & {"differing", "large", "ranges", "requested"}:
                     bounds[id(variables[name])] = PARTS * CELLS
             elif isinstance(item, dict | list | set | deque | tuple):
                 # A deque with a `maxlen`, such as the history of clock samples, limits itself.

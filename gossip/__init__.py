@@ -76,8 +76,8 @@ def start_signals(**_: object) -> None:
     """Start sending `gossip.signals` in this process, for example in a Celery worker.
 
     Call this function after Django is set up and after the process has forked. The first call waits
-    up to two seconds for the signals to start, unless no node is running. Later calls do nothing.
-    Neither do calls in tests, or in a process that runs the node.
+    up to two seconds for the signals to start, unless no node is running. Calling it again is
+    harmless. It does nothing in tests, or in a process that runs the node.
 
     A WSGI application that is wrapped with `embed` starts its signals at the first request. To
     start them earlier, call this function from gunicorn's `post_worker_init` hook.

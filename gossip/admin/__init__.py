@@ -1,7 +1,8 @@
 """The Django admin pages of a node: Node, Members, History and Entries.
 
-A standalone node imports the pages only when the admin's URLs are first needed, so the admin costs
-little on a node where nobody uses it. Changes to entries and members go through `gossip.services`.
+A standalone node normally imports the pages when the admin's URLs are first needed, so the admin
+costs little on a node where nobody uses it. Changes to entries and members go through
+`gossip.services`.
 
 Start reading at `tables`, which registers the four model admins with any admin site.
 
@@ -9,5 +10,5 @@ Start reading at `tables`, which registers the four model admins with any admin 
 - `node`, `members` and `history` show what the running node has in memory. They are built on
   `read_only`.
 - `entries`, the `entry_*` modules and `changelist` show and edit the table of entries.
-- `apps`, `site`, `auth`, `guards`, `login_limit` and `urls` are used only by a standalone node.
+- `apps`, `site`, `auth`, `guards`, `login_limit` and `urls` set up a standalone node's admin.
 """

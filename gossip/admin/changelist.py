@@ -37,7 +37,7 @@ rows, the user must search for a prefix or continue the list after a given key.
 """
 JUMPS: Final = 1_000
 """The maximum number of queries that a search makes to find upper and lower case variants of a
-prefix. A prefix of n letters has 2^n such variants.
+prefix. A prefix of n letters typically has 2^n such variants.
 """
 FEW: Final = 20_000
 """If a list filter has to examine more than this many rows, it uses a table scan.

@@ -1,7 +1,7 @@
 """The model admin for entries, which reads the database and writes through `gossip.services`.
 
 The database contains the node's own writes as soon as they are acknowledged, and entries from
-peers about 50 to 250 ms after they arrive. If a row is damaged, the admin displays only its key.
+peers usually 50 to 250 ms after they arrive. If a row is damaged, the admin displays only its key.
 """
 
 from contextlib import suppress
@@ -122,8 +122,8 @@ class EntryAdmin(GossipAdmin):
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         """Return the change list, with display data added to each row of the current page.
 
-        Each row's key is replaced by its escaped alias. `row.entry` is the full entry, or None if
-        the row is damaged, and `row.names` maps node IDs to member names.
+        `row.key` is escaped so that it is safe in URLs and forms. `row.entry` is the full entry, or
+        None if the row is damaged, and `row.names` maps node IDs to member names.
         """
         page = super().get_changelist_instance(request)
         intact = _intact_entries([row.key for row in page.result_list])
@@ -296,7 +296,7 @@ class EntryAdmin(GossipAdmin):
             raise _Unchanged(obj.key)
 
     def delete_model(self, request: HttpRequest, obj: EntryRow) -> None:
-        """Delete the entry on all nodes, and then log the deletion."""
+        """Delete the entry through the node, which replicates the deletion, and then log it."""
         # Django logs deletions without a message, because a deleted object has no history page. A
         # deleted entry still has a history page, so add a message to avoid an empty line there.
         log: Any = partial(

@@ -74,7 +74,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
     )
 
     seen = forms.IntegerField(required=False, widget=forms.HiddenInput)
-    """The entry's version when the user opened the form, or 0 if the key had no value.
+    """The version of the entry that the user last saw, or 0 if the key had no value.
 
     The write fails if the entry has changed since. If this field is empty, a user with the change
     permission overwrites any version.
@@ -198,7 +198,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         return self.may_change or time.time() - current.timestamp / 1000 < REPEAT_SECONDS
 
     def _remaining_ttl(self) -> float | None:
-        """Return the seconds until the entry expires, or None if it has no expiry or no value.
+        """Return the entry's remaining seconds (at least 1), or None if it has no expiry or value.
 
         The form passes this TTL with the new value. Otherwise, editing would remove the expiry.
         """

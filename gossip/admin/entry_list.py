@@ -24,7 +24,7 @@ COLUMN_FILTERS: Final = (changelist.StateFilter, changelist.WrittenFilter, chang
 
 
 def has_caught_up() -> bool:
-    """Return whether the node has finished downloading the cluster's data."""
+    """Return False if the stored sync status says that the node's data may be incomplete."""
     return stored_sync_status(router.db_for_read(EntryRow)).complete
 
 

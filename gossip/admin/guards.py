@@ -34,7 +34,10 @@ def client_address(request: HttpRequest) -> str:
 
 
 def cross_origin_refusal(request: HttpRequest) -> HttpResponse | None:
-    """Return a 403 response for a cross-origin request, unless the user followed a link."""
+    """Return a 403 response if the browser reports that another origin's page loads this URL.
+
+    Top-level navigation, such as following a link or submitting a form, is allowed.
+    """
     if is_loaded_by_other_page(request):
         return failure(403, "Pages of other origins may not use the admin")
     return None

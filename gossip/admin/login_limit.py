@@ -23,7 +23,7 @@ per-address limit, `ATTEMPTS`.
 WINDOW: Final = 300.0
 """The number of seconds for which a failed login counts."""
 ADDRESSES: Final = 10_000
-"""How many addresses are remembered. A new one replaces the one that has been idle the longest."""
+"""How many addresses are remembered. The one whose last counted attempt is oldest is dropped."""
 
 
 class TooManyAttempts(Exception):

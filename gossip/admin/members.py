@@ -30,12 +30,12 @@ from gossip.services import dispatch
 from gossip.utils.escaping import in_line, literal, visible
 
 FORGET_AT_ONCE: Final = 500
-"""The maximum number of members that a user can remove with one "Forget members" form.
+"""The maximum number of members that one "Forget members" form lists.
 
 Each member is a form field, and by default Django rejects requests with more than 1,000 fields.
 """
 RECENT_EVENTS: Final = 10
-"""The number of events on a member's page."""
+"""The maximum number of events on a member's page."""
 MAX_STORED: Final = 1_000
 """The maximum number of stored members that are listed while no node is running."""
 _PROBLEMS_FIRST: Final = ("lost", "suspected", "active", "inactive")
@@ -98,7 +98,7 @@ class MemberAdmin(MemoryListAdmin):
     # The list of members
 
     def changelist_view(self, request: HttpRequest, extra_context: Any = None) -> HttpResponse:
-        """Show the list, with a button that forgets all lost members if there are any."""
+        """Show the list, with a button to forget any lost members if the user has permission."""
         context = {}
         if _may_forget(request) and (lost := services.overview().lost):
             context = {"lost": lost, "forget_url": self._forget_url(request)}
@@ -177,8 +177,8 @@ class MemberAdmin(MemoryListAdmin):
     def forget_view(self, request: HttpRequest) -> HttpResponse:
         """Ask for confirmation, and then forget members.
 
-        The `node_id` parameters select the members. Without any, the confirmation page offers all
-        lost members.
+        The `node_id` parameters select the members. Without any, the confirmation page offers the
+        lost members, up to `FORGET_AT_ONCE`.
         """
         if not _may_forget(request):
             raise PermissionDenied

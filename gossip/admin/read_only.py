@@ -1,6 +1,6 @@
 """A read-only model admin that shows data from the node's memory instead of a database table.
 
-The model supplies only the page's name, URLs and permissions. Django's own change list and change
+The model supplies the page's name, URLs and permissions. Django's own change list and change
 form render the data, so the pages work in any `AdminSite` and follow its theme.
 """
 

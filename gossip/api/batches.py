@@ -71,7 +71,7 @@ async def read(request: HttpRequest) -> BatchBody:
 
 
 def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
-    """Decode the writes one by one. An invalid write raises `EntryFault`, with its key if known."""
+    """Decode the writes one by one. A malformed one raises `EntryFault`, with its key if known."""
     for index, text in enumerate(texts):
         try:
             parsed = _decode_write(text)

@@ -33,7 +33,10 @@ HEARTBEAT: Final = 15.0
 The heartbeat keeps clients and proxies from timing out, which they often do after 30 or 60 seconds.
 """
 KEPT: Final = 2 * 1_048_576
-"""The size limit of the encoded event cache, in bytes. The largest batch of writes fits in it."""
+"""The approximate size, in bytes, above which the cache of encoded events is emptied.
+
+The largest batch of writes fits in the cache.
+"""
 BACKLOG: Final = 524_288
 """How many bytes of changes may queue up while a stream sends the existing entries.
 
@@ -57,7 +60,7 @@ _DATA_KINDS: Final = frozenset({ChangeKind.DATA_SET, ChangeKind.DATA_DELETED})
 
 
 class _EventCache:
-    """Caches recently encoded events, so that a change is encoded only once for all watchers."""
+    """Caches recently encoded events, so that watchers of the same change can share one."""
 
     def __init__(self) -> None:
         self._by_id: dict[str, bytes] = {}
@@ -207,7 +210,7 @@ async def _pages(watch: Watch, rights: Rights, after: str) -> AsyncIterator[list
 
 
 async def _pending_changes(watch: Watch) -> AsyncIterator[list[Change]]:
-    """Yield the changes that are already queued, and then stop.
+    """Yield batches of changes, and stop soon after the ones that were already queued.
 
     Don't keep reading until the queue is empty. Under constant writes it might never be empty, and
     the stream would never finish sending the existing entries.

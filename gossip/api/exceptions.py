@@ -51,7 +51,7 @@ _BY_REASON = {
     "setting": 409,
     "tags": 413,
 }
-"""The HTTP status for each refusal reason that needs no special message or headers."""
+"""The refusal reasons that have a fixed HTTP status, and need no special message or headers."""
 
 
 class BodyTooLarge(APIException):

@@ -39,10 +39,10 @@ MIDDLEWARE = (LocalCheck, Cors, HostCheck)
 """The middleware that `ApiHandler` runs, outermost first."""
 
 BODIES: Final = 32 * 1_048_576
-"""The limit on the total size of all request bodies in progress, in bytes.
+"""The limit on the total size of the request bodies that one `ApiHandler` holds, in bytes.
 
 The first `uploads.SMALL` bytes of each body don't count. Raising the limit wouldn't let more large
-batches succeed. They are processed one at a time (see `gossip.api.throttling`), so additional
+batches succeed. They are parsed one at a time (see `gossip.api.throttling`), so additional
 batches would time out in the queue.
 """
 ROUTE_CACHE_SIZE: Final = 64
@@ -127,7 +127,7 @@ class ApiHandler(ASGIHandler):
         if (guard := guard_of(match.func)) is None:
             return failure(403, "This route does not say which rights it needs")
         # Keep the body only for POST and PUT, which need more than read access. Otherwise, a
-        # read-only client could fill the memory that all request bodies share (`BODIES`).
+        # read-only client could fill the memory that request bodies share (`BODIES`).
         has_body = request.method in {"POST", "PUT"}
         # Check access before receiving the body. The view checks again, because the token may be
         # revoked while the body arrives.

@@ -117,7 +117,7 @@ def add_cors_headers(request: HttpRequest, response: HttpResponseBase) -> HttpRe
 
 
 def is_local(request: HttpRequest) -> bool:
-    """Return True if the request comes from this machine and wasn't forwarded by a proxy."""
+    """Return True if the request comes from a loopback address and has no forwarding headers."""
     address = request.META.get("REMOTE_ADDR", "")
     return is_loopback_address(address) and not is_forwarded(request.headers)
 

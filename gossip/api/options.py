@@ -1,8 +1,7 @@
 """Rejects query parameters that are misspelt, repeated or meant for another request.
 
 Silently ignoring them would be dangerous, because the client expects them to take effect.
-Parameters that don't resemble any option are still ignored, since browsers and proxies add their
-own.
+Other unknown parameters are still ignored, since browsers and proxies add their own.
 """
 
 from collections.abc import Collection
@@ -34,8 +33,8 @@ def check(request: HttpRequest, known: Collection[str], *, checks_data_options: 
     `known` lists the parameters that this request accepts. Only `tag` may be repeated with
     different values.
 
-    A write is rejected if it has an option of another data endpoint, such as `limit` on a `PUT`
-    (see `ACCEPTED_BY`). Pass `checks_data_options=True` to apply that check to a read too.
+    A write is rejected if it has an option from `ACCEPTED_BY` that belongs to another request, such
+    as `limit` on a `PUT`. Pass `checks_data_options=True` to apply that check to a read too.
     """
     # Writes are checked more strictly. In a read, `?version=3` is probably a cache buster, but in a
     # write it was probably meant as a condition.

@@ -27,7 +27,7 @@ from gossip.services import LIMITS, Absent, All, AtVersion, OneOf, Present, Simp
 from gossip.utils.texts import Undecodable, utf8
 
 ENVELOPE = 4_096
-"""How many bytes a request body may have beyond the maximum size of a value.
+"""How many bytes the body of a single write may have beyond the maximum size of a value.
 
 This leaves room for the other JSON fields. The largest is the key, whose 512 bytes become 3,072 if
 every byte is escaped.
@@ -194,7 +194,7 @@ def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
 
 
 def copies(fields: Mapping[str, Any]) -> CopiesField:
-    """Return the `copies` query parameter or form field, as an int if it consists of digits."""
+    """Return the `copies` query parameter or form field, as an int if it is 1 to 18 digits."""
     text: str | msgspec.UnsetType = fields.get("copies", msgspec.UNSET)
     return int(text) if isinstance(text, str) and _is_count(text) else text
 

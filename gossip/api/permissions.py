@@ -1,10 +1,10 @@
 """Authentication and authorization of HTTP requests: tokens, their scopes, and loopback clients.
 
 Each route declares an `AccessLevel` for each of its methods, and its `RouteGuard` rejects all other
-methods. The guard looks only at the headers, so the body of a rejected request needn't be stored.
-The view then calls `require_right` for each key, topic or tag in the request. `slices` and `batch`
-filter listings and streams by the token's scope, and `while_valid` ends a stream when its token is
-revoked.
+methods. The guard's check doesn't use the body, so the body of a rejected request needn't be
+stored. The view then uses `require_right` to check individual keys, topics and tags. `slices` and
+`batch` filter listings and streams by the token's scope, and `while_valid` ends a stream when its
+token is revoked.
 
 If the node has any tokens, writing requires one. Without tokens, only clients on this machine may
 write, and only if other machines can't reach the HTTP API. So a first try with curl just works, but
@@ -84,7 +84,7 @@ class AccessLevel(StrEnum):
     READ = auto()
     """Read access. If the node requires a token for reads, any valid token is accepted.
 
-    The view then checks each key against the token's scope.
+    A view that returns keys must then apply the token's scope.
     """
     READ_ALL = auto()
     """Read access to everything.
@@ -142,7 +142,7 @@ class RouteGuard:
         For an allowed request, this stores the client's rights for `rights_of`.
         """
         node = settings.GOSSIP
-        # For a POST or PUT, this method is called twice: by `ApiHandler` before the body arrives,
+        # For a POST or PUT, this method may run twice: by `ApiHandler` before the body arrives,
         # and then by the view. Skip the second check unless the node's settings have changed. If
         # `GOSSIP_TOKENS_FILE` is set, always check again, because the token may have been revoked.
         guard, checked_with = request.META.get(_ADMITTED, (None, None))
@@ -168,7 +168,7 @@ class RouteGuard:
         return self._refuse(request, theirs.status_code, str(why), self._allow | headers)
 
     def isolate(self, request: HttpRequest, response: HttpResponseBase) -> None:
-        """Add the `ISOLATION` headers to the response if the request is a read."""
+        """Add the `ISOLATION` headers to the response if the request needs read access."""
         if self._needs.get(request.method or "") in _READS:
             for name, value in ISOLATION.items():
                 response[name] = value
@@ -235,7 +235,7 @@ def guarded(
 
 
 def _keep_from_caches(response: HttpResponseBase) -> None:
-    # Without `Cache-Control`, caches may keep any response indefinitely, even a 404. Add `private`
+    # Without `Cache-Control`, caches choose how long to keep a response, even a 404. Add `private`
     # too, because the page cache in some Django releases respects only that directive, and would
     # otherwise serve the response to a client without a token.
     response["Cache-Control"] = f"{response.get('Cache-Control', 'no-cache')}, private"
@@ -273,7 +273,7 @@ def require_readable(rights: Rights, prefix: str) -> None:
 
 
 def require_unscoped(request: HttpRequest) -> None:
-    """Raise `OutOfScope` if the token of the request has a scope."""
+    """Raise `OutOfScope` if the client's rights for this request are limited by a scope."""
     _check_unscoped(rights_of(request))
 
 
@@ -418,7 +418,7 @@ def _or_file(node: NodeSettings) -> str:
 
 
 def is_loaded_by_other_page(request: HttpRequest) -> bool:
-    """Return True if a page from another origin made this request, except by following a link."""
+    """Return True if the browser reports a cross-origin request, except a top-level navigation."""
     return _is_cross_origin(request) and not _is_link(request)
 
 

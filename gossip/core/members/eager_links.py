@@ -1,11 +1,11 @@
 """Chooses the few connections (eager links) on which new entries are forwarded.
 
-This applies only to forwarding. The node that makes a write sends it on all its connections.
+This applies only to forwarding. The node that makes a write isn't limited to these connections.
 
 Each node chooses some of its connections, and notifies the peers on them. A connection is *eager*
-if either end has chosen it. Every node therefore receives entries from at least as many peers as it
-chose. If only senders could choose, some nodes would receive nothing. Both ends rank a connection
-in the same way, so most choices are mutual, and a node receives about one copy of an entry for each
+if either end has chosen it. Every node can therefore make sure that some peers forward entries to
+it. If only senders could choose, some nodes would receive nothing. Both ends rank a connection in
+the same way, so most choices are mutual, and a node receives about one copy of an entry for each
 connection that it chose.
 
 Our choice never depends on a peer's choice. A peer that keeps changing its choice only toggles a
@@ -54,8 +54,8 @@ def _ranked(context: Context, table: MemberList, *, meshed: bool) -> list[Link]:
     """
     links, me = context.links.native(), context.config.node_id
     if meshed:
-        # In a full mesh, all nodes have the same peers. Arrange the sorted node IDs in a ring, and
-        # prefer our nearest neighbours on both sides, because they will choose us too.
+        # In a full mesh, all nodes know the same members. Arrange the sorted node IDs in a ring,
+        # and prefer our nearest neighbours on both sides, because they are likely to choose us too.
         links.sort(key=lambda link: ((link.peer or "") < me, link.peer or ""))
         distances = {link.id: min(at, len(links) - 1 - at) for at, link in enumerate(links)}
         return sorted(links, key=lambda link: (link.silent, distances[link.id]))

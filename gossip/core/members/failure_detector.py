@@ -1,17 +1,17 @@
 """SWIM failure detection: direct and indirect probes find a failed member within seconds.
 
-In each probe period, the node sends a `ping` to one peer, which `ProbeSchedule` chooses. Any later
-frame from that peer counts as an ack. If none arrives in time, the probe becomes *indirect*: the
-node asks other peers, called *helpers*, to ping the member. It also opens a new connection to the
-member, in case only the old connection is broken. If there is still no response after a second
-timeout, the node suspects the member.
+About once per probe period, the node sends a `ping` to a quiet peer (see `ProbeSchedule`). Any
+later frame from that peer counts as an ack. If none arrives in time, the probe becomes *indirect*:
+the node asks other peers, called *helpers*, to ping the member. If the member has a usable URL, the
+node also opens a new connection, in case only the old connection is broken. If there is still no
+response after a second timeout, the node suspects the member.
 
     asker ── ping {target} ──▶ helper ── ping {asker} ──▶ member
     asker ◀── ack {target} ─── helper ◀── ack {asker} ─── member
 
 A helper forwards the ping and the ack. If it then receives a suspicion about the member, it treats
-its unanswered ping as a failed probe of its own. All helpers therefore confirm the suspicion
-immediately, unless they are slow themselves or the network is losing packets.
+its unanswered ping as a failed probe of its own. Helpers therefore confirm the suspicion without a
+second wait, unless they are slow themselves or the network is losing packets.
 
 A slow node must not suspect healthy nodes, so each node keeps a *local health score*, `self_doubt`.
 The score rises when a timer fires late, or when none of the helpers of a failed probe responds. It
@@ -26,8 +26,8 @@ second if its first packet is lost.
 A slow connection must not cause a suspicion either. The timeout allows for several round trips, and
 a probe is extended while a large frame may be delaying the ack (see `slow_links`).
 
-A member that has no connection can't be pinged. `reconnect` suspects such a member after one
-connection attempt that is refused, or normally after two that get no response.
+A member that has no connection can't be pinged. `reconnect` normally suspects such a member after
+one connection attempt that is refused, or after two that get no response.
 
 A suspicion is published immediately. Lifeguard waits for other members to confirm a suspicion,
 because its next step is to remove the member. Here, the member has `cleanup_timeout` (a minute by
@@ -90,13 +90,13 @@ class ProbeSchedule:
     With random targets, as in SWIM, a third of the members go unprobed in each period. Instead, we
     arrange the members in a ring by ID, and number the periods by the wall clock. In each period,
     all nodes probe the member at the same offset along the ring: 1, 2 and so on up to half the
-    ring, and then -1, -2 and so on. Each member is therefore probed by exactly one node in each
-    period, and the two ends of a connection probe each other at even intervals.
+    ring, and then -1, -2 and so on. In a full mesh, each member is therefore the target of exactly
+    one node in each period, and the two ends of a connection probe each other at even intervals.
 
     If the target has sent a frame within the last period, the probe is postponed until the target
     has been silent for a whole period. If the target sends again in the meantime, the next silent
-    member is probed instead. Every member is therefore pinged by some node about a period after its
-    last frame.
+    member is probed instead. A member is therefore normally pinged by some node about a period
+    after its last frame.
 
     This schedule affects only the speed of detection. If nodes have different clocks or peers,
     their choices are effectively random.
@@ -162,12 +162,12 @@ class _Probe(msgspec.Struct):
     links: list[Link]
     """The links to the member when it was pinged."""
     helpers: tuple[str, ...] | None = None
-    """The peers that we asked to ping the member. It is None until the probe becomes indirect."""
+    """The peers that we asked to ping the member, or None if that step is still to come."""
     indirect_at: float = 0.0
     acked: set[str | None] = set()
     """The helpers that have acknowledged our request."""
     excused: bool = False
-    """Whether a late response has a known cause other than packet loss: a large frame may be
+    """Whether a late response has a known cause other than packet loss: other traffic may be
     delaying it, the connection was replaced, or the member was already unresponsive."""
 
 
@@ -314,7 +314,7 @@ class FailureDetector:
     # Messages
 
     def on_ping(self, link: Link, ping: Ping) -> None:
-        """Ack a ping. If it requests an indirect probe, ping its target too."""
+        """Ack a ping. If it asks us to probe a member that responds to us, ping that member too."""
         self._send(link.peer or "", Ack(asker=ping.asker))
         target = self._table.get(ping.target)
         # Don't ping a target that is unresponsive to us too. That would only add to its backlog.
@@ -373,7 +373,7 @@ class FailureDetector:
             del self._probes[node_id]
         elif self._received_since(node_id, probe.sent_at):
             if not probe.helpers and any(link.closing for link in probe.links):
-                # The member replaced the connection, and the ack was lost with the old one. The
+                # The connection was replaced, and the ack may have been lost with the old one. The
                 # delay therefore doesn't indicate packet loss.
                 probe.excused = True
             self._on_success(node_id, probe)
@@ -411,7 +411,7 @@ class FailureDetector:
             self._table.suspect(member, "it does not answer", maybe_partitioned=maybe_partitioned)
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:
-        """Return True if a large frame to this member or another peer may be delaying the ack."""
+        """Return True if a large frame or a congested connection may be delaying the ack."""
         links, waited = self._links.to(node_id), self._context.now.monotonic - probe.sent_at
         busy = any(self._slow_links.is_busy(link, probe.sent_at) for link in links)
         if any(map(self._slow_links.explains_silence, links)) or (
@@ -448,8 +448,8 @@ class FailureDetector:
         self._adjust_self_doubt(-1)
         now = self._context.now.monotonic
         if (member := self._table.get(node_id)) is not None:
-            # Mark the member as alive here. If another peer relayed the ack, we received no frame
-            # from the member itself, so nothing has recorded this sign of life yet.
+            # Mark the member as alive here. If another peer relayed the ack, nothing else records
+            # this sign of life, because the frame didn't come from the member itself.
             member.mark_alive(now)
         late = now - probe.sent_at > max(self._interval / 2, self._allowance(node_id))
         if late and not probe.excused:

@@ -5,10 +5,11 @@ because the fault is probably its own. The isolation ends once several members r
 a member becomes active only when it responds itself or publishes a new record, because the silent
 members may really have failed.
 
-This can't be applied to members that the node can't connect to, such as those behind NAT. They are
-listed as active again as soon as any peer responds, even if they have failed. Similarly, if many
-peers respond together, the isolation ends for all members at once. A member that failed during the
-isolation may then look active for up to 30 seconds.
+The node can't check on members that it can't connect to, such as those behind NAT. They are listed
+as active again as soon as any peer responds, even if they have failed. Similarly, if many peers
+respond together, the isolation ends for all members at once. A member that failed during the
+isolation may then look active until the usual failure detection notices, which can take about 30
+seconds.
 """
 
 from gossip.core.context import Context
@@ -23,7 +24,7 @@ that timeout applies instead."""
 
 
 class Isolation:
-    """Shows all members as suspected while this node is isolated (no peer responds).
+    """Shows active members as suspected while this node is isolated (no peer responds).
 
     Such members are flagged as `unheard`. The flag is local, and is never gossiped.
     """
@@ -42,7 +43,7 @@ class Isolation:
             self.isolated = False
 
     def hears_nobody(self) -> bool:
-        """Return True if every peer has missed a ping, and no frame has arrived for a while."""
+        """Return True if every peer is marked as silent, and no frame has arrived for a while."""
         config = self._context.config
         patience = _ISOLATION_PERIODS * config.probe_interval
         if config.suspicion_timeout_is_set:
@@ -72,8 +73,9 @@ class Isolation:
             if self._context.links.linked(member.record.node_id) and not over:
                 self._table.probe_now(member.record.node_id)
             elif over or member.url is None or member.unreachable:
-                # Either the isolation is over, or we can't connect to this member to check on it.
-                # `Overlay` connects to the remaining members.
+                # Stop showing this member as suspected, because our isolation is over or we can't
+                # connect to the member to check on it. During the isolation, `Overlay` checks on
+                # the other unconnected members by connecting to them.
                 self._clear_unheard(member)
 
     def unheard(self) -> list[Member]:

@@ -30,8 +30,8 @@ _Groups = defaultdict[str | None, dict[str, Member]]
 class MemberList:
     """An indexed list of all members except this node. The subclass `MemberTable` modifies it.
 
-    The indexes are updated on each change, so that lookups don't have to scan all members. Most
-    lookups return live views. Copy such a view before changing members in a loop over it.
+    The indexes are updated on each change, so that lookups don't have to scan all members. Lookups
+    by status return live views. Copy such a view before changing members in a loop over it.
     """
 
     def __init__(self, context: Context) -> None:
@@ -116,7 +116,7 @@ class MemberList:
             return True
         if len(self._lately) <= len(self.active()):
             return False
-        # This runs for every read, so recount at most once a second unless a member changes.
+        # Reads call this often, so recount at most once a second unless a member changes.
         now, wall = self._context.now
         if now >= self._count_at:
             since = wall - (self._config.cleanup_timeout + _LOST_LATELY) * 1000
@@ -247,7 +247,7 @@ class MemberList:
             changed[node_id] = None
 
     def changed(self, member: Member, why: str) -> None:
-        """Update the indexes, and emit a notice if the member's status or tags have changed."""
+        """Update the indexes, and check for changes of status or tags that need a notice."""
         self.index(member.record.node_id)
         self._notify_status(member, why)
         before, member.notified_tags = member.notified_tags, member.record.tags

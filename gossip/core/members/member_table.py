@@ -1,4 +1,4 @@
-"""The member table: one row for each node, containing a record signed by that node.
+"""The member table: one row for each non-legacy node, containing a record signed by that node.
 
 A row is an `Entry`. Its key is the node ID, its value is the signed record, and its version is 4 ·
 incarnation + verdict. As with any entry, the greater version wins, so all nodes end up with the
@@ -22,8 +22,8 @@ During a network partition, each side suspects the healthy members on the other 
 verdicts cross over when the partition heals. An active member is therefore given time to refute a
 *late* verdict, which is one whose timestamp is at least two seconds old on arrival. The verdict is
 stored and forwarded immediately, but the member stays active for a time equal to the verdict's age,
-up to 15 seconds. That delay ends early if this node finds the member silent too. It doesn't apply
-to a `FORGOTTEN` verdict.
+up to 15 seconds. That delay can end early if this node finds the member silent too. It doesn't
+apply to a `FORGOTTEN` verdict.
 
 A node that may be behind a partition backdates its verdicts, so that they count as late even if the
 partition heals immediately.
@@ -250,8 +250,9 @@ class MemberTable(MemberList):
             self._push(entry, but=link.peer)
         held = self.broadcaster.state.get(entry.key)
         if entry.key not in self._members and held is not None:
-            # Our table says that the joining peer left or was forgotten, but the peer doesn't know
-            # that. List the peer again, so that it receives this report and refutes it.
+            # Our table says that the joining peer has left, failed or been forgotten, but the peer
+            # doesn't know that. List the peer again, so that it receives this report and refutes
+            # it.
             self._merge(held, record_of(held), loopback=link.loopback, why="")
         member = self._members.get(entry.key)
         if member is None:
@@ -350,7 +351,7 @@ class MemberTable(MemberList):
     def _is_hearsay(self, member: Member) -> bool:
         """Return True if we depend on other nodes to learn whether this member is alive.
 
-        In a partial mesh, return False for a member with a URL. We may be able to reach that
+        In a partial mesh, return False for a member with a usable URL. We may be able to reach that
         member, and simply not have tried.
         """
         if member.heard_through:
@@ -362,9 +363,11 @@ class MemberTable(MemberList):
         return unwitnessed and not self._config.suspicion_timeout_is_set
 
     def _accuse(self, member: Member, why: str, *, backdated: float, wait: bool = False) -> None:
-        """Publish a suspicion, with a timestamp that is `backdated` seconds in the past.
+        """Suspect a member, with a timestamp that is `backdated` seconds in the past.
 
-        If `wait` is set, keep the member active for that many seconds, as other nodes will.
+        If `wait` is set, keep an active member active for that many seconds, as other nodes will.
+        Don't replace the verdict of a member that is already gone, or a suspicion that would expire
+        first.
         """
         # If our clock is behind, calculate the expiry from the peers' time. Otherwise they could
         # discard the suspicion as expired, and the member would never learn that it has to refute
@@ -495,12 +498,12 @@ class MemberTable(MemberList):
         links = [link for link in self._context.links.native() if link.peer != but]
         if len(links) >= CROWDED_DEGREE:
             links = self._context.rng.sample(links, SPARSE_DEGREE)
-        # Always let peers forward a membership update. The member that it describes may not be
-        # connected to all nodes, for example after a partition.
+        # Use the maximum hop limit, even if we are connected to all members. The member that the
+        # row describes may not be connected to all nodes, for example after a partition.
         self.broadcaster.push(row, links, self._most_hops(), text)
 
     def leave(self) -> None:
-        """Send the signed row that announces this node's departure to all non-legacy peers.
+        """Send the signed row that announces this node's departure to our non-legacy peers.
 
         The row travels in a `leave` message. Release 0.8 and earlier would treat that message as
         coming from a legacy node, and forget our address. Those peers, which announce no heartbeat
@@ -600,7 +603,7 @@ class MemberTable(MemberList):
     # they are alive, so each node lists only the legacy nodes that it has been connected to itself.
 
     def admit(self, record: PeerRecord, *, loopback: bool) -> bool:
-        """List a legacy node that joined on a link. Returns False if the table is full."""
+        """List a legacy node that joined on a link. Return False if there is no room to add it."""
         now = self._context.now
         member = self._members.get(record.node_id)
         if member is None:

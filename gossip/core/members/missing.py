@@ -5,17 +5,17 @@ reports it, and we try to connect to it as to any lost member. Usually, its row 
 peer and determines its status. If not, the member may be behind a network partition, or it may have
 left so long ago that its row has expired. To find out, we query our peers.
 
-A *former peer* is a member that was active before our restart and still has the same key, so it
-knew the same members as we did. If a former peer neither lists the member nor is searching for it,
-the member is gone and we forget it. If a peer is searching for the member too, or if a new peer
-doesn't know it, we publish the stored row with the verdict `DEAD`. New nodes then search for the
-member too, the row survives our next restart, and an operator can forget the member on all nodes at
-once.
+A *former peer* is a member that was active before our restart and still has the same key, so we
+assume that it knew the same members as we did. If a former peer neither lists the member nor is
+searching for it, the member is gone and we forget it. If a peer is searching for the member too, or
+if a new peer doesn't know it, we publish the stored row with the verdict `DEAD`. New nodes then
+search for the member too, the row survives our next restart, and an operator can forget the member
+on all nodes at once.
 
 The search lasts for `lost_for`, measured by the monotonic clock. If a wrong wall clock makes our
-row expire early, we publish it again. If no peer has responded after `LEAST_SEARCH`, we store the
-verdict without publishing it, so that the countdown continues after another restart. Time for which
-this node was off before the search began doesn't count.
+row expire early, we publish it again. If the verdict is still unpublished after `LEAST_SEARCH`, we
+store it locally, so that the countdown continues after another restart. Time for which this node
+was off before the search began doesn't count.
 
 A stored member whose `lost_for` has already run out is *overdue*. It isn't listed, but
 `DialScheduler` tries to connect to it for `LEAST_SEARCH` before it is forgotten.
@@ -125,7 +125,7 @@ class MissingMembers:
         self._send_requests()
 
     def _is_resolved(self, node_id: str, missing: _MissingMember) -> bool:
-        """Return True if we have newer information about this member than what we had stored."""
+        """Return True if news about this member has made the search for it unnecessary."""
         row = self._table.broadcaster.state.get(node_id)
         if not missing.published:
             return not self._is_missed(node_id)

@@ -7,14 +7,15 @@ A node also occasionally connects to another random member, so that every member
 the graph stays random. Probing all unconnected members instead would cost each node a request per
 second, and would help only if a member failed together with all its peers.
 
-In a partial mesh, each node replaces one of its connections about every 30 seconds. The nodes also
-take turns to reconnect to their bootstrap peers (see `DialScheduler`), so that a bootstrap peer
-receives such a connection every five to ten seconds, whatever the size of the cluster.
+In a partial mesh, a node connects to a random member about every 30 seconds, and closes an older
+one if it has too many. The nodes also take turns to reconnect to their bootstrap peers (see
+`DialScheduler`), so that a bootstrap peer receives their connections at a limited rate, whatever
+the size of the cluster.
 
-A node that has enough connections still accepts a new one, and closes another later, so a new node
-normally doesn't have to retry. A node with far too many connections instead refers the new node to
-other members, and disconnects it (see `join`). A node that exceeds its hard connection limit may
-also close a connection that hasn't joined yet (see `make_room`).
+A node that has enough connections still accepts a new one, and may close another later, so a new
+node normally doesn't have to retry. A node with far too many connections instead refers the new
+node to other members, and disconnects it (see `join`). A node that exceeds its hard connection
+limit may also close a connection that hasn't joined yet (see `make_room`).
 
 `Topology` collects the peers' connection lists, so that the overlay can be drawn as a graph.
 """
@@ -37,8 +38,8 @@ _DIALS = 2
 """The maximum number of concurrent connection attempts while completing a large full mesh. It
 applies once the node has about a dozen connections."""
 _SILENT_PERIODS = 1.5
-"""How many probe periods without any frame make us look for other peers. This is sooner than the
-three periods after which a node considers itself isolated."""
+"""How many probe periods without any frame make a node in a partial mesh look for other peers. This
+is sooner than the default of three periods after which a node considers itself isolated."""
 _SAMPLE = 100
 """The size of the random sample from which we choose members to connect to. It is larger than a
 full mesh, so small clusters aren't sampled."""
@@ -52,7 +53,8 @@ With more than ten such members, the delay grows by a second per member to limit
 a member refuses to admit this node, an exponential backoff starts from this value instead.
 """
 TOPOLOGY_MAX_LINKS = 50
-"""A node with this many connections doesn't collect the topology. The graph would be unreadable."""
+"""A node with this many non-legacy peers stops collecting the topology, because the graph would be
+unreadable."""
 TOPOLOGY_INTERVAL = 10.0
 """The minimum seconds between requests for the peers' connection lists, however many users ask."""
 TOPOLOGY_TTL = 30.0
@@ -121,7 +123,7 @@ class Overlay:
         yield table.with_status(Status.LOST), 1 / (len(table.active()) + 1)
 
     def _dial(self, members: Collection[Member], number: float) -> None:
-        """Connect to `number` random members. A fraction such as 0.1 means a 10% chance of one."""
+        """Connect to up to `number` random members. A value of 0.1 means a 10% chance of one."""
         rng = self._context.rng
         if members and number > 0 and (number >= 1 or rng.random() < number):
             free = self._candidates(members)
@@ -129,7 +131,7 @@ class Overlay:
                 self._dials.dial_member(member)
 
     def _dial_unreachable(self) -> None:
-        """Schedule a retry for each unreachable member, so that its health warning can clear."""
+        """Schedule retries for unreachable members, so that their health warning can clear."""
         members = self._table.unreachable()
         wait = max(UNREACHABLE_INTERVAL, len(members))
         for member in self._candidates(members):
@@ -217,14 +219,14 @@ class Topology:
         list."""
 
     def request_links(self) -> None:
-        """Ask all non-legacy peers whom they are connected to, for a user's view of the graph."""
+        """Ask non-legacy peers for their connections, unless we just did or have too many peers."""
         links, now = self._links.native(), self._context.now.monotonic
         if now >= self._due and len(links) < TOPOLOGY_MAX_LINKS:
             self._due = now + TOPOLOGY_INTERVAL
             self._context.send(links, framed(LinkRequest()))
 
     def on_request(self, link: Link) -> None:
-        """Send a peer the IDs of the non-legacy nodes that we are connected to."""
+        """Send a peer the IDs of up to `MOST_LINKS` non-legacy nodes that we are connected to."""
         ours = tuple(other.peer for other in self._links.native()[:MOST_LINKS] if other.peer)
         self._context.send([link], framed(LinkList(ours)))
 

@@ -1,12 +1,12 @@
 """Publishes this node's signed description (record), and refutes reports that it has failed.
 
-Each change is published as a record with a higher incarnation. Only the first incarnation after a
+Changes are published in a new record with a higher incarnation. Only the first incarnation after a
 start is stored on disk. If the node restarts with its clock set back, other nodes may therefore
 still have a higher incarnation. When we see it, we publish one that is higher still.
 
 Two nodes can have the same ID, for example after a data directory was copied. They then keep
-replacing each other's row, and double the delay each time. We don't check for a running node with
-our ID at startup, because that would delay every restart.
+replacing each other's row, at increasing intervals. We don't check for a running node with our ID
+at startup, because that would delay every restart.
 """
 
 from collections.abc import Callable
@@ -63,7 +63,7 @@ class OwnRecord:
         pending."""
         self._renew_due = 0.0
         self._foreign = Entry("", 0, None, None)
-        """The newest row with our node ID that another node wrote, such as a suspicion."""
+        """The newest row from a peer that superseded our own, such as a suspicion of this node."""
         self._refute_due = 0.0
         self._refute_wait = MIN_REFUTE_INTERVAL
         self._conflict = "", -inf
@@ -78,7 +78,7 @@ class OwnRecord:
     def publish(self, incarnation: int, left: int | None = None) -> Entry:
         """Sign our record, queue it for our peers, and return the new row.
 
-        `incarnation` must be greater than any that this node has used before.
+        `incarnation` must be greater than any that this node has published since it started.
         """
         context = self._context
         record = msgspec.structs.replace(

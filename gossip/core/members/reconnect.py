@@ -1,8 +1,8 @@
 """Reconnects to a member whose connection broke, and suspects the member if that fails.
 
-When the last connection to a member breaks, we reconnect immediately. A failed attempt is evidence
-that the member has failed. `Overlay` also connects to random members from time to time, so that
-members without a connection to us are checked too.
+When the last connection to a member breaks, we reconnect after a short random delay. A failed
+attempt is evidence that the member has failed. `Overlay` also connects to random members from time
+to time, so that members without a connection to us are checked too.
 """
 
 from collections.abc import Iterator
@@ -20,7 +20,8 @@ from gossip.core.members.overlay import UNREACHABLE_INTERVAL
 REDIAL_JITTER = 0.05
 """The maximum random delay before reconnecting, in seconds.
 
-The maximum doubles for each consecutive connection that breaks within `SETTLED` seconds.
+The maximum doubles for each consecutive connection that breaks within `SETTLED` seconds, up to
+`dial_backoff_max`.
 """
 RECONNECT_TIMEOUT = 6.0
 """How many seconds a member without a public URL has to reconnect before we suspect it.
@@ -40,7 +41,7 @@ The longest pause between attempts is the timeout divided by this number, kept b
 _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _SIGNS_OF_LIFE = (CloseCode.TOO_MANY, CloseCode.ENOUGH, CloseCode.NOT_ADMITTED)
-"""The close codes that only a running node sends, and that therefore show that it is alive."""
+"""The close codes with which a live node turns us away. They are no reason to suspect it."""
 CLOSE_REASONS = {
     None: "the connection broke before a join",
     CloseCode.SILENT: "it accepts connections, but does not join",
@@ -51,7 +52,7 @@ CLOSE_REASONS = {
     1013: "it is not ready",
     4013: "it is not ready",
 }
-"""The explanation for each close code, if an outgoing connection closes before the peer joins."""
+"""Explanations of common close codes, for an outgoing connection that closes before a `join`."""
 
 
 class Reconnector:
@@ -109,7 +110,7 @@ class Reconnector:
     def _suspect_at(
         self, url: str, why: str, *, but: str = "", refused: bool = True, proven: bool = False
     ) -> None:
-        """Suspect the unconnected members at a URL, after failing to reach them there.
+        """Suspect or retry the unconnected members at a URL, after failing to reach them there.
 
         `but` is the ID of a node to skip, because it did answer at the URL. Other live nodes that
         share the URL, for example behind a load balancer, have to refute our suspicion.
@@ -206,9 +207,9 @@ class Reconnector:
     def on_idle_timeout(self, link: Link) -> None:
         """Handle a connection that we closed because it was silent for too long.
 
-        If the operator set `suspicion_timeout`, suspect the member in about a second unless it has
-        reconnected. Waiting for connection attempts to time out would add ten seconds, and legacy
-        nodes can't be probed to detect the failure sooner.
+        If the operator set `suspicion_timeout`, suspect the member once that timeout has expired,
+        unless it has reconnected. Waiting for connection attempts to time out would add ten
+        seconds, and legacy nodes can't be probed to detect the failure sooner.
         """
         member = self._table.get(link.peer or "")
         if self._config.suspicion_timeout_is_set and link.joined and member is not None:
@@ -216,10 +217,10 @@ class Reconnector:
             self._table.index(member.record.node_id)
 
     def closed(self, link: Link, code: int | None) -> None:
-        """Handle a closed connection, and reconnect if it was the last one to the peer.
+        """Handle a closed connection, and try to reconnect if it was the last one to a member.
 
         Don't reconnect if either node closed the connection because it had enough others
-        (`ENOUGH`), or if the peer is a non-legacy node that has left the cluster.
+        (`ENOUGH`). If a non-legacy node has left the cluster, retry only its bootstrap URL, if any.
 
         `code` is the close code that the peer sent, which may be an echo of ours.
         """

@@ -100,7 +100,7 @@ class PeerRecord(
     incarnation: int = 0
     """A sequence number that increases each time that the node publishes its record."""
     started: int = 0
-    """The incarnation with which the node's process started. It changes only on a restart."""
+    """The incarnation with which the node started. It changes only on a restart."""
     left: int | None = None
     """If the node has left, the Unix time in milliseconds until which other nodes remember that.
     Otherwise None."""

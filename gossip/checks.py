@@ -109,7 +109,7 @@ def host_header(**_: Any) -> list[CheckMessage]:
 
 
 def project_settings(**_: Any) -> list[CheckMessage]:
-    """Return W010 for each setting of a standalone project that doesn't work with the node."""
+    """Return W010 for settings of a standalone project that are known not to work as expected."""
     edits = () if settings.GOSSIP.embedded or is_tested() else _futile_edits(settings.GOSSIP)
     return [CheckWarning(text, hint=hint, id="gossip.W010") for text, hint in edits]
 
@@ -143,7 +143,10 @@ def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
 
 
 def _hidden_routes(patterns: Iterable[Any], start: str = "") -> Iterator[str]:
-    """Yield each of the project's routes that one of the node's URL patterns matches first."""
+    """Yield the project's routes that one of the node's URL patterns matches first.
+
+    Each route's text is resolved as a literal path, so a route with parameters may be missed.
+    """
     for each in patterns:
         route = start + str(each.pattern).strip("^$")
         if isinstance(each, URLResolver):
@@ -156,7 +159,7 @@ def _hidden_routes(patterns: Iterable[Any], start: str = "") -> Iterator[str]:
 
 
 def shared_database(**_: Any) -> list[CheckMessage]:
-    """Return W011 if a standalone project uses the node's database for more than the admin."""
+    """Return W011 if a standalone project seems to use the node's database for its own data."""
     node = settings.GOSSIP
     # Skip this check in tests, because the test runner has replaced the database.
     if node.embedded or is_tested() or not _shares_database(node):
@@ -297,7 +300,7 @@ def sound_sqlite(
 
 
 def admission(**_: Any) -> list[CheckMessage]:
-    """Return W004 if other machines can reach the node and join without authenticating."""
+    """Return W004 if other machines may be able to join the cluster without authenticating."""
     if not settings.GOSSIP.admits_strangers:
         return []
     text = "Anyone who can reach this node can join the cluster and write data."
@@ -306,7 +309,7 @@ def admission(**_: Any) -> list[CheckMessage]:
 
 
 def runserver(*, arguments: Sequence[str] = sys.argv, **_: Any) -> list[CheckMessage]:
-    """Return W005 if this is the `runserver` of an ASGI project, without Daphne.
+    """Return W005 for `runserver` without Daphne, if the node is in the user's own ASGI project.
 
     WSGI projects aren't warned, because they run their node with `rungossip` anyway.
     """
@@ -320,7 +323,7 @@ def runserver(*, arguments: Sequence[str] = sys.argv, **_: Any) -> list[CheckMes
 
 
 def cached_sessions(**_: Any) -> list[CheckMessage]:
-    """Return E003 if sessions are in a `GossipCache`, where any reader could hijack them."""
+    """Return E003 if sessions are in a `GossipCache`, where peers could hijack them."""
     store = f"{settings.SESSION_ENGINE}.SessionStore"
     if not (_is_replicated(settings.SESSION_CACHE_ALIAS) and _extends(store, _CACHED_SESSIONS)):
         return []
@@ -384,7 +387,10 @@ def cached_objects(**_: Any) -> list[CheckMessage]:
 
 
 def all_databases(**_: Any) -> list[CheckMessage]:
-    """Return W009 if django-cachalot would cache the node's database, or dbbackup back it up."""
+    """Return W009 if django-cachalot would cache the node's database, or dbbackup back it up.
+
+    There is no warning if that is the project's only database.
+    """
     harms = {
         "cachalot": "caches the node's queries, so pages may show stale values or another node's",
         "dbbackup": "also backs up the node's database, and fails where no node has run",

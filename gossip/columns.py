@@ -1,4 +1,4 @@
-"""Model fields that can store any string, including NUL characters, in SQLite and PostgreSQL.
+"""Model fields that can store strings with NUL characters in both SQLite and PostgreSQL.
 
 PostgreSQL rejects U+0000, which keys and names may contain. So on PostgreSQL only, U+0000 is stored
 as U+0001 U+0001, and U+0001 as U+0001 U+0002. This is reversible and keeps the sort order.
@@ -38,7 +38,7 @@ def unescaped(text: str) -> str:
 
 
 class AnyText(_TextField):
-    """A text field that accepts any string, including NUL characters.
+    """A text field that accepts NUL characters, even on PostgreSQL.
 
     Use only exact and range lookups, because pattern lookups would match the escaped text.
     """

@@ -1,8 +1,9 @@
 """Applies a standalone project's `REST_FRAMEWORK` setting to the node's views.
 
-Only its authentication, permission and throttle classes apply, which we call its policies. They run
-after the node's own token check, so they can restrict access but never widen it. The setting can't
-change the request and response formats, because clients rely on them.
+Its authentication, permission and throttle classes apply, which we call its policies. They run
+after the node's own token check, so they can restrict access but never widen it. Its exception
+handler sees their refusals. The setting can't change the request and response formats, because
+clients rely on them.
 """
 
 from collections.abc import Callable

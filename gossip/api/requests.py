@@ -45,7 +45,7 @@ def parse_request(kind: type[R], scope: Scope, body: IO[bytes]) -> R | HttpRespo
 def bare_request(scope: Scope) -> "ApiRequest":
     """Build a request without the query string and `Content-Type`, which may be malformed.
 
-    Use this for responses that are created outside the middleware.
+    Use this to inspect a request, or to respond to it, outside the middleware.
     """
     headers = [header for header in scope["headers"] if header[0] != b"content-type"]
     return ApiRequest({**scope, "query_string": b"", "headers": headers}, BytesIO())

@@ -22,7 +22,7 @@ CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
 """The header that warns that a response may be incomplete. See `gossip.services.cluster.mark`."""
 CHUNK = 65_536
-"""The number of bytes that a streamed listing sends before it lets other tasks run."""
+"""A streamed listing lets other tasks run between batches, once it has sent this many bytes."""
 PIECE = 16_384
 """The most bytes that a stream passes to the server at once.
 
@@ -110,7 +110,7 @@ def empty(status: int, headers: Mapping[str, str]) -> HttpResponse:
 
 
 async def prefetch(slices: AsyncIterator[list[Entry]]) -> Prefetched[list[Entry]]:
-    """Fetch the first chunk of a listing now, so that errors occur before the response starts."""
+    """Fetch the first chunk of a listing now, while an error can still set the HTTP status."""
     first: list[Entry] = await anext(slices, [])
     return Prefetched(first, slices)
 
@@ -123,7 +123,7 @@ def stream(
 
 
 def chunked(steps: AsyncIterator[Iterable[bytes]], content_type: str) -> StreamingHttpResponse:
-    """Stream the byte strings that `steps` yields, without blocking the event loop.
+    """Stream the byte strings that `steps` yields, pausing regularly to let other tasks run.
 
     If `steps` raises an exception, the response is aborted.
     """
@@ -131,7 +131,7 @@ def chunked(steps: AsyncIterator[Iterable[bytes]], content_type: str) -> Streami
 
 
 def pieces(texts: Iterable[bytes]) -> Iterator[bytes]:
-    """Regroup byte strings into pieces of `PIECE` bytes, reading lazily to save memory."""
+    """Regroup byte strings into pieces of up to `PIECE` bytes, reading lazily to save memory."""
     buffer = bytearray()
     for text in texts:
         rest = text

@@ -24,8 +24,9 @@ _locks: Final = WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]()
 async def throttle(size: int, refusal: type[SendRefused | WriteRefused]) -> None:
     """Wait for the caller's turn to process a body of `size` bytes. Raises `refusal` on timeout.
 
-    The caller's turn lasts until its next `await`. The next caller then waits for as long as that
-    turn took, so that large bodies use at most half of the event loop's time.
+    The caller's turn lasts until it next yields to the event loop. The next caller then waits for
+    as long as that turn took, so that these turns use at most half of the loop's time. Bodies of up
+    to `SMALL` bytes don't wait.
     """
     if size <= SMALL:
         return

@@ -27,7 +27,7 @@ Closing a socket with unread data resets the connection, so a client that is sti
 never see the error response.
 """
 LINGER_BYTES: Final = 16 * 1_048_576
-"""The maximum number of bytes that are read and discarded after a request is rejected.
+"""The server stops reading a rejected request's body once it has discarded this many bytes.
 
 This lets a client that sends a few megabytes by mistake finish its upload and see the error.
 """
@@ -35,7 +35,7 @@ This lets a client that sends a few megabytes by mistake finish its upload and s
 
 @dataclass
 class UploadBudget:
-    """The bytes still available for request bodies, shared by all requests of a handler."""
+    """The bytes still available for request bodies, shared by the uploads that use this budget."""
 
     left: float
 
@@ -43,7 +43,8 @@ class UploadBudget:
 class Upload:
     """A context manager that receives one request's body.
 
-    The body's size counts against the shared `UploadBudget` until the block exits.
+    Stored bytes beyond the first `SMALL` count against the shared `UploadBudget`, until the block
+    exits or the body is rejected.
     """
 
     def __init__(
@@ -60,7 +61,7 @@ class Upload:
         self.body = BytesIO()
         """The request body. It is complete once `read(keep=True)` has returned None."""
         self.aborted = False
-        """Whether the client disconnected before sending the whole body."""
+        """Whether the server has reported that the client disconnected."""
         self.refused: HttpResponseBase | None = None
         """The error response to send if `receive` or `refuse` has aborted the request."""
 
@@ -110,7 +111,8 @@ class Upload:
         """Wrap ASGI's `send` so that it closes the connection if the body wasn't fully read.
 
         Otherwise, the rest of the body would be parsed as the next request. The whole response is
-        sent immediately, but is marked as complete only after the remaining body is discarded.
+        sent immediately. Before it is marked as complete, the remaining body is read and discarded,
+        within the limits `LINGER` and `LINGER_BYTES`.
         """
         if not self._unread:
             return send
@@ -129,7 +131,7 @@ class Upload:
         return sending
 
     def _on_message(self, message: Message, *, keep: bool) -> HttpResponse | None:
-        """Count and store one chunk of the body. Return an error response if that isn't possible.
+        """Count one chunk of the body, and store it if `keep`. Return an error response or None.
 
         This is a separate method so that no local variable keeps the chunk in memory while waiting
         for a stalled client.

@@ -1,4 +1,4 @@
-"""Builds a response's `warnings` field, which reports values that weren't kept exactly as sent."""
+"""Builds a response's `warnings` field, which reports rounded integers and duplicate names."""
 
 from collections.abc import Iterable
 from typing import Any, Final

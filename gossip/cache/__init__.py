@@ -3,7 +3,7 @@
     CACHES = {"default": {…}, "gossip": {"BACKEND": "gossip.cache.GossipCache"}}
 
 See `docs/reference/cache.md` for usage. Start reading at `backend`, which implements Django's cache
-API. `encoding` converts keys and values, and `writes` performs the writes.
+API. `encoding` converts keys and values, and `writes` performs most of the writes.
 """
 
 from gossip.cache.backend import GossipCache

@@ -49,7 +49,7 @@ def encode(value: object) -> bytes:
     """Return a value encoded as JSON.
 
     Raises:
-        TypeError: The value would be different after encoding and decoding.
+        TypeError: The value contains something that JSON can't preserve, such as a tuple.
         EntryFault: The value is too large or too deeply nested.
     """
     _check_round_trip(value, LIMITS.depth)

@@ -1,6 +1,6 @@
 """The cache's write operations. Await them in the node's event loop.
 
-The caller has already validated the keys and values.
+The caller has already validated the keys and values that it passes.
 
 A write that depends on the current value uses compare-and-swap: it reads the entry, writes only if
 the entry is unchanged, and otherwise retries. Within a process, a lock serializes these writes for
@@ -139,7 +139,7 @@ def _unchanged(entry: Entry) -> OneOf:
 
 
 async def _update(key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> T:
-    """Call `attempt` with the current entry, and retry whenever its conditional write fails.
+    """Call `attempt` with the current entry, and retry if its write's condition isn't met.
 
     Raises `WriteRefused` after `ATTEMPTS` conflicts.
     """

@@ -37,7 +37,7 @@ The limit is low because every handshake includes a short identifier of each key
 needs only two.
 """
 MEMBERS: Final = 2 * Limits().members
-"""The maximum number of member lines. A node is listed twice while its key pair is replaced."""
+"""The maximum number of distinct members in the file. A node with two key pairs counts twice."""
 
 _KEY_LINE: Final = re.compile(r"(\S+)(\s+#.*)?")
 # A node ID may contain spaces and `#`, but can't begin with them. The length limits keep matching
@@ -86,7 +86,7 @@ class AdmissionFiles:
         )
 
     def poll(self) -> Rules | None:
-        """Return new rules if a file has changed. Call it every few seconds, from a thread.
+        """Return new rules if a file has new, valid content. Call it regularly, from a thread.
 
         A change is applied only when two consecutive polls find the file in the same state, because
         the first poll may happen while the file is being written.
@@ -143,7 +143,7 @@ def startup_warnings(settings: NodeSettings, identity: Identity, rules: Rules) -
 def member_line(node_id: str, node_key: str) -> str:
     """Return the line for this node in a members file.
 
-    Raises `ConfigurationError` for an id that would be read as another id, or as a comment.
+    Raises `ConfigurationError` if the line would be rejected or misread when the file is loaded.
     """
     line = f"{node_id} {node_key}"
     try:

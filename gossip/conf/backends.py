@@ -93,7 +93,7 @@ def node_cache_of(settings: NodeSettings) -> dict[str, Any]:
 
 
 def channel_layer_of(settings: NodeSettings) -> dict[str, Any]:
-    """Return the entry of `CHANNEL_LAYERS` that connects the processes of the node."""
+    """Return the node's `CHANNEL_LAYERS` entry: Redis if it is configured, or else in-memory."""
     if settings.redis_url is None:
         return {"BACKEND": "channels.layers.InMemoryChannelLayer"}
     url = parse_redis_url(settings.redis_url)

@@ -24,7 +24,7 @@ def new_key() -> ClusterKey:
 
 
 def write_key(key: ClusterKey) -> str:
-    """Return the key as text. Anybody who sees it can join the cluster."""
+    """Return the key as text. Keep it secret, because nodes use it to join the cluster."""
     return PREFIX + urlsafe_b64encode(key.secret + _checksum(key.secret)).decode()
 
 

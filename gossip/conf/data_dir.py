@@ -8,8 +8,8 @@ own port's. `borrow` and `share_in` implement this.
 The default directory is inside the project, so a deployment may copy it to production. A
 developer's test values would then replace the cluster's values. To prevent that, a marker file is
 added to a default directory that is created in development, and a node with that marker refuses to
-join a cluster. The marker is created only in the user's own Django project, not for a standalone
-node.
+start with bootstrap peers. With `DEBUG` off, it also rejects incoming peers. The marker is created
+only in the user's own Django project, not for a standalone node.
 """
 # ruff: noqa: PTH110  # `Path.exists` can raise `PermissionError`, so use `os.path.exists`
 
@@ -184,9 +184,9 @@ def remedies(node: NodeSettings) -> str:
 
 
 def is_deployed_from_development(node: NodeSettings) -> bool:
-    """Return True if `DEBUG` is off but the data directory was created in development.
+    """Return True if `DEBUG` is off but the data directory has the development marker file.
 
-    Such a node rejects all peers.
+    Such a node rejects incoming connections from peers.
     """
     return not settings.DEBUG and _is_marked(node)
 

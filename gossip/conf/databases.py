@@ -161,9 +161,9 @@ def _postgres(database: Database) -> dict[str, Any]:
 
 
 def usual_options(database: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the `OPTIONS` of a `DATABASES` entry, without those that `settings_of` added.
+    """Return the `OPTIONS` of a `DATABASES` entry, without the node's default options.
 
-    The added options are tuned for the node's few, short statements, and could make other apps'
+    Those defaults are tuned for the node's few, short statements, and could make other apps'
     queries fail.
     """
     options = dict(database.get("OPTIONS", {}))

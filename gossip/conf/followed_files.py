@@ -63,7 +63,7 @@ class WatchedFiles(Generic[T]):
 
 
 class WatchedFile(WatchedFiles[T]):
-    """A single text file that is parsed again whenever it changes."""
+    """A single text file that `poll` parses again after it has changed."""
 
     def __init__(self, name: str, path: Path, parse: Callable[[str], T]) -> None:
         """Read the file that the environment variable `name` points to.

@@ -90,7 +90,7 @@ def load_given(given: Mapping[str, object], environ: Mapping[str, str], cwd: Pat
 
 
 def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int) -> Iterator[str]:
-    """Yield a warning for each environment variable that `given` overrides with another value."""
+    """Yield a warning for each gossip variable in `environ` that `given` sets to another value."""
     for variable in FIELDS.values():
         name = variable.name
         # Warn only about `GOSSIP_` and `P2P_` variables. The project may use other names, such as
@@ -149,7 +149,7 @@ def _without_service_links(environ: Mapping[str, str]) -> dict[str, str]:
 
 
 def _implied(environ: Mapping[str, str], port: int) -> dict[str, str]:
-    """Return the defaults that depend on other variables."""
+    """Return defaults implied by a shared data directory, a TLS certificate or admission files."""
     implied = {"GOSSIP_DATA_DIR": text_of(environ, BORROWED_DIR.format(port=port))}
     if text_of(environ, "GOSSIP_TLS_CERT_FILE"):
         implied["PUBLIC_URL"] = f"https://localhost:{port}"
@@ -230,7 +230,7 @@ def _check_dependencies(node: NodeSettings) -> None:
 
 
 def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
-    """Yield a one-line warning for each setting that works, but probably not as intended."""
+    """Yield a one-line warning for each setting that is accepted, but looks like a mistake."""
     yield from _deprecated_names(environ)
     yield from _unknown_names(environ)
     yield from _url_warnings(environ, node)
@@ -245,9 +245,9 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
 
 
 def fixed_limits(node: NodeSettings) -> Iterator[str]:
-    """Yield a startup log line for each of `GOSSIP_SUSPICION_TIMEOUT` and `GOSSIP_MAX_TTL`, if set.
+    """Yield startup notes if `GOSSIP_SUSPICION_TIMEOUT` or `GOSSIP_MAX_TTL` is set to a number.
 
-    Each line compares the configured number with the default, `auto`.
+    Each note compares the configured number with the default, `auto`.
     """
     if node.suspicion_timeout_given:
         yield (
@@ -282,7 +282,7 @@ def dotenv_assignments(cwd: Path) -> dict[str, str]:
 
 
 def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
-    """Return a warning if `.env` sets `GOSSIP_` variables that are missing from `environ`."""
+    """Return a warning if `.env` sets `GOSSIP_` variables for the node that `environ` lacks."""
     # Don't warn about `PORT`, which may be meant for another program.
     names = sorted(dotenv_assignments(cwd).keys() - environ.keys() - _CLIENT_VARIABLES - {"PORT"})
     if not names:

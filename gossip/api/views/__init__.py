@@ -1,4 +1,4 @@
-"""The API views. Each validates its request, calls `gossip.services` and serializes the result.
+"""The API views. Most validate a request, call `gossip.services` and serialize the result.
 
 Start with `NodeView` in `base`. Its subclasses are in `data`, `cluster`, `streams`, `monitoring`
 and `docs`.

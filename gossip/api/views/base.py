@@ -1,4 +1,4 @@
-"""The base class of all views."""
+"""The base class of the API's views."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from typing import Any, ClassVar, Final, TypeAlias
@@ -42,10 +42,10 @@ class NodeView(APIView):
     """An `APIView` whose handler methods are coroutines.
 
     A request therefore doesn't occupy a thread while it waits for a write to be committed. The
-    docstring of each handler method becomes its summary in the OpenAPI document.
+    OpenAPI document uses the docstrings of handler methods as the summaries of its operations.
     """
 
-    # Set every policy explicitly, so that the site's `REST_FRAMEWORK` defaults don't apply.
+    # Set these policies explicitly, so that the site's `REST_FRAMEWORK` defaults don't apply.
     authentication_classes = ()
     permission_classes = ()
     throttle_classes = ()
@@ -70,7 +70,7 @@ class NodeView(APIView):
     checks_query = True
     """Whether to reject misspelt query parameters. Health probes accept any query string."""
     checks_data_options = False
-    """Whether `GET` rejects, rather than ignores, query parameters meant for other endpoints.
+    """Whether `GET` rejects, rather than ignores, misplaced options from `options.ACCEPTED_BY`.
 
     For example, `?limit=` is meant for listings, so it is rejected when reading a single key.
     """
@@ -139,7 +139,7 @@ class NodeView(APIView):
         request: Request,  # noqa: ARG002  (DRF's signature)
         force: bool = False,  # noqa: ARG002
     ) -> tuple[JSONRenderer, str]:
-        """Always respond with JSON, whatever the `Accept` header says."""
+        """Select the JSON renderer, whatever the `Accept` header says."""
         return _RENDERER, _RENDERER.media_type
 
     def perform_authentication(self, request: Request) -> None:

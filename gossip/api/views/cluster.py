@@ -217,7 +217,7 @@ def _without_keys(reason: str) -> str:
 
 
 def target_groups(members: Iterable[MemberView]) -> list[dict[str, object]]:
-    """Return a Prometheus target group for each member with metrics (not TypeScript nodes)."""
+    """Return a Prometheus target group for each member that announces an API URL and metrics."""
     return [
         _group(member, member.record.api_endpoint)
         for member in members

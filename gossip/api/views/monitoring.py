@@ -46,7 +46,7 @@ class ReadyView(NodeView):
         reasons = state.reasons
         if settings.GOSSIP.local_http or settings.GOSSIP.reads_need_token:
             # Return only the kind of each reason. Anyone can request this path, and the full
-            # reasons contain the names of keys, files and peers.
+            # reasons can contain the names of keys, files and peers.
             reasons = tuple(map(kind_of, reasons))
         message = f"Not ready: {'; '.join(reasons)}"
         return failure(503, message, headers=RETRY_AFTER, reasons=reasons)

@@ -91,7 +91,11 @@ class MessagesView(NodeView):
 
 
 async def event_stream(request: Request, stream: AsyncIterator[bytes]) -> HttpResponseBase:
-    """Return a streaming response of server-sent events. Raises if the stream fails to start."""
+    """Return a streaming response of server-sent events, or a 501 response under WSGI.
+
+    If the stream fails to start, the exception propagates. However, an `EventSource` is told to
+    retry if the node is unavailable or refuses the watch.
+    """
     if not hasattr(request, "scope"):
         return failure(501, "Events need an ASGI server")
     # Fetch the first item before responding, so that an error can still set the HTTP status.

@@ -42,7 +42,8 @@ class ReservedIds:
         """Return True if this node ID is reserved for a public key other than `node_key`.
 
         If authentication is required, an ID that is the hash of a known member's public key is
-        reserved for that member. It stays reserved even while the member is unresponsive or gone.
+        reserved for that member. It stays reserved while the member is unresponsive, and for a
+        limited time after it has gone.
 
         An ID that merely looks like such a hash isn't reserved. Legacy nodes that sign their
         messages have IDs of the same format, and a node that replaces one inherits its ID.

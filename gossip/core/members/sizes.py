@@ -2,7 +2,7 @@
 
     nodes      name                  behaviour
     up to 31                         writes aren't forwarded if the writer is connected to all
-                                     members and sees no packet loss
+                                     members and sees little or no packet loss
     from 32    `PACED_FROM`          *paced*: connection attempts are limited, pushes have a
                                      stricter rate limit, and writes are always forwarded
     from 32    `OLDER_MESH_DEGREE`   *sparse*, if a member of release 0.3 or earlier is active
@@ -20,8 +20,8 @@ OLDER_MESH_DEGREE = 30
 It replaces `Limits.full_mesh`, because that member would close any additional connections.
 """
 SPARSE_DEGREE = 12
-"""How many connections a node aims for in a partial mesh. This is enough to stay connected even if
-half of the cluster fails."""
+"""How many connections a node aims for in a partial mesh. With this many, a node is very likely to
+stay connected even if half of the cluster fails."""
 FEW_PEERS = SPARSE_DEGREE // 2
 """A node with fewer responding peers than this may be cut off from a large cluster.
 
@@ -43,10 +43,10 @@ a public URL, it also sends joining nodes to other members. A node in a full mes
 connections than this, so the limit mainly affects busy bootstrap peers.
 """
 EAGER_DEGREE = 4
-"""How many connections a node chooses for forwarding if there is no packet loss (see
-`eager_links`)."""
+"""How many connections a node normally chooses for forwarding if it isn't connected to all members.
+`eager_links` chooses more in some cases, such as packet loss."""
 EAGER_DEGREE_IN_MESH = 2
-"""How many connections a node chooses for forwarding if it is connected to all members.
+"""How many connections a node normally chooses for forwarding if it is connected to all members.
 
 This is less than `EAGER_DEGREE`, because such a node receives updates directly from their writers.
 It needs forwarded copies only if a packet is lost.

@@ -34,13 +34,14 @@ _STREAM = SLOWEST / 4
 Such traffic is called a stream. The rate is many times the traffic of an idle node.
 """
 _ACK_WITHIN = 10.0
-"""The maximum seconds between our acks to a peer that is streaming frames to us. Any frame shows
-that we are alive, but only an ack shows that we are reading. This is a third of
-`Limits.blocked_for`."""
+"""While a peer is streaming frames to us, an ack is due after this many seconds, even if we have
+sent the peer other frames. Any frame shows that we are alive, but only an ack shows that we are
+reading. This is a third of `Limits.blocked_for`."""
 _LAGS_FOR = 5
 """After a frame arrives late, its connection counts as saturated for this many probe periods.
 
-Saturation is measured only by occasional pings, so the result must last until the next ping.
+A stream of frames is checked for delays only by occasional pings, so the result must last until the
+next ping.
 """
 _CLEAR_FOR = 10
 """If a peer answers a ping quickly, we pause saturation checks for this many probe periods.
@@ -54,7 +55,7 @@ _BUSY_FOR = 2
 
 
 def send_announced(context: Context, links: list[Link], frame: bytes, periods: float) -> None:
-    """Send a frame, and announce its size first if it is large.
+    """Send a frame. If it is large, first announce its size to the non-legacy peers.
 
     A frame is large if the slowest supported connection would need more than `periods` probe
     periods to transfer it.
@@ -96,7 +97,7 @@ class SlowLinks:
     def explains_silence(self, link: Link) -> bool:
         """Return True if a large frame in transit may explain why this connection is silent.
 
-        This no longer applies once the peer has been suspected.
+        This doesn't apply while the peer is suspected.
         """
         timing, now = link.timing, self._context.now.monotonic
         if now >= max(

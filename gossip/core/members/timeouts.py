@@ -1,7 +1,7 @@
 """The timeouts of the member table: a suspected member becomes lost, and a lost one is removed.
 
 The replicated entry for a member says when its status expires. Every node can therefore apply the
-timeouts independently, and reach the same result.
+timeouts independently.
 """
 
 from math import inf
@@ -30,7 +30,7 @@ class MemberTimeouts:
         self._context = context
         self._table = table
         self._due = DueQueue()
-        """For each node ID in the member table, the wall time at which its next check is due."""
+        """Maps each node ID that has a pending timeout to the wall time of its next check."""
         self._started = Instant(-inf, 0)
 
     def start(self) -> None:
@@ -90,7 +90,7 @@ class MemberTimeouts:
             self._table.drop(member)
 
     def _has_passed(self, time: int) -> bool:
-        """Return True if the peers' clocks or our own uptime confirm that `time` has passed.
+        """Return True if `Clocks.confirmed_time` or our own uptime shows that `time` has passed.
 
         Our wall clock alone isn't enough. If it jumped forward while this node was cut off, the
         node would forget all other members.

@@ -1,8 +1,9 @@
 """Member table entries (rows) of nodes that left or were forgotten, and are hidden from users.
 
-These rows are kept for `lost_for` (three days), unless there are more than `Limits.gone` of them. A
-node that was suspended or cut off may have missed a member's departure, and still gossip an older
-row for that member. The newer row kept here stops the member from reappearing as lost.
+These rows are kept until they expire, normally after `lost_for` (three days), unless there are more
+than `Limits.gone` of them. A node that was suspended or cut off may have missed a member's
+departure, and still gossip an older row for that member. The newer row kept here stops the member
+from reappearing as lost.
 
 The row of a suspected or lost member is also kept here if the member isn't listed, for example
 because the members file excludes it.

@@ -1,8 +1,8 @@
 """Anti-entropy: compare a replicated set with the peers' copies, and pull the missing entries.
 
 Nodes send each other the set's root hash when they join and in every round. If the root hashes
-differ, the node with fewer entries pulls first, and then tells the other node to pull. A pull has
-three steps (`digests` defines the terms):
+differ, the node with fewer entries pulls first, and then tells the other node to pull if they still
+differ. A pull has three steps (`digests` defines the terms):
 
 1. Request the peer's sketch, to find the parts of the set that differ.
 2. Request a finer sketch of each large part that differs.
@@ -17,11 +17,11 @@ rewrite its index repeatedly. So a node that is missing nearly all of a large se
 set in key order. A normal pull follows, because only a pull can find what the copy missed and
 confirm that nothing is missing.
 
-The responding peer keeps no state between requests. If a frame is lost, the pull times out, and the
-next round starts a new pull for the remaining differences. If we reject an entry, the peer sends it
-again in every pull. So the more entries we reject, the longer we wait before the next pull.
+The responding peer keeps no state between requests. If a frame is lost, the pull times out, and a
+later round starts a new pull for the remaining differences. If we reject an entry, the peer sends
+it again in every pull. So the more entries we reject, the longer we wait before the next pull.
 
-Each request includes the preferred size of the page (`room`). That size and the timeout adapt to
+Each request for a page includes the preferred size (`room`). That size and the timeout adapt to
 the measured throughput. A page that arrives after its timeout is still merged.
 """
 
@@ -75,14 +75,15 @@ same peer. The total is capped at `_MAX_BACKOFF`.
 """
 _MAX_BACKOFF = 60.0
 COPIED_FROM = 10_000
-"""A peer's set needs at least this many entries before we download it in key order.
+"""A peer's set needs at least this many entries before we start to download it in key order.
 
 Key order makes inserts into the database index faster. A smaller set doesn't benefit, because its
 index has only a few pages.
 """
 _NEARLY_ALL = 8
-"""We download a peer's whole set in key order only if it is at least this many times as large as
-ours. Such a download repeats the entries that we already have, so it pays off only if they are few.
+"""We start to download a peer's whole set in key order only if it is at least this many times as
+large as ours. Such a download repeats the entries that we already have, so it pays off only if they
+are few.
 """
 _NO_ELEMENTS = pack([0], RANGE), pack([end_of(0)])
 """Placeholder values for `ranges` and `start` when we request a peer's whole set in key order.
@@ -121,7 +122,7 @@ class AntiEntropy:
         self.broadcaster = broadcaster
         self._state = broadcaster.state
         self.on_peer_root: Callable[[Link, Root], None] = lambda *_: None
-        """Called with a peer's link and root hash, each time we compare that hash with ours."""
+        """Called with a peer's link and root hash when we record a hash that the peer has sent."""
         self._pull: _Pull | None = None
         self._waiting: dict[LinkId, list[PullCallback]] = {}
         """The queue of connections to pull from, each with the callbacks passed to `pull_from`."""
@@ -193,7 +194,7 @@ class AntiEntropy:
         self._begin_next()
 
     def pull_once_from_all(self) -> bool:
-        """Make sure that we pull once from each peer whose set differs from ours.
+        """Make sure that we pull once from each non-legacy peer whose set differs from ours.
 
         Call this repeatedly until it returns True, which means that those pulls have finished. If
         no pull is running, a call queues the pulls that remain.
@@ -353,8 +354,9 @@ class AntiEntropy:
     ) -> Iterator[None]:
         """Merge a page, and append the entries that weren't rejected to `taken`.
 
-        `only` is True if this is the only page for the requested ranges. The same pull may request
-        other ranges separately.
+        `only` is True if neither the request nor the response has a cursor (`start` or `next`),
+        which normally means that the requested ranges fit in one page. Other pages aren't
+        forwarded.
         """
         # Don't forward the entries of a large pull (see `MAX_FORWARDED_PAGE`). After a partition
         # heals, every node downloads the same large set of entries, and forwarding them would flood

@@ -18,8 +18,8 @@ peer reports that it is in case 1, 2 or 5, that case also applies to this node. 
 in contact with a cluster's data before also waits for `found_after` in case 5, but doesn't become
 provisional.
 
-A bootstrap URL counts as connected only if it equals the `GOSSIP_PUBLIC_URL` of a peer or of this
-node. Any other URL counts as silent, so a new cluster that uses one never starts if
+A bootstrap URL counts as connected only if it has the same address as the `GOSSIP_PUBLIC_URL` of a
+peer or of this node. Any other URL counts as silent, so a new cluster that uses one never starts if
 `GOSSIP_FOUND_AFTER` is `never`.
 
 If a peer redirects this node to a URL that doesn't work, the node stays unready, and its health
@@ -82,10 +82,10 @@ class Bootstrap:
         self._reconnector = reconnector
         self._rows = rows
         self._silence = 0.0
-        """How many seconds this node has searched for a cluster without finding one.
+        """How many seconds this node has searched. A refusal or a downloading peer resets it.
 
-        Each call of `step` adds `STEP` instead of reading the clock, so that time in which the
-        process was suspended doesn't count.
+        `step` adds `STEP` instead of reading the clock, so that time in which the process was
+        suspended doesn't count.
         """
 
     @property
@@ -94,7 +94,7 @@ class Bootstrap:
         return self._context.sync_status.contact is not None
 
     def waits_for(self) -> str:
-        """Return why this node may not bootstrap yet, as the value for `Root.waits`."""
+        """Return `REFUSED` or `SILENT` if a refusal or a silent node makes us wait, or else ""."""
         if self._dials.refusals():
             return REFUSED
         missed = self._met_cluster and self._table.any_silent()
@@ -142,7 +142,7 @@ class Bootstrap:
             self._table.own.renew()
 
     def _all_are_new(self) -> bool:
-        """Return True if we know that all members are new, so none has existing data to download.
+        """Return True if all members appear to be new, so none has existing data to download.
 
         The caller must already have checked the members that we are directly connected to.
         """

@@ -165,8 +165,9 @@ class Broadcaster:
         """Create an empty replicated set.
 
         `name` is `data` or `members`, and identifies the set in the peer protocol. `slice_entries`
-        is the number of entries to merge before letting other work run. `forward_delay` is the
-        longest delay in seconds before a peer's entry is forwarded.
+        is the number of entries to merge before letting other work run. A peer's entry is held for
+        a random time of up to `forward_delay` seconds before it is forwarded. If that is 0, the
+        rate limit for pushes applies instead.
         """
         self.name = name
         self.state = StateMap()
@@ -187,9 +188,9 @@ class Broadcaster:
         entries that an earlier flush left queued because their connection was blocked.
         """
         self.on_new_entry: Callable[[Entry, Link], None] = lambda _entry, _link: None
-        """Called with each new entry from a peer, and the connection on which it arrived."""
+        """Called with a peer's entry and its connection if `merge` says to forward the entry."""
         self.grant: Callable[[Entry, Link], bool] = lambda _entry, _link: True
-        """Called before an entry is pushed on a link. Returns whether the push is allowed."""
+        """Called by `push` for each link. Returns whether the entry may be queued on that link."""
 
     # Receiving
 
@@ -201,7 +202,7 @@ class Broadcaster:
     def expects_relayed_pushes(self) -> bool:
         """Return whether new writes are probably on their way to us through other nodes.
 
-        We assume so if a push arrived recently and some member isn't directly connected to us.
+        We assume so if a push arrived recently and some active member isn't connected to us.
         """
         lately = self._context.now.monotonic - self._pushed_at < _PUSHES_WITHIN
         return lately and not self._members.linked_to_all()
@@ -276,7 +277,7 @@ class Broadcaster:
     def push(
         self, entry: Entry, links: Iterable[Link], hops: int, text: bytes | None = None
     ) -> None:
-        """Queue an entry for these links."""
+        """Queue an entry on each of these links for which `grant` allows it."""
         if chosen := [link.id for link in links if self.grant(entry, link)]:
             text = text or encode_entry(entry)
             self._queue.add(entry, hops, chosen, text)
@@ -293,7 +294,7 @@ class Broadcaster:
         return link.blocked_since is not None and self._queue.fullness(link.id) > 0.5
 
     def flush_soon(self) -> None:
-        """Send the queued entries immediately, or as soon as the rate limit allows."""
+        """If `push` has queued new entries, flush now, or as soon as the rate limit allows."""
         if not self._unflushed:
             return
         wait = self.pacer.due - self._context.now.monotonic
@@ -376,8 +377,9 @@ class Broadcaster:
         return page
 
     def send_exchange(self, link: Link, exchange: Exchange) -> None:
-        """Send a peer an exchange (a control message) that refers to this set."""
+        """Send a peer a control message, labelled with the set's name (`data` or `members`)."""
         # `send_announced` tells the peer a frame's size first if the frame is large. `periods=0.5`
-        # halves the threshold for "large", so that it includes our first response in a pull. The
-        # peer then knows from the start that this node announces large frames.
+        # halves the threshold for "large", so that with the default probe interval it includes our
+        # first response in a pull. The peer then knows from the start that this node announces
+        # large frames.
         send_announced(self._context, [link], framed(exchange, self.name), periods=0.5)

@@ -8,7 +8,8 @@ complete. `phases` lists the states that a node goes through.
 A node may bootstrap a cluster by mistake, because an existing cluster was unreachable. So a *young*
 node, which has spent less than `ESTABLISHED` seconds connected to complete peers, catches up again
 if it connects to a complete peer that has more than twice as many entries. This rule doesn't depend
-on the nodes' wall clocks. A node that is no longer young stays ready, no matter which peers join.
+on the nodes' wall clocks. A node that is no longer young doesn't repeat its initial sync, no matter
+which peers join.
 
 If the download makes no progress for a minute, the node serves the data that it has, marks its
 responses as stale, and keeps trying.
@@ -54,12 +55,12 @@ _STORE_EVERY = 60
 _LEGACY_RETRY = 10.0
 """Seconds before we try again to read the state of a legacy node."""
 _PULLS = 2
-"""How many times the initial sync pulls from the same peer. The second pull fetches the writes that
-were made during the first.
+"""The initial sync has finished with a peer after this many successful pulls. The second pull
+fetches the writes that were made during the first.
 """
 _FAILURES = 2
-"""The initial sync skips a peer after this many failed pulls, provided that the download from
-another peer has succeeded.
+"""The initial sync skips a peer after this many pulls have failed without progress, provided that
+the download from another peer has succeeded.
 """
 
 
@@ -107,7 +108,7 @@ class CatchUp:
         alone. This applies only if a new cluster name or node ID made it discard its member list.
         """
         self._together = 0
-        """The seconds spent connected to fully synced peers. Saved as `SyncStatus.together`."""
+        """The seconds spent connected to fully synced peers, counted up to `ESTABLISHED`."""
         self._sources: dict[LinkId, _Source] = {}
         """The peers to download from. They are keyed by connection instead of node ID, because a
         peer may lose its data and then reconnect.
@@ -139,7 +140,7 @@ class CatchUp:
 
     @property
     def stale(self) -> Mark | None:
-        """The reason why this node's responses may be stale, or None if it has all the data."""
+        """Why this node's responses may be stale, or None if `Replica.complete` is true."""
         if self._replica.complete:
             return None
         return Mark.PROVISIONAL if self._context.sync_status.contact is None else Mark.BEHIND
@@ -258,7 +259,7 @@ class CatchUp:
         return self._context.phase in (Phase.FETCHING, Phase.STALLED)
 
     def _fetch(self) -> None:
-        """Download from the next source, or finish if no source has more entries for us."""
+        """Start the next download of the initial sync, or finish the sync if none is needed."""
         # `sync_status.complete` is set as soon as the download ends, even if the entries aren't on
         # disk yet.
         done = self._context.sync_status.complete
@@ -276,7 +277,7 @@ class CatchUp:
     def _pull(self, links: list[Link]) -> None:
         """Start the next pull of the initial sync, or finish the sync if none is needed.
 
-        Begin with the peer that has the most entries. Then pull from any peer that still has more
+        Begin with the peer that has the most entries. Then try the other peers that still have more
         entries than this node.
         """
         sources = [(link, self._sources[link.id]) for link in links]
@@ -296,7 +297,7 @@ class CatchUp:
         self._anti_entropy.pull_from(link, partial(self._fetched, link, source))
 
     def _read(self, links: list[Link]) -> None:
-        """Download from every known legacy node, because each may have keys that no other has."""
+        """Download from these legacy nodes, one per call, because each may have its own keys."""
         sources = [(link, self._sources.setdefault(link.id, _Source(0))) for link in links]
         before = self._context.now.monotonic - _LEGACY_RETRY
         due = [(link, it) for link, it in sources if not it.pulls and it.failed_at <= before]
@@ -325,9 +326,9 @@ class CatchUp:
         source.failed_at = self._context.now.monotonic
 
     def _end(self) -> None:
-        # Each peer reports the time up to which it has discarded tombstones. Adopt those times only
-        # after the download. Otherwise, every downloaded key from before then would be logged as
-        # possibly deleted.
+        # Advance our cutoff time for discarding tombstones (`floor`) to match the peers' cutoffs.
+        # This must wait until the download has ended. Otherwise, downloaded keys that are older
+        # than the cutoff could be logged as possibly deleted.
         for link in filter(_is_complete, self._context.links.native()):
             self._replica.tombstones.on_peer_root(link.data_root.floor)
         self._context.remember(complete=True)

@@ -28,8 +28,8 @@ class AtVersion(msgspec.Struct, frozen=True, tag=True):
 class OneOf(msgspec.Struct, frozen=True, tag=True):
     """A condition that is met if the key exists and its current `Entry.tag` is one of `tags`.
 
-    An entry's tag identifies one write, even if two nodes wrote the key with the same version. It
-    is unrelated to the tags of a member.
+    An entry's tag distinguishes two different values, even if two nodes wrote them with the same
+    version. It is unrelated to the tags of a member.
     """
 
     tags: frozenset[str]

@@ -1,7 +1,7 @@
 """Write acknowledgements: a write can wait until other nodes have stored copies of it.
 
-The write is first committed on this node, as usual. Then, instead of the normal push, each peer
-that supports confirmation receives the entries in `keep` frames. The peer merges the entries,
+The write is first committed on this node, as usual. Then, instead of the normal push, the connected
+peers that support confirmation receive the entries in `keep` frames. Each peer merges the entries,
 commits its current entries for those keys, and responds to each frame. A peer that already has a
 newer entry therefore confirms too. Once a peer has confirmed, its readers see the write or a newer
 one.
@@ -10,8 +10,8 @@ A peer doesn't confirm a write if its disk is failing or its quota has no room f
 nodes never confirm.
 
 The client receives its reply when enough peers have confirmed, when no more responses can arrive,
-or after five seconds. Nothing is rolled back, so a write with too few copies still replicates
-normally.
+or five seconds after the local commit. Nothing is rolled back, so a write with too few copies still
+replicates normally.
 
 A write that changes nothing on this node, such as a repeated import, depends on the key's existing
 entry. That entry may not be on any disk yet, so it is committed and copied instead of a new entry.
@@ -68,7 +68,7 @@ class _PendingWrite(msgspec.Struct, kw_only=True):
     """The entries to copy: the new ones, and the existing ones for keys that didn't change."""
     wanted: int | set[str]
     """The required number of copies. For `copies="all"`, this is instead the IDs of the other
-    members that must confirm the write, which excludes legacy nodes.
+    members that must confirm the write: the active ones, except legacy nodes.
     """
     due: float = 0.0
     """When to stop waiting for confirmations, in monotonic seconds."""
@@ -104,7 +104,7 @@ class CopyRequests:
         self._by_frame: dict[int, _PendingWrite] = {}
         self._numbers = count(1)
         self._bytes = 0
-        """The total size in bytes of the writes that are waiting for a commit or for copies."""
+        """The estimated size in bytes of the unfinished writes that need peers' confirmations."""
         self._timer_set = False
 
     # Before the commit
@@ -206,7 +206,7 @@ class CopyRequests:
             yield page
 
     def _advance(self, write: _PendingWrite, confirming: list[Link]) -> None:
-        """Send the frames to peers that haven't had them yet, or reply if the wait is over."""
+        """Send the write on writable links that still need it, or reply if the wait is over."""
         if not isinstance(write.wanted, int):
             # A member that has left gracefully serves no reads, so it needs no copy.
             write.wanted = {it for it in write.wanted if self._status(it) is not Status.INACTIVE}
@@ -245,7 +245,7 @@ class CopyRequests:
         self._advance(write, self._confirming_links())
 
     def stop(self) -> None:
-        """Reply to all clients that are still waiting for copies, because the node is stopping."""
+        """At shutdown, stop waiting for peers to confirm writes, and reply to the clients."""
         for write in list(self._waiting.values()):
             self._end(write, "the node is stopping")
 

@@ -28,8 +28,8 @@ MODULUS = 2**128
 """The modulus of the root hash's sum. It is so large that 2^64 hashes of 64 bits can't overflow."""
 Count = Annotated[int, Meta(ge=0, le=MAX_VERSION)]
 SILENT, REFUSED = "silent", "refused"
-"""The reasons why a node waits before it starts a new cluster (`Root.waits`): another node doesn't
-respond, or an attempt to join was refused.
+"""The reasons that a node can report for not starting a new cluster yet (`Root.waits`): another
+node doesn't respond, or an attempt to join was refused.
 """
 
 PARTS = 256
@@ -52,23 +52,24 @@ class Stage(StrEnum):
     COMPLETE = "complete"
     FETCHING = "fetching"
     SEARCHING = "searching"
-    """The node has no peer from which it can download the data, or its download has stalled."""
+    """The node hasn't found a peer from which it can download the data, or its download has
+    stalled."""
 
 
 class Root(msgspec.Struct, frozen=True, omit_defaults=True):
     """A root hash: the number of entries in a set and the sum of their hashes.
 
-    Two sets with equal root hashes are equal. The remaining fields report the sender's status, and
-    aren't compared.
+    Two sets with equal root hashes are treated as equal. The remaining fields report the sender's
+    status, and aren't compared.
     """
 
     n: Count
     sum: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,32}\Z")]
     """The sum of the entry hashes, in hexadecimal."""
     floor: Count = 0
-    """The Unix time in milliseconds up to which the sender has garbage-collected tombstones.
+    """The Unix time in milliseconds up to which the sender garbage-collects tombstones.
 
-    Those tombstones are no longer part of the set.
+    Once a tombstone has been collected, it is no longer part of the set.
     """
     stage: Stage = Stage.COMPLETE
     waits: Annotated[str, Meta(max_length=16)] = ""

@@ -53,7 +53,8 @@ def _folded(name: str) -> str:
 def _is_typo(given: str, right: str) -> bool:
     """Whether the names differ by one added, missing, wrong or swapped letter.
 
-    The first letter must match, so that `etag` isn't mistaken for a typo of `tag`.
+    The first letter must match, so that `etag` isn't mistaken for a typo of `tag`. Short names are
+    matched more strictly (see `_SHORT`).
     """
     if given[:1] != right[0] or abs(len(given) - len(right)) > 1:
         return False

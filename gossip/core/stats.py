@@ -162,7 +162,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     last_updated: int
     """When the last update was applied, as Unix time in milliseconds, or 0 before the first."""
     live: int
-    """The number of keys that have a value."""
+    """The number of keys that have a value, including expired keys that have no tombstone yet."""
     total: int
     """The number of keys, including tombstones."""
     links: int

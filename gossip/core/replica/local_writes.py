@@ -1,6 +1,6 @@
 """The writes of this node's clients.
 
-Each request is a batch of one or more writes. Each write becomes an entry, and if any write is
+Each request is a batch of one or more writes. Each write creates at most one entry. If any write is
 rejected, the whole batch is rejected. The entries are committed to the database together. Only then
 are they merged into memory, pushed to peers and acknowledged, all while handling a single event. A
 batch that needs copies on other nodes is acknowledged later (see `copies`).
@@ -13,7 +13,7 @@ its own version instead.
 An unconditional delete normally writes a tombstone even if the key has no value on this node,
 because an earlier write may still be on its way from another node. The reply omits that tombstone,
 which tells the client that the key was missing. No tombstone is written if the quota has no room
-for it, if the key belongs to another node, or if `tombstone_absent` isn't set. See
+for it, if this node may not write the key, or if `tombstone_absent` isn't set. See
 `KeyWrite.delete`.
 """
 
@@ -109,7 +109,7 @@ class LocalWrites:
                 self._context.emit(Reply(request, tuple(batch.results)))
 
     def failed(self, requests: Iterable[RequestId], detail: str) -> None:
-        """Reject batches whose commit failed. No reader or peer has seen their entries."""
+        """Reject batches whose commit failed. Their entries are neither merged nor pushed."""
         for request in requests:
             if request in self._pending:
                 self._settle(request)

@@ -1,13 +1,14 @@
 """Owned keys: only one node may write the keys that start with `@<node id>/`.
 
-The owner's ID is the hash of its public key. Each entry with that prefix contains the public key
-and a signature, so any node can verify the entry without knowing the owner. Any node may publish
-the tombstone of an expired entry, so the owner signs that tombstone in advance. Other nodes reject
-the tombstone if it arrives more than five seconds before the expiry time.
+The owner's ID is the hash of its public key. The owner adds its public key and a signature to each
+entry that it writes under that prefix, so any node can verify the entry without knowing the owner.
+Any node may publish the tombstone of an expired entry, so the owner signs that tombstone in
+advance. Other nodes reject the tombstone if it arrives more than five seconds before the expiry
+time.
 
 Signatures are verified only if `GOSSIP_ADMISSION` is `require`. With either `require` or `accept`,
-a node rejects a client's write to another node's key with 403. With `off`, such a key is like any
-other.
+a node rejects a client's write to another node's key with 403. With `off`, any node may write such
+a key.
 """
 
 import re

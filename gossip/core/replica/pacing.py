@@ -2,7 +2,7 @@
 
 A frame costs its receiver more than the entries in it do. So a leaky bucket limits how often the
 push queue is flushed: it allows a short burst, and then one flush per *period*. A flush to only a
-few peers counts as a fraction of a flush.
+few peers normally counts as a fraction of a flush.
 
 In a *paced* cluster (32 nodes or more, see `members.sizes`), each flush of our own writes wakes
 many members. Members that share a CPU or a disk with this node then slow down our commits, and
@@ -55,7 +55,7 @@ class Pacer:
 
     @property
     def due(self) -> float:
-        """The earliest time at which the next flush is allowed."""
+        """The earliest time at which the rate limit allows the next flush."""
         return self._flushed_at + max(_COALESCE, (self._level - _BURST) * self._period)
 
     def committed(self, seconds: float) -> None:
@@ -65,8 +65,8 @@ class Pacer:
     def flushed(self, now: float, frames: int, *, paced: bool, own: bool) -> None:
         """Record a flush that sent `frames` frames.
 
-        `paced` is True in a cluster of 32 nodes or more. `own` is True if the flush included writes
-        from this node's own clients.
+        `paced` is True in a cluster of 32 nodes or more. `own` is True if the flush included
+        entries with the full hop limit, which are usually writes from this node's own clients.
         """
         left = max(self._level - (now - self._flushed_at) / self._period, 0.0)
         if frames:

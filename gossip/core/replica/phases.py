@@ -7,8 +7,8 @@ docs/internals/protocol.md.
 
 A node that has caught up can return to `FETCHING`, because it may have bootstrapped a cluster by
 mistake. This happens if it has spent less than ten minutes with complete peers, and then connects
-to a peer that has more than twice as many entries. `catch_up` describes what happens if that peer
-then fails.
+to a complete peer that has more than twice as many entries. `catch_up` describes what happens if
+that peer then fails.
 """
 
 from enum import Enum, auto
@@ -71,7 +71,7 @@ class Phase(Enum):
 
     @property
     def stage(self) -> Stage:
-        """The simplified form of this phase that is sent to peers along with our root hash.
+        """The simplified form of this phase that is normally sent to peers with our root hash.
 
         A stalled download is reported as `SEARCHING`. If we reported `FETCHING`, new peers would
         wait for our download indefinitely instead of eventually bootstrapping a cluster.

@@ -2,9 +2,9 @@
 
 Clients may write values until the values fill the quota. Tombstones have extra room in addition to
 the quota, and may also use any room that values leave free. So an operator who deletes keys can
-immediately write others. Entries from peers may exceed both limits by a margin, because nodes
-accept writes concurrently and must still converge. An update that doesn't increase the size is
-always accepted. Nothing is evicted to make room, because evicting a tombstone would let its key
+normally write others immediately. Entries from peers may exceed both limits by a margin, because
+nodes accept writes concurrently and must still converge. An update that doesn't increase the size
+is always accepted. Nothing is evicted to make room, because evicting a tombstone would let its key
 come back.
 
 Deleting a key that the node doesn't have adds a tombstone without freeing anything. Such tombstones
@@ -71,7 +71,7 @@ class Quota:
         self._offered_at = -inf
         """When a peer last sent an entry that didn't fit in the quota, in monotonic seconds.
 
-        Unlike `_refused_at`, this isn't moved forward while the node is full or has no peers.
+        Unlike `_refused_at`, this isn't moved forward while the node is full or cut off.
         """
         self._skip_warned_at = -inf
 
@@ -181,11 +181,11 @@ class Quota:
 
     @property
     def has_shortfall(self) -> bool:
-        """Whether this node is missing entries from peers because they didn't fit in the quota."""
+        """Whether this node assumes that it is missing entries that didn't fit in the quota."""
         return self._context.now.monotonic - self._refused_at < _SHORTFALL_FOR
 
     def on_equal_peer(self) -> None:
-        """Stop reporting rejected entries as missing, because a synced peer has the same data."""
+        """Recheck whether rejected entries count as missing, now that a synced peer matches us."""
         # Keep reporting missing entries if we recently rejected one that we still need. The peer's
         # data may equal ours only because its quota is full too. Ignore an older rejection, because
         # that entry may no longer exist on any node.

@@ -62,7 +62,7 @@ class TombstoneHashes:
         """
         self._signed_size = 0
         self._highest = 0
-        """The highest version of any record. An entry with a higher version needs no lookup."""
+        """The highest version added so far. An entry with a higher version needs no lookup."""
 
     def add(self, tombstone: Entry) -> None:
         """Remember a tombstone that is being discarded from the data."""
@@ -97,7 +97,7 @@ class TombstoneHashes:
             del self._queue[:2]
 
     def get(self, key: str) -> Entry | None:
-        """Return the newest discarded tombstone for this key, or None if there is none.
+        """Return the newest discarded tombstone that we remember for this key, or None.
 
         An unsigned tombstone is recreated from its record, with its version as the timestamp.
         """
@@ -117,6 +117,6 @@ class TombstoneHashes:
         return Entry(key, version, None, timestamp=version) if version else None
 
     def covering(self, entry: Entry) -> Entry | None:
-        """Return the discarded tombstone that wins against or equals this entry, if any."""
+        """Return the remembered tombstone that wins against or equals this entry, if any."""
         tombstone = self.get(entry.key) if entry.version <= self._highest else None
         return None if entry.supersedes(tombstone) else tombstone

@@ -2,8 +2,8 @@
 
 A *run* is the lifetime of one process of a member, identified by `started` in the member's record.
 Sequence numbers start again with each run. A process that crashes can't tell us its last sequence
-number, so we report a gap whenever a run ends, unless the member left the cluster and closed its
-link to us cleanly.
+number, so we normally report a gap when a member restarts or is removed from the member table. That
+gap is omitted if the member left the cluster and closed its link to us cleanly.
 """
 
 import re
@@ -136,8 +136,8 @@ class _Sender(msgspec.Struct, gc=False):
     streams: dict[str, ReorderBuffer] = {}
     """The sender's streams by destination, which is our node ID, or empty for broadcasts."""
     left_gracefully: bool = False
-    """Whether the process shut down cleanly, so that no gap needs to be reported. Either it sent us
-    its final sequence numbers, or it had already left when we learned about it."""
+    """Whether the process shut down cleanly, so that its exit doesn't count as a gap. Either it
+    sent us its final sequence numbers, or it had already left when we learned about it."""
     last_received_at: float = -inf
 
 
@@ -182,7 +182,7 @@ class InboundStreams:
         return not is_borrowed(member.record.node_id, node_key)
 
     def has(self, post: Post) -> bool:
-        """Whether this frame's messages have already arrived, or were already reported as a gap."""
+        """Whether this frame's messages have already arrived, or we no longer wait for them."""
         sender = self._senders.get(post.origin)
         if sender is None or sender.run != post.run or not post.items:
             return False

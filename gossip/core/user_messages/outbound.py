@@ -1,6 +1,6 @@
 """Sends application messages, and validates and forwards the frames of other nodes.
 
-If this node is connected to every recipient, it sends an unsigned frame, because the link
+If this node has a working link to every recipient, it sends an unsigned frame, because the link
 identifies the sender. Otherwise, it adds its ID, the time and a signature, so that other nodes can
 forward the frame.
 
@@ -58,7 +58,7 @@ This limits CPU time, because each may need signing.
 
 _LABEL = b"gossipnode post 1"
 _SEEN = 16_384
-"""How many signed frames are remembered so that each is forwarded only once. This covers a few
+"""How many signed frames are remembered so that duplicates can be dropped. This covers a few
 seconds of heavy traffic."""
 _CLOCKS_DIFFER = 2.0
 """The assumed maximum difference, in seconds, between two nodes' estimates of the cluster's
@@ -128,7 +128,7 @@ class OutboundStreams:
         return before
 
     def pop_due(self) -> list[str]:
-        """Return the destinations whose next trailer (empty follow-up frame) is due.
+        """Return the destinations to send a scheduled trailer (empty follow-up frame) to now.
 
         Called once a second.
         """
@@ -212,7 +212,7 @@ class UserMessages:
 
     @property
     def congested(self) -> bool:
-        """Whether messages are backing up on some link, so senders should check `must_wait`."""
+        """Whether messages pile up on a working link, so senders should check `must_wait`."""
         return self._router.congested
 
     def must_wait(self, to: str) -> bool:
@@ -302,7 +302,7 @@ class UserMessages:
                 self._send_trailers(link)
 
     def stop(self) -> None:
-        """Send our final sequence numbers to every peer before shutting down."""
+        """At shutdown, send our final sequence numbers to connected peers that support messages."""
         for link in self._context.links.best():
             self._send_trailers(link)
 
@@ -314,7 +314,7 @@ class UserMessages:
                 self._router.send([link], self._post(to, stream))
 
     def closed(self, link: Link, code: int | None) -> None:
-        """Handle a closed link. If the peer left the cluster cleanly, no gap is reported for it."""
+        """Handle a closed link. If the peer left cleanly, its departure doesn't count as a gap."""
         member = self._table.get(link.peer or "")
         if code == CloseCode.GOODBYE and member is not None and member.record.left is not None:
             self._inbound.on_leave(member)
@@ -376,9 +376,10 @@ class UserMessages:
     def _needs_few_links(self, post: Post) -> bool:
         """Whether this frame can be forwarded on just the eager links, instead of all links.
 
-        This is true for two kinds of empty broadcast frame. One only announces a route to its
-        sender. The other is an early trailer (a frame that reveals lost messages). Missing an early
-        trailer is harmless, because the final trailer is forwarded on all links.
+        This is true for two kinds of empty broadcast frame. One announces a route to a sender whose
+        broadcast sequence number is still 0. The other is an early trailer (a frame that reveals
+        lost messages). Missing an early trailer is harmless, because the final trailer is forwarded
+        on all links.
         """
         # If GOSSIP_MAX_TTL is set, always use every link. Nodes learn their route to the sender
         # from the path that this frame takes. Fewer links would mean longer routes, which could

@@ -1,19 +1,19 @@
 """Chooses the links for each frame of application messages, and applies backpressure.
 
-A broadcast is sent to every peer. A random sample of peers wouldn't be enough, because there is no
-anti-entropy to repair missed messages.
+A broadcast is sent to every connected peer that supports messages. A random sample of peers
+wouldn't be enough, because there is no anti-entropy to repair missed messages.
 
-A frame for one member is sent on the direct link to that member, if there is one. Otherwise, it
-follows the *reverse path*: the link that first delivered that member's latest signed frame. A node
-that has neither floods the frame to all its peers. Later nodes don't use their reverse paths,
-which may lead back to the node that had no route. They flood the frame too, unless they have a
-direct link to the member.
+A frame for one member is sent on the direct link to that member, if there is one that works.
+Otherwise, it follows the *reverse path*: the link that first delivered that member's latest signed
+frame. A node that has neither floods the frame to all its peers. Later nodes don't use their
+reverse paths, which may lead back to the node that had no route. They flood the frame too, unless
+they have a direct link to the member.
 
 A link is *congested* when messages back up on it, and local senders then wait if their messages
 would use it. A link that stays congested is *slow*. It is no longer used as a reverse path, and
-messages that also use other links don't wait for it. Forwarded messages don't wait either, because
-we can't slow down their senders. Once too much is queued, we drop further messages for that link,
-and the peer's listeners are told of a gap.
+messages that also use a faster link don't wait for it. Forwarded messages don't wait either,
+because we can't slow down their senders. Once too much is queued, we drop further messages for that
+link, and the peer's listeners are told of a gap.
 
 In practice, senders wait about two seconds for a congested peer before it counts as slow. If all
 peers are slow, senders continue to wait. A slow peer starts to miss messages once it is 4 MiB
@@ -107,7 +107,7 @@ class MessageRouter:
         return links if reached.issuperset(able) else None
 
     def learn(self, post: Post, link: Link) -> None:
-        """Record this link as the route to the frame's sender, unless we have a newer route."""
+        """Record this link as the route to the sender, if this is its newest frame so far."""
         stamp, path = (post.at, post.n), self._reverse_paths.get(post.origin)
         if path is None or stamp > path.stamp:
             self._reverse_paths[post.origin] = _ReversePath(stamp, post.hops, [link.id])

@@ -1,7 +1,7 @@
 """The health sweep: once a second, a node checks its members and its links.
 
 The sweep applies the timeouts of suspected and lost members, closes links that no longer work, and
-opens the links that are missing. It also runs the periodic work of the other components, so that an
+opens the links that are missing. It also runs periodic work for other components, so that an
 idle process has to wake up only once for all of them.
 """
 
@@ -26,7 +26,7 @@ class HealthSweep:
     Args:
         ticks: The periodic work of other components. Each sweep calls these functions in order,
             and then checks the links.
-        may_be_silent: Returns whether a link may stay silent because its peer is a legacy node.
+        may_be_silent: Returns whether a link may stay silent because its peer may be a legacy node.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""Heartbeats: each peer receives one `heartbeat` message per `GOSSIP_HEARTBEAT_INTERVAL`.
+"""Heartbeats: a node normally sends each peer one `heartbeat` per `GOSSIP_HEARTBEAT_INTERVAL`.
 
 A heartbeat shows that its sender is alive, and carries the sender's current time. Legacy nodes
 detect failures only by missing heartbeats. Native nodes also probe each other, which is much faster

@@ -74,9 +74,9 @@ class LinkTiming(msgspec.Struct, kw_only=True):
 
     throughput: Throughput = msgspec.field(default_factory=Throughput)
     round_trip: float = 0.0
-    """The average response time to a probe in seconds, or 0 before the first response."""
+    """A moving average of the response time to a probe in seconds, or 0 before the first sample."""
     fastest: float = 0.0
-    """The shortest response time to a probe in seconds, or 0 before the first response."""
+    """The shortest response time to a probe in seconds, or 0 before the first sample."""
     resent_at: float = -inf
     """When we last saw a sign of a TCP retransmission: a response that took much longer than the
     fastest one on this link.
@@ -120,6 +120,6 @@ class LinkTiming(msgspec.Struct, kw_only=True):
     sent_at: float = -inf
     """When we last sent entries, application messages or an anti-entropy exchange on this link."""
     acked_at: float = -inf
-    """When we last sent an `ack` that the peer had not requested."""
+    """When we last sent an unrequested `ack` to show that we are reading, waiting or busy."""
     clocks: deque[ClockReading] = msgspec.field(default_factory=deque)
     """Recent samples of the peer's clock. `members.clock_skew` uses the least delayed one."""

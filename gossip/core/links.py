@@ -12,8 +12,8 @@ from gossip.core.replica.digests import Root, Stage
 from gossip.core.wire.ciphers import Cipher
 
 SETTLED = 10.0
-"""The age in seconds at which a link counts as stable. For example, the health sweep closes only
-stable links when it reduces the number of connections."""
+"""The age in seconds at which a link counts as stable. For example, when `Overlay` trims surplus
+connections in a large cluster, it chooses among the stable links."""
 
 Encryption: TypeAlias = Literal["keys", "tls", "none"]
 """How a link is encrypted: with keys from the gossip handshake, only with TLS, or not at all."""
@@ -80,7 +80,7 @@ class Link(msgspec.Struct, kw_only=True):
     """Whether the peer is on a loopback address. Only such a peer may refer us to loopback URLs."""
     opened: float
     received: float
-    """The monotonic time at which the last frame arrived."""
+    """The monotonic time at which the last valid frame arrived, or the link opened if none has."""
     peer: str | None = None
     """Node id of the other end, once it is known."""
     native: bool = False
@@ -117,7 +117,7 @@ class Link(msgspec.Struct, kw_only=True):
     """The close code that this end sent; None if the other end closed, or nobody has yet."""
     blocked_since: float | None = None
     """The monotonic time at which the send buffer filled up, or None if the link isn't blocked. The
-    time is reset whenever the peer shows that it is still reading."""
+    time is reset when an ack shows that the peer is still reading."""
     behind: int = 0
     """The bytes of application messages that were queued since the link became blocked."""
     congested_at: float = inf
@@ -134,14 +134,15 @@ class Link(msgspec.Struct, kw_only=True):
     """The monotonic time at which this link was last the only route for an application message. The
     node avoids closing such links."""
     has_trailer: bool = False
-    """Whether we have sent the latest sequence numbers of our application messages on this link,
-    which lets the peer detect lost messages."""
+    """Whether we have already sent the sequence numbers of our application messages, if any, on
+    this link. They let the peer detect lost messages."""
     heartbeat_slot: int | None = None
     """The part of the heartbeat interval in which we send our heartbeat on this link."""
     heartbeat_pending: bool = False
     """Whether we sent a ping with our last heartbeat, and count the next ack as a heartbeat."""
     probe_failed_at: float = -inf
-    """Monotonic seconds when a probe last timed out."""
+    """The monotonic time at which a probe of this peer last timed out. It is also set when a failed
+    probe of another peer suggests that this node is cut off."""
     timing: LinkTiming = msgspec.field(default_factory=LinkTiming)
     faults: int = 0
     duplicate_of: LinkId | None = None
@@ -172,7 +173,7 @@ class Link(msgspec.Struct, kw_only=True):
 
     @property
     def eager(self) -> bool:
-        """Whether entries are forwarded on this link, because either end has chosen it."""
+        """Whether either end has chosen this link for forwarding entries."""
         return self.chosen or self.chosen_by_peer
 
     @property
@@ -242,7 +243,7 @@ class Links:
         return closed
 
     def identify(self, link: Link, peer: str) -> None:
-        """Record the node ID of the link's peer. Called once for each link."""
+        """Record the node ID of the link's peer. Call this at most once for each link."""
         self.changed()
         link.peer = peer
         self._by_peer.setdefault(peer, []).append(link)

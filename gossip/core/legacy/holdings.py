@@ -11,9 +11,9 @@ node receives a tombstone only for a key that at least one legacy node is known 
 node turns out to have a value for another deleted key, `state_sync` sends it the tombstone after
 reading its state.
 
-Each legacy member is assigned one bit, and each of our keys has at most one mask of those bits.
-Memory use therefore grows with our own data, which has a quota, and not with what legacy nodes
-send.
+Each legacy member that holds a key is assigned one bit, and each of our keys has at most one mask
+of those bits. Memory use therefore grows with our own data, which has a quota, and not with what
+legacy nodes send.
 """
 
 from collections.abc import Iterator
@@ -75,7 +75,7 @@ class Holdings:
         return self._too_large or (context.phase.catching_up and bool(context.links.native()))
 
     def peers(self) -> list[str]:
-        """Return the IDs of the legacy peers that hold a key, or from which a key was withheld."""
+        """Return the IDs of the legacy peers that have held a key, or that are in `lacking`."""
         return sorted(self._bits.keys() | self.lacking)
 
     def holds(self, peer: str, key: str) -> bool:
@@ -129,8 +129,8 @@ class Holdings:
         self._count_tombstone(key, self._size_if_deleted(key))
 
     def forget(self, peer: str) -> None:
-        """Forget which keys a legacy peer holds, because it has restarted or is no longer a
-        member.
+        """Forget which keys a legacy peer holds, because it has joined without data or is no longer
+        a member.
         """
         self.lacking.discard(peer)
         bit = self._bits.pop(peer, 0)

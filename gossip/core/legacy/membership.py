@@ -1,6 +1,6 @@
 """Membership of legacy nodes: their joins, heartbeats and peer lists.
 
-Only the native nodes that are connected to a legacy node list it as a member. Each of them
+Only the native nodes that have been connected to a legacy node list it as a member. Each of them
 determines its status independently, and sends its address to the other nodes. Legacy nodes receive
 the messages that they expect: a `join`, heartbeats, and peer lists (`peer_discovery`). `state_sync`
 handles their data, and `relay` forwards updates and heartbeats.
@@ -180,8 +180,8 @@ class LegacyNodes:
                 if own:
                     self._on_heartbeat(link, beat)
                 elif is_unnamed(link.peer) and message.ttl == 1:
-                    # A forwarded heartbeat has a `ttl` of 0, so this one is from the peer itself,
-                    # which now has an ID.
+                    # A forwarded heartbeat normally has a `ttl` of 0, so assume that this one is
+                    # from the peer itself, which now has an ID.
                     self._identified(link, message.sender)
             case PeerList() as names:
                 self._on_peer_list(link, names)
@@ -316,8 +316,8 @@ class LegacyNodes:
             context.send(links, frame)
 
     def _on_peer_list(self, link: Link, names: PeerList) -> None:
-        """Try to connect to the addresses in a peer list. The list never changes a member's
-        status.
+        """Try to connect to the new or inactive nodes in a peer list, and to changed addresses. The
+        list itself never changes a member's status.
         """
         if names.refused:
             self._context.refuse("peer-record", names.refused)
@@ -364,7 +364,7 @@ class LegacyNodes:
         self._context.send(self._context.links.legacy(), self._context.encoder.leave())
 
     def may_be_silent(self, link: Link) -> bool:
-        """Whether this link may be silent although its peer is alive.
+        """Whether this link may stay silent because its peer is, or may be, a legacy node.
 
         A legacy node sends on only one of its connections to us. If it can't open a connection to
         us, it sends nothing at all.

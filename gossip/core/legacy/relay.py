@@ -37,10 +37,10 @@ from gossip.core.wire.fields import to_json
 from gossip.core.wire.messages import Heartbeat
 
 RECENT = 10_000
-"""How many recent updates to keep for resending, in case the node that relays them fails."""
+"""The most recent updates, up to this many, are kept in case the node that relays them fails."""
 
 COPIES = 3
-"""How many nodes relay the same heartbeat to a legacy node.
+"""Up to this many nodes relay the same heartbeat to a legacy node.
 
 One is not enough, because the legacy sender may not send its heartbeat to every relaying node.
 """

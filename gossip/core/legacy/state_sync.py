@@ -7,13 +7,13 @@ entries in each round in case it missed some. If the data is large, a legacy nod
 keys that it already holds (`holdings`).
 
 We download a legacy node's data over HTTP. The gossipnode (native) nodes take turns, based on the
-clock and the order of their IDs. A legacy node is therefore polled at most once in each turn of
-twelve seconds, regardless of the number of native nodes. (A node that is catching up also downloads
-out of turn.) If a native node has failed or isn't connected to the legacy node, the next takes over
-when its own turn comes. Each frame from a legacy node includes the number of updates that it has
-applied. A native node skips its turn if that number hasn't changed since its last download.
-Building a response costs a legacy node several times the response's size in memory, so turns are
-longer if the data is large.
+clock and the order of their IDs. A legacy node is therefore normally polled at most once in each
+turn of twelve seconds, regardless of the number of native nodes. (A node that is catching up also
+downloads out of turn.) If a native node has failed or isn't connected to the legacy node, the next
+takes over when its own turn comes. Each frame from a legacy node includes the number of updates
+that it has applied. A native node skips its turn if that number hasn't changed since its last
+download. Building a response costs a legacy node several times the response's size in memory, so
+turns are longer if the data is large.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -54,7 +54,7 @@ all of their data.
 LARGE = 1_048_576
 """A legacy node is polled less often if its response is larger than this many bytes."""
 LONG_TURN = 48
-"""The seconds between polls of a legacy node whose data is large. This replaces `TURN`.
+"""The length in seconds of a turn to poll a legacy node with large data. This replaces `TURN`.
 
 We learn that the data has changed from the node's heartbeat, which can take ten seconds. With this
 interval, a change is normally still downloaded within a minute.
@@ -149,7 +149,7 @@ class _Peer(msgspec.Struct):
     starts again from our first entry.
     """
     new: bool = True
-    """Whether we are still sending this peer a full copy of the data."""
+    """Whether we are still sending this peer all our data, or all the keys that it missed."""
     gossiped: Entry | None = None
     """The last update that `_gossip_latest` handled for this peer, so that it isn't sent twice."""
     read_at: float = -inf
@@ -213,7 +213,7 @@ class LegacyStates:
         self.send_rest(node_id)
 
     def start_over(self, node_id: str) -> None:
-        """Make the next call to `send_rest` send this peer all our data, from the beginning."""
+        """Make the next call to `send_rest` restart this peer's transfer from our first entry."""
         if (peer := self._peers.get(node_id)) is not None:
             peer.entries, peer.new = self._broadcaster.state.entries(), True
 
@@ -279,8 +279,8 @@ class LegacyStates:
     def round(self, link: Link) -> None:
         """Run one gossip round with a legacy peer, to deliver updates that it may have missed.
 
-        Send the latest update and up to `ROUND` entries. Successive rounds cycle through all our
-        data.
+        Send the latest update, unless an earlier round did, and up to `ROUND` entries. Successive
+        rounds cycle through all our data.
         """
         peer = self._peers.get(link.peer or "")
         if peer is None or link.blocked_since is not None:
@@ -384,7 +384,7 @@ class LegacyStates:
     def fetched(self, event: Fetched) -> tuple[Link, PeerRecord] | None:
         """Handle the HTTP response to a request for a peer's data or identity.
 
-        For an identity request, return the peer's connection and its member descriptor.
+        If the response identifies the peer, return the peer's connection and its member descriptor.
         """
         link = self._context.links.get(self._fetching.pop(event.url, LinkId(-1)))
         callback: Callable[[bool], None] = self._callbacks.pop(event.url, lambda _: None)

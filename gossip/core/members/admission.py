@@ -1,8 +1,8 @@
 """Admission: both ends of a connection authenticate each other, and agree on encryption keys.
 
-This handshake runs at the start of a connection, unless the admission mode is `off`. In `require`
-mode, no other message is accepted until the handshake ends. The *dialer* is the node that opened
-the connection, and the *acceptor* is the other node.
+This handshake runs at the start of a connection if both nodes support it, and neither has the
+admission mode `off`. In `require` mode, no other message is accepted until the handshake ends. The
+*dialer* is the node that opened the connection, and the *acceptor* is the other node.
 
     dialer                       acceptor
       join, with a nonce      ─▶
@@ -20,7 +20,7 @@ impersonate both nodes. If the addresses differ, the dialer connects to the addr
 instead.
 
 Each node encrypts everything that it sends after its proof (see `gossip.core.wire.ciphers`). Older
-releases don't exchange shares, so connections to them stay unencrypted.
+releases don't exchange shares, so only TLS can encrypt connections to them.
 
 The first `join` is unencrypted, and the proofs cover only its node ID and its greeting. The
 acceptor therefore trusts none of its other fields, and waits for the second `join`. In `accept`
@@ -76,7 +76,8 @@ _JOINS_AGAIN = "again-"
 """A dialer starts its nonce with this prefix if it will repeat its `join` after authenticating.
 
 We then wait for the repeated `join` instead of accepting the first, unencrypted one. A man in the
-middle can't remove the prefix, because every release signs the nonce during authentication.
+middle can't remove the prefix, because the nonce is signed during authentication, even by older
+releases.
 """
 _NO_KEY = "it has no cluster key that this node accepts"
 _UNLISTED = "it is not in the members file"
@@ -120,7 +121,7 @@ class AdmissionControl:
         return link.proven is None and self._rules.mode is Admission.REQUIRE
 
     def accepts_before_proof(self, message: Envelope) -> bool:
-        """Whether we accept this message from an unauthenticated peer."""
+        """Whether we accept this message from a peer that is still required to authenticate."""
         first = Join | messages.Challenge | messages.Proof
         return message.ttl == 0 and isinstance(message.body, first)
 
@@ -151,8 +152,8 @@ class AdmissionControl:
     def try_admit(self, link: Link, join: Join) -> bool:
         """Return True to accept this `join` now.
 
-        Otherwise, send a challenge or close the link. A `join` that arrives while our challenge is
-        unanswered is ignored.
+        Otherwise, send a challenge or close the link. A `join` that arrives while our first
+        challenge is unanswered is ignored.
         """
         if link.joined:
             return True
@@ -386,7 +387,7 @@ class AdmissionControl:
     # Refusing peers
 
     def refuse(self, link: Link, reason: str, who: PeerRecord | str = "") -> None:
-        """Close the connection to a peer that is not admitted, and log the reason."""
+        """Close the connection to a peer that is not admitted, and log why (rate-limited)."""
         self._log_refusal(link, reason, who)
         self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
 

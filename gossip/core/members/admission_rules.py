@@ -42,7 +42,7 @@ class Admission(StrEnum):
 
 
 class ClusterKey(msgspec.Struct, frozen=True):
-    """A secret that members share. Only its name is ever shown."""
+    """A secret that members share. Its `repr` shows only the name, so it is safe to log."""
 
     secret: bytes
 
@@ -122,8 +122,8 @@ class Handshake(msgspec.Struct, kw_only=True):
     share: bytes = b""
     """The dialer's ephemeral public key. It is set only during the first exchange of proofs."""
     receive_cipher: Cipher | None = None
-    """The dialer's cipher for incoming frames. The acceptor's proof is unencrypted, so the cipher
-    is kept here until that proof has arrived."""
+    """The dialer's cipher for incoming frames. It is kept here until the acceptor's authentication
+    message (`Proof`) has arrived, because that message is still unencrypted."""
     exchange_hash: bytes = b""
     """The hash of the key exchange that encrypted the connection. It is set when that exchange
     ends."""

@@ -3,7 +3,7 @@
 Each peer's clock is stored as an offset from our monotonic clock, so that a jump of our wall clock
 doesn't affect what we know about the peers. Entries are ordered by their versions, not by comparing
 clocks. Clocks are used to timestamp writes, and to decide when data may be deleted permanently.
-Such a deletion requires both our clock and the majority to agree.
+`confirmed_time` keeps one fast wall clock from deleting an expiring key too early.
 
 Network delay makes a peer's clock appear behind, but never ahead. We therefore use the reading that
 was furthest ahead in the last minute, much as NTP's clock filter uses the sample with the least
@@ -32,7 +32,7 @@ _WINDOW = 60_000
 Clock drift is negligible over this period.
 """
 _MOST_READINGS = 16
-"""How many samples of a peer's clock to keep per connection. They normally cover a minute."""
+"""The maximum number of samples of a peer's clock to keep per connection."""
 
 
 class Clocks:

@@ -1,9 +1,9 @@
 """Schedules outgoing connection attempts (dials), with backoff and one at a time per URL.
 
-A member is always dialed at the address in its latest record. Any other address is a `DialTarget`,
-and its source determines how long we keep trying:
+A member is normally dialed at the address in its latest record. Other scheduled addresses are each
+a `DialTarget`, whose source determines how long we keep trying:
 
-- A bootstrap URL is dialed forever: with backoff after a failure, and occasionally after a success.
+- A bootstrap URL is kept forever, retried after a failure, and rechecked occasionally otherwise.
   Its host name may resolve to many nodes, or lead to the other half of a cluster that has been
   partitioned for days.
 - Any other target is dropped as soon as a node joins at that address.
@@ -61,7 +61,7 @@ class DialTarget(msgspec.Struct, kw_only=True):
 
     kind: AddressSource
     due: float
-    """When the next attempt is due, in monotonic seconds. It is `inf` during an attempt."""
+    """When the next attempt is due, in monotonic seconds. Starting an attempt sets it to `inf`."""
     loopback: bool
     """Whether we may connect to this URL even if it is a loopback address."""
     node_id: str | None
@@ -70,7 +70,8 @@ class DialTarget(msgspec.Struct, kw_only=True):
     causes: list[str] = []
     """The distinct reasons why attempts failed, with the most recent last."""
     visits: int = 0
-    """How many connections to this URL have succeeded since this node caught up on the data.
+    """How many times we have joined a node at this URL, or found that we were still connected to
+    it, since this node caught up on the data.
 
     Each success lengthens the delay before we connect again. `lost` and `redial_bootstrap` reset
     the count.
@@ -92,7 +93,8 @@ class DialScheduler:
         self._table = table
         self.own_urls = BoundedDict[str, tuple[int, float]](_MAX_URLS)
         """The URLs that led back to this node. Each value is the number of times that this
-        happened, and the monotonic time until which we won't dial the URL."""
+        happened, and the monotonic time until which we won't dial the URL for a member or add it
+        from a peer list."""
         self.refused = BoundedDict[str, str](_MAX_URLS)
         """The URLs at which either node refused the other, with the reason. A URL is removed when a
         node joins there."""
@@ -240,7 +242,7 @@ class DialScheduler:
             self._add(target, AddressSource.HINT, node_id, loopback=loopback)
 
     def is_hint(self, url: str) -> bool:
-        """Return True if our only reason to connect to this URL is that a peer told us about it."""
+        """Return True if this URL is scheduled as an address that a peer told us about."""
         return url in self._targets and self._targets[url].kind is AddressSource.HINT
 
     def _add(
@@ -263,7 +265,7 @@ class DialScheduler:
         self._targets[url] = DialTarget(kind=kind, due=due, node_id=node_id, loopback=loopback)
 
     def failed(self, url: str, cause: str, *, reported: bool = False) -> None:
-        """Schedule a retry after a failed attempt to join at a URL, and record the cause.
+        """Handle a failed attempt to join at a URL. A scheduled address is retried or dropped.
 
         Set `reported` if the caller has already logged the failure.
         """
@@ -334,7 +336,7 @@ class DialScheduler:
         target.due = self._context.now.monotonic + wait
 
     def redial_bootstrap(self) -> None:
-        """Reconnect now to the working bootstrap URLs, which may also lead to other nodes."""
+        """Reconnect now to those working bootstrap URLs that may lead to new peers."""
         for target in self._targets.values():
             if target.kind is AddressSource.BOOTSTRAP and not target.failures and target.due < inf:
                 target.due, target.visits = self._context.now.monotonic, 0
@@ -375,14 +377,14 @@ class DialScheduler:
         self._targets = {url: held for url, held in self._targets.items() if held.kind is not kind}
 
     def untried(self) -> bool:
-        """Return True if any address is still awaiting the result of its first attempt."""
+        """Return True if a scheduled address is still awaiting the result of its first attempt."""
         return any(
             not each.failures and (each.kind is not AddressSource.BOOTSTRAP or each.node_id is None)
             for each in self._targets.values()
         )
 
     def silent_bootstrap(self) -> list[str]:
-        """Return the bootstrap URLs that belong to neither this node nor a connected peer."""
+        """Return the bootstrap URLs that aren't the public URL of this node or a connected peer."""
         return self._without_peers(self._config.bootstrap)
 
     def refusals(self) -> list[tuple[str, str]]:

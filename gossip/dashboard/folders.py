@@ -17,7 +17,7 @@ SEPARATOR: Final = "/"
 MAX_SCANNED: Final = 50_000
 """The number of entries after which the scan for one page stops.
 
-A scan reaches this limit only if it has to skip many deleted or expired keys.
+This limits the work if the scan has to skip many deleted or expired keys.
 """
 _LAST: Final = "\U0010ffff"
 
@@ -33,7 +33,7 @@ class KeysPage(NamedTuple):
     next_after: str = ""
     """The key after which the next page begins, or an empty string on the last page."""
     cut_short: bool = False
-    """Whether the page is incomplete because the scan stopped after `MAX_SCANNED` entries."""
+    """Whether the page may be incomplete because the scan stopped after `MAX_SCANNED` entries."""
     refusal: str = ""
     """The reason why the node can't list keys at the moment, or an empty string."""
 

@@ -14,9 +14,9 @@ from gossip.utils.escaping import literal
 ROWS: Final = 25
 """The number of rows on one page of a list, which keeps the page readable in a large cluster."""
 TEXT: Final = 512
-"""The maximum length of a filter, in characters. No key or node ID is longer than this."""
+"""The maximum length of a search text, in characters. No key or node ID is longer than this."""
 PREFIX: Final = 6 * TEXT
-"""The maximum length of the `prefix` parameter. Escaping can make a key six times as long."""
+"""The maximum length of the `prefix` parameter. An escaped byte takes up to six characters."""
 VIEWS: Final = {
     "overview": "Overview",
     "members": "Members",
@@ -56,7 +56,7 @@ Row = TypeVar("Row")
 
 
 class PageParams(NamedTuple):
-    """The query parameters of the status page. An invalid value is replaced by its default."""
+    """The query parameters of the status page. `parse` truncates or replaces invalid values."""
 
     view: str = "overview"
     prefix: str = ""

@@ -1,7 +1,7 @@
 """Formats members, entries, times and sizes for display.
 
-The results are plain text, not HTML. Invisible characters are escaped, and long values are
-truncated.
+The results are plain text, not HTML. Invisible characters are escaped in keys and names, and long
+values are truncated.
 """
 
 from datetime import UTC, datetime, tzinfo
@@ -22,7 +22,7 @@ SHORT_ID = 20
 PREVIEW = 120
 """The number of characters of a value that are shown next to its key."""
 SHOWN = 16_384
-"""The number of bytes of a value that an expanded row shows. A page contains up to 25 values."""
+"""The size in bytes above which an expanded row truncates its value. A page has up to 25 values."""
 STATUS_TEXTS = {"active": "active", "suspected": "suspected", "lost": "lost", "inactive": "left"}
 """The label that the pages show for each member status."""
 _LAST = 253_402_300_799_000
@@ -171,7 +171,7 @@ def ago(millis: int) -> str:
 
 
 def duration(seconds: int) -> str:
-    """Format a duration using its two largest units, as in `3 h 20 min`."""
+    """Format a duration using at most two units, as in `3 h 20 min`."""
     minutes, hours, days = seconds // 60, seconds // 3_600, seconds // 86_400
     if days:
         return f"{days} d {hours % 24} h"

@@ -67,7 +67,7 @@ class Headline(NamedTuple):
     word: Explanation
     """The explanation of the status or problem, with advice on what to do."""
     tone: str
-    """The style of the headline: `good`, `warn`, or `alone` if no other node is connected."""
+    """The headline's style: `warn` for a problem, or else `good` or (if isolated) `alone`."""
 
 
 class HistoryLine(NamedTuple):

@@ -18,7 +18,7 @@ class Explanation(NamedTuple):
     """The user-facing explanation of a health status or of a kind of problem."""
 
     name: str
-    """The name of the status or problem in the response of `GET /gossip/health`."""
+    """The short name of the status or problem, such as `healthy` or `journal`."""
     title: str
     meaning: str
     advice: str = ""

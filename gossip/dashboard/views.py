@@ -133,7 +133,7 @@ class HistoryPage(NamedTuple):
     ends: list[Record]
 
     def began(self) -> dict[str, int]:
-        """Return when each unresolved kind of problem began, as Unix time in milliseconds."""
+        """Return when each kind of problem with no recorded end began, in Unix milliseconds."""
         over = {end.subject: end.number for end in self.ends[::-1]}
         # Use the latest start of each problem. An earlier occurrence may have no recorded end,
         # because the node crashed.
@@ -163,7 +163,7 @@ class Snapshot(NamedTuple):
 
     @property
     def now(self) -> int:
-        """The node's current Unix time in milliseconds."""
+        """The node's Unix time in milliseconds at the moment when it reported its health."""
         return self.node.me.last_seen
 
 

@@ -46,7 +46,7 @@ class _Unread(dict[str, Any]):
 def recognize(scanner: Scanner) -> Format:
     """Detect the file's format without advancing the scanner.
 
-    Raises `ArchiveFault` if the format is unsupported or ambiguous.
+    Raises `ArchiveFault` if the start of the file shows an unsupported or ambiguous format.
     """
     opening = scanner.peek()
     if opening not in {"[", "{"}:

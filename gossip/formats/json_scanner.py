@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 from gossip.core.errors import GossipError
 
 LONGEST: Final = 4_000_000
-"""The length, in characters, up to which the scanner can always parse a single JSON value.
+"""The length in characters up to which a single JSON value always fits in the scanner's buffer.
 
 A longer value may be rejected. The limit is 30 times the size of the largest value that a node
 accepts, to leave room for indentation and escapes.
@@ -176,7 +176,7 @@ class Scanner:
         refuse(self.line, f"it is not JSON: {problem} at {shown!r}{where}", UnknownFormat)
 
     def _fill(self) -> None:
-        """Discard the consumed text, and read until the buffer has `2 * LONGEST` characters.
+        """Discard the consumed text, and fill the buffer to at least `2 * LONGEST` characters.
 
         Reading stops earlier at the end of the file.
         """

@@ -1,4 +1,4 @@
-"""Reads the entries of a file in any `Format`, and validates them by the same rules as a node.
+"""Reads the entries of a file in any `Format`, and checks them against a node's limits.
 
 Only entries from an export keep their versions. Entries from other formats get the placeholder
 version 1, and receive their real version when they are written.
@@ -40,7 +40,7 @@ class _Fields(msgspec.Struct):
 class Reader:
     """Iterates over a file's entries whose keys begin with `prefix`.
 
-    Raises `ArchiveFault` if the file or an entry is invalid.
+    Raises `ArchiveFault` if the file is malformed, or if one of those entries is invalid.
     """
 
     def __init__(
@@ -79,7 +79,7 @@ class Reader:
             Format.CONSUL: self._consul,
         }
         entries = read[self.format]()
-        # If the first entry can't be parsed, list the accepted formats in the error, because the
+        # If the first entry isn't JSON at all, list the accepted formats in the error, because the
         # detected format may be wrong. For example, a TOML file that starts with `[section]` is
         # mistaken for a JSON array. Errors in later entries omit the list, which would only
         # distract once the format is known to be right.

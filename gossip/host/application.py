@@ -35,14 +35,14 @@ class NodeApplication:
     """The ASGI application that runs a standalone node under any ASGI server.
 
     If the server neither supports the ASGI lifespan nor starts the node in another way, requests
-    use the node that another process runs. If no process runs the node, requests fail with 503 and
-    an explanation.
+    use the node that another process runs. If no process runs the node, HTTP requests receive an
+    explanation, normally with status 503.
     """
 
     def __init__(self, http: Application, websocket: Application | None = None) -> None:
         """Wrap the project's HTTP and WebSocket applications.
 
-        `websocket` handles the WebSocket connections that don't come from other nodes.
+        `websocket` handles WebSocket connections to paths that the node doesn't serve itself.
         """
         self._http = http
         self._websocket = websocket_application(websocket, standalone=True)
@@ -68,9 +68,9 @@ class NodeApplication:
             await _send_not_started(scope, send)
 
     async def run_until(self, ending: asyncio.Event) -> int:
-        """Run the node until a stop signal arrives or `ending` is set, and return the exit code.
+        """Run the node until it fails, a stop signal arrives or `ending` is set.
 
-        This is for Daphne, which doesn't support the ASGI lifespan protocol.
+        Returns the exit code. This is for Daphne, which doesn't support the ASGI lifespan protocol.
         """
         log_warnings()
         runner = Runner(settings.GOSSIP, Role.WEB)
@@ -176,7 +176,7 @@ def _with_path(scope: Scope) -> Scope:
     """If the request target is a full URL, split it into the path and the `Host` header.
 
     Clients normally send this absolute form only to proxies. Every server must accept it (RFC 9112,
-    section 3.2.2), but ASGI servers leave that to the application.
+    section 3.2.2), but some ASGI servers leave that to the application.
     """
     scheme, is_url, rest = scope.get("path", "").partition("://")
     if not is_url or scheme.lower() not in {"http", "https", "ws", "wss"}:

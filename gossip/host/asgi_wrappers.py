@@ -33,7 +33,7 @@ def _failed(loading: asyncio.Task[Application]) -> bool:
 
 
 def is_refused_as_remote(scope: Scope) -> bool:
-    """Return True if `GOSSIP_HTTP_ACCESS=local` applies and the request is from another machine.
+    """Return True if `GOSSIP_HTTP_ACCESS=local` applies and the client's address isn't loopback.
 
     A request that a proxy has forwarded counts as remote too. The caller should pass a remote HTTP
     request to the API, which serves the health probes and rejects everything else.

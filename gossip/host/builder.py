@@ -1,6 +1,6 @@
 """Builds the engine by connecting the protocol core, the database and the network transport.
 
-No other module depends on all three.
+No other module imports all three directly.
 """
 
 import os

@@ -52,7 +52,7 @@ def _dict_in_checkout(settings: Any, node: NodeSettings) -> Iterator[str]:
 
 
 def _set_in_vain(settings: Any, node: NodeSettings) -> Iterator[str]:
-    """Yield a warning for each of the node's environment variables that had no effect.
+    """Yield warnings about node variables that were set too late or in the wrong place.
 
     Either the variable was set after `GOSSIP = load(...)` ran, or it was defined as a Django
     setting instead of in the environment.

@@ -1,7 +1,7 @@
 """Connects this process to a node that runs in another process.
 
 A process with a `Runner`, such as an ASGI web process, connects in its event loop. Any other, such
-as a shell, a command or a WSGI process, connects in a thread when it first uses `gossip.services`.
+as a shell or a command, connects in a thread when `gossip.services` first needs the connection.
 `gossip.lookup` decides whether to use that connection, or to read the node's database instead.
 """
 

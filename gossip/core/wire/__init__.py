@@ -8,5 +8,5 @@
     addresses            validates URLs and IP addresses
     export_lines         parses the lines of an export file
 
-Begin with `messages`. docs/internals/protocol.md has an example of each message.
+Begin with `messages`. docs/internals/protocol.md has examples of the messages.
 """

@@ -21,7 +21,7 @@ _NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 
 
 # Matches whitespace, characters that aren't allowed in URLs, and characters that URL parsers
-# disagree about. It also matches `@`, which would mean that the URL contains credentials.
+# disagree about. It also matches `@`, which could mean that the URL contains credentials.
 _unsafe = re.compile(r'[\x00-\x20"\\<>^`{|}@\x7f]').search
 _final_dot = re.compile(r"\.(?=(:\d*)?$)")
 
@@ -52,7 +52,7 @@ def http_url(url: str) -> str:
 
 
 class Place(NamedTuple):
-    """A normalized URL. Different spellings of the same URL compare equal."""
+    """A URL that is normalized for comparison, with a lowercase host and an explicit port."""
 
     scheme: str
     host: str
@@ -98,7 +98,7 @@ def embedded_ipv4(
 
 
 def forbidden(address: str, *, loopback_allowed: bool) -> str | None:
-    """Return why the node must not connect to this IP address, or None if it may.
+    """Return why the built-in rules forbid connecting to this IP address, or None if they don't.
 
     An IPv4-mapped, 6to4 or NAT64 address is checked as the IPv4 address that it contains.
     """
@@ -117,7 +117,7 @@ def forbidden(address: str, *, loopback_allowed: bool) -> str | None:
 
 @lru_cache(maxsize=4_096)
 def host_and_port(url: str) -> str:
-    """Return a URL's `host:port`.
+    """Return a URL's `host:port`, or only its host if the URL has no port.
 
     This has its own cache, because the cache in `urlsplit` is too small for a large cluster.
     """
@@ -176,8 +176,8 @@ def node_js_takes(url: str) -> bool:
     `gossip_url` or `api_url`. Those functions don't include this check, because a member on an
     earlier release must be accepted even if Node.js would reject the URL in its signed record.
 
-    The check is conservative. It also returns False for a few hosts that Node.js accepts: hosts
-    that contain `%`, and international names with symbols or recently added letters.
+    The check is conservative. It also returns False for a few hosts that Node.js accepts, such as
+    hosts that contain `%`, and international names with symbols or recently added letters.
     """
     found = _authority(urlsplit(url).netloc.lower())
     if found is None:
@@ -204,7 +204,10 @@ def _is_ipv4(labels: list[str]) -> bool:
 
 
 def _is_name(labels: list[str]) -> bool:
-    """Whether these labels form a valid host name. Raises `ValueError` for a bad `xn--` label."""
+    """Whether a host name's labels follow the rules for right-to-left text, if it has any.
+
+    Raises `ValueError` for an invalid `xn--` label.
+    """
     texts = [_international(label) if label.startswith("xn--") else label for label in labels]
     classes = [" ".join(map(unicodedata.bidirectional, text)) for text in texts]
     right_to_left = any({"R", "AL", "AN"}.intersection(each.split()) for each in classes)

@@ -185,7 +185,7 @@ def _description(record: PeerRecord) -> dict[str, Any]:
 
 
 def _legacy_safe(url: str | None) -> str | None:
-    """Return the URL, or None if it could crash a legacy node because Node.js can't parse it."""
+    """Return the URL, or None if Node.js might reject it, which would crash a legacy node."""
     return url if url and node_js_takes(url) else None
 
 

@@ -1,8 +1,8 @@
 """The raw JSON structures of messages, and functions that validate individual fields.
 
-Legacy nodes send invalid values in some fields, so `decoding` validates each field separately. The
-functions here replace an invalid value with None or an empty string, and `decoding` decides whether
-to reject the message.
+Legacy nodes send invalid values in some fields, so `decoding` validates each field separately. For
+an invalid value, the validators here return None, False or an empty string, and `decoding` decides
+whether to reject the message.
 """
 
 from collections.abc import Iterable
@@ -46,7 +46,7 @@ class WireRecord(msgspec.Struct, omit_defaults=True, rename="camel"):
 
 
 class WireJoin(WireRecord, omit_defaults=True, rename="camel"):
-    """All fields that the data of a `join` may have."""
+    """The fields that this node reads or writes in the data of a `join`."""
 
     name: Any = ""
     status: Any = None

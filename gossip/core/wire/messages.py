@@ -39,7 +39,7 @@ The queries that this node sends have much shorter timeouts.
 """
 MOST_HOPS = 16
 """The maximum number of times that an application message is forwarded. The limit is generous
-because each node forwards only the first copy that it receives, which may have taken a long
+because a node normally forwards only the first copy that it receives, which may have taken a long
 route."""
 MOST_TTL = 255
 """The maximum hop count in a `Keep` message. The `hops` field of a frame has the same limit."""
@@ -89,8 +89,7 @@ class Join(Body, frozen=True):
     """The sender's signed entry in the member table, as JSON. Legacy nodes don't send this."""
     roots: Roots = Roots(None, None)
     anew: bool = False
-    """Whether the sender has abandoned its other links to us, and opened this one to replace
-    them."""
+    """Whether this link was opened to replace the older links between the two nodes."""
     greeting: Greeting = Greeting()
     timestamp: int | None = None
     """The time on the sender's clock, as Unix time in milliseconds."""
@@ -202,7 +201,7 @@ class Pulled(Exchange, frozen=True, tag="pulled"):
     """Confirms to a leaving node that the sender now has all of the leaving node's entries."""
 
     stored: bool = False
-    """Whether the sender has saved the leaving node's entries to disk.
+    """Whether the sender confirms that it has saved the leaving node's entries to disk.
 
     Earlier releases respond before they have saved the entries, and omit this field.
     """
@@ -222,7 +221,10 @@ class Kept(Exchange, frozen=True, tag="kept"):
 
     n: Count
     stored: bool
-    """Whether the sender has all the requested entries on disk, or newer ones for the same keys."""
+    """Whether the sender confirms that it has all the requested entries on disk.
+
+    A newer entry for the same key counts too.
+    """
 
 
 class SketchRequest(Exchange, frozen=True, tag="sketch-req"):
@@ -263,7 +265,7 @@ class PageRequest(Exchange, frozen=True, tag="page-req"):
     The response omits these entries.
     """
     room: Count = 0
-    """The preferred page size in bytes. The page ends with the entry that reaches this size.
+    """The preferred page size in bytes. No more entries are added once the page has this size.
 
     If this is 0 or too large, the receiver uses its own maximum page size.
     """
@@ -286,25 +288,25 @@ class Ping(Exchange, frozen=True, tag="ping"):
     """A probe: the receiver responds with `Ack`."""
 
     target: MaybeNodeId = ""
-    """An indirect probe (SWIM's ping-req): the receiver pings this member, and relays its ack."""
+    """In an indirect probe (SWIM's ping-req), the member that the receiver is asked to ping."""
     asker: MaybeNodeId = ""
     """The member that requested the indirect probe. The ack repeats it."""
 
 
 class Ack(Exchange, frozen=True, tag="ack"):
-    """Shows that the sender is alive. It responds to a `Ping`, or reports on a slow connection."""
+    """Shows that the sender is alive. It responds to a `Ping`, or reports on heavy traffic."""
 
     target: MaybeNodeId = ""
     """If this ack relays the result of an indirect probe, the ID of the member that was probed."""
     asker: MaybeNodeId = ""
     """In an indirect probe, the member that requested the probe, copied from `Ping.asker`."""
     follows: Count = 0
-    """The size in bytes of a large frame that the sender is about to send, or 0 if there is none.
+    """If this ack announces a large frame, the size of that frame in bytes. Otherwise, it is 0.
 
     See `gossip.core.members.slow_links`.
     """
     waiting: bool = False
-    """Whether the sender is still waiting for a large frame from the receiver to arrive."""
+    """Whether the sender is still waiting for a large or delayed frame from the receiver."""
     busy: bool = False
     """Whether large frames are saturating the sender's network, so that its responses may be
     late."""
@@ -405,7 +407,7 @@ class Post(Exchange, frozen=True, tag="post"):
     signature: Annotated[bytes, Meta(max_length=64)] = b""
     hops: Annotated[int, Meta(ge=0, le=MOST_HOPS)] = 0
     flood: bool = False
-    """Whether the frame is forwarded to all peers, because some node had no route to the
+    """Whether the frame is flooded through the cluster, because some node had no route to the
     recipient."""
 
 
@@ -438,7 +440,7 @@ class Proof(Exchange, frozen=True, tag="proof"):
     """A signature made with the sender's private key, or empty if the sender doesn't
     authenticate."""
     key: str = ""
-    """The name of the cluster key that was used, or empty if the nodes have no key in common."""
+    """The name of the cluster key that was used, or empty if none was used."""
     mac: bytes = b""
     """An HMAC of the handshake, made with the cluster key."""
     share: Share = b""

@@ -1,8 +1,8 @@
 """A backend for django-constance: `CONSTANCE_BACKEND = "gossip.constance.GossipBackend"`.
 
-Only constance imports this module. Each setting is stored under the key `constance/<NAME>`. The
-backend writes strings in constance's own encoding, which preserves types such as `Decimal`. It can
-also read plain JSON values.
+Only constance imports this module. Each setting is stored under the cache key `constance/<NAME>`.
+The backend writes strings in constance's own encoding, which preserves types such as `Decimal`. It
+can also read plain JSON values.
 """
 
 from collections.abc import Iterable
@@ -41,8 +41,8 @@ class UnavailableWhilePreparing(services.Unavailable, OperationalError):
     """The `Unavailable` error for a read during Django's setup, an import or a migration.
 
     It is also an `OperationalError`, because sites often catch that around such early reads.
-    Requests and tasks get a plain `Unavailable` instead, so that a site's `except OperationalError`
-    doesn't silently fall back to a default there.
+    Other reads raise a plain `Unavailable` instead, so that a site's `except OperationalError`
+    doesn't silently fall back to a default in a request or a task.
     """
 
 
@@ -58,7 +58,7 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         """The last undecodable value of each setting, kept so that it is logged only once."""
 
     def mget(self, keys: Iterable[str]) -> dict[str, Any]:
-        """Return the stored values of these settings, omitting the settings that have none."""
+        """Return the stored values of these settings, omitting missing, null and invalid ones."""
         names = {PREFIX + key: key for key in keys}
         try:
             found = _cache().get_many(names)

@@ -21,7 +21,7 @@ TRY_AGAIN_LATER: Final = 1013
 """Standard WebSocket close codes, from the registry that RFC 6455 defines."""
 
 _NO_CLOSE_FRAME: Final = (None, 1005, 1006)
-"""The close codes that ASGI servers report when a connection ends without a close frame."""
+"""The codes that ASGI servers report if there was no close frame, or it contained no code."""
 _PRIVATE_CODES: Final = 3000
 """Added to a standard close code that the server refuses to send: 1013 becomes 4013."""
 
@@ -165,6 +165,7 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             code: The close code. Daphne refuses to send the codes from 1001 to 2999, so 3000 is
                 added to them there. For example, 1013 becomes 4013.
             reason: An explanation for the peer, which is truncated to fit into a close frame.
+                It is omitted if the server refuses the original code.
         """
         if self._closed:
             return

@@ -230,7 +230,7 @@ def base_url() -> Parser[str]:
         if url is None or not node_js_takes(text) or not _BASE_PATH.fullmatch(url.path):
             raise InvalidValue(text)
         if f"{url.path}/".startswith(_OWN_PATHS):
-            # Reject a prefix that is also one of the node's own paths. The node couldn't tell
+            # Reject a prefix that begins with one of `_OWN_PATHS`. The node couldn't tell
             # whether a proxy had already stripped that prefix from a request.
             raise InvalidValue(text)
         return origin().parse(f"{url.scheme}://{url.netloc}") + url.path.removesuffix("/")

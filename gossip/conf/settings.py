@@ -1,4 +1,4 @@
-"""`NodeSettings`: declares each variable of a node, and derives values from them.
+"""`NodeSettings`: declares the variables of a node, and derives values from them.
 
 Loading, `--help` and the tests of the manual all read these declarations.
 """
@@ -330,7 +330,7 @@ class NodeSettings:
         unset="`*`, or `none` in your own Django project",
         engine=True,
     )
-    """The key prefixes to publish on the channel layer, exactly as configured.
+    """The configured key prefixes to publish on the channel layer, or None for `none`.
 
     Read `published_prefixes` instead, which applies the default and removes a trailing `*`.
     """
@@ -342,7 +342,7 @@ class NodeSettings:
         " channel layer can read these messages.",
         engine=True,
     )
-    """The topic prefixes to publish on the channel layer, exactly as configured.
+    """The configured topic prefixes to publish on the channel layer, or None for `none`.
 
     Read `published_topics` instead, which removes a trailing `*`.
     """
@@ -475,7 +475,7 @@ class NodeSettings:
         unset="generated once and saved in the data directory",
         secret=True,
     )
-    """None if the variable is unset, in which case `gossip.conf.secret` generates a key."""
+    """None if the variable is unset, in which case `gossip.conf.secret` provides the key."""
     superuser_username: str | None = variable(
         "DJANGO_SUPERUSER_USERNAME",
         parsers.optional(parsers.line(150)),

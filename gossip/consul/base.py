@@ -48,7 +48,7 @@ class UnsupportedFeature(APIException):
 
 
 class ConsulView(NodeView):
-    """A view that rejects unsupported options, since ignoring one could change the result."""
+    """A view that rejects unsupported options, unless they are known to be safe to ignore."""
 
     checks_query = False
 

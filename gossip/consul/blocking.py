@@ -15,13 +15,13 @@ the version isn't greater than the client's index, the node falls back to a hash
 a delete, or after a tie, in which two nodes write a key with the same version.
 
 Ties cause one limitation. The winning value may arrive between two of a client's requests. The
-client's index still equals the version, so its next request returns the new value only when its
+client's index still equals the version, so its next request may return the new value only when its
 `wait` time is over.
 
 A waiting request counts as a watcher, and keeps no response body in memory. Identical queries share
-a read of the data, but don't join one that has already started. So after a change, the data is read
-once for all clients that wait with the same query. It isn't read at all if the change can't affect
-their response.
+a read of the data, but don't join one that has already started. So after a change, one read usually
+serves all clients that wait with the same query. A view can avoid that read for changes that can't
+affect its response (see `Concerns`).
 """
 
 import asyncio
@@ -47,7 +47,7 @@ busy-looping between nodes that have different data. A query for a single key al
 before the first delay.
 """
 HELD: Final = 64 * 1_048_576
-"""The limit on the total size of the Consul API's response bodies in memory, in bytes.
+"""The total bytes of Consul responses in memory above which further large responses fail.
 
 Bodies can't be streamed as they are read, because the index header is a hash of the whole body.
 """
@@ -263,7 +263,7 @@ class BlockingQuery:
 
 
 def require_complete() -> None:
-    """Raise `Unavailable` if the last read may be missing keys or members.
+    """Raise `Unavailable` if the last read came from a node that may be behind the cluster.
 
     Consul clients don't check the `Gossip-Stale` header, so a proxy would drop routes after an
     incomplete response. Being on the minority side of a partition doesn't raise. The node still has

@@ -259,7 +259,7 @@ def _instances(members: list[MemberView], only: str | None) -> Iterator[Instance
 
 
 def _consul_tags(text: str) -> list[str] | None:
-    """Parse Consul tags from a JSON or comma-separated list. Return None for invalid JSON."""
+    """Parse Consul tags from a JSON or comma-separated list. Return None if it is malformed."""
     tags = [tag for tag in map(str.strip, text.split(",")) if tag]
     if not (tags and tags[0].startswith("[")):
         return tags

@@ -82,7 +82,7 @@ class KvView(QueryView):
         only_if = _condition(request)
         if "recurse" in request.GET and only_if is not None:
             raise ParseError("`recurse` and `cas` exclude each other")
-        # Fail if the node may be missing keys, because those keys would survive the delete.
+        # Fail if the node may be behind, because keys that it lacks could survive the delete.
         require_complete()
         if "recurse" in request.GET:
             return await _written(services.adelete_prefix(self.key))
@@ -183,7 +183,7 @@ def _items(items: Sequence[object]) -> bytes:
 
 
 def _lines(names: list[str]) -> bytes:
-    """Encode key names as JSON, one per line. This takes a tenth of the memory of a Python set."""
+    """Encode key names as JSON, one per line. This takes less memory than a Python set."""
     return msgspec.json.Encoder().encode_lines(names)
 
 
@@ -217,7 +217,7 @@ def _condition(request: Request) -> Condition | None:
 async def _written(write: Awaitable[object]) -> HttpResponseBase:
     """Await a write, and respond with `true`, or with `false` if its `cas` condition failed.
 
-    Deleting a missing key counts as a success.
+    Deleting a missing key counts as a success, unless `cas` requires the key to exist.
     """
     try:
         await write

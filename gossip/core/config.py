@@ -52,7 +52,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     """`GOSSIP_INTERVAL`: the time between two gossip rounds. A shorter interval repairs differences
     sooner, but causes more traffic."""
     fanout: int = 3
-    """`GOSSIP_FANOUT`: the number of peers that the node contacts in each gossip round."""
+    """`GOSSIP_FANOUT`: the most peers that the node contacts in each gossip round."""
     max_ttl: int = 5
     """`GOSSIP_MAX_TTL`: how many hops a new entry may travel. If the operator didn't set this, the
     limit grows with the size of the cluster."""
@@ -61,8 +61,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     heartbeat_interval: float = 10.0
     """`GOSSIP_HEARTBEAT_INTERVAL`: the time between two heartbeats to each peer.
 
-    It also limits how long we wait for a `join` message on a connection that we opened. That wait
-    is at least three seconds.
+    It is also the normal timeout for the `join` message on a connection that we opened, although
+    we wait at least three seconds.
     """
     heartbeat_interval_is_set: bool = False
     """This has no effect, because nodes always send heartbeats. It is still accepted so that
@@ -99,13 +99,13 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     tombstone_grace: float = 86_400.0
     """`GOSSIP_TOMBSTONE_GRACE`: tombstones are kept at least this long, however many there are."""
     tombstone_look: float = 3_600.0
-    """The time between two garbage collection scans for old tombstones. The interval is long
+    """The usual time between two garbage collection scans for old tombstones. The interval is long
     because each scan reads all entries.
     """
 
     max_state_bytes: int = 2**31
     """`GOSSIP_MAX_STATE_BYTES`: the storage quota, in estimated bytes of memory. Above the quota,
-    writes that add data are rejected. Tombstones may use an additional 50%."""
+    local writes that add data are rejected. Tombstones may use an additional 50%."""
     max_state_is_default: bool = True
     """True if the operator didn't set `GOSSIP_MAX_STATE_BYTES`.
 
@@ -121,7 +121,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     after each failure, and the actual delay is random between zero and the maximum (full
     jitter)."""
     dial_backoff_max: float = 5.0
-    """The upper limit of the exponential backoff between connection attempts.
+    """The normal limit of the exponential backoff between connection attempts.
 
     Every node retries an unreachable bootstrap URL. To keep the total rate steady, each node
     multiplies the limit for such a URL by the number of active members, up to
@@ -131,17 +131,17 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     dial_burst: int = 20
     """The number of connection attempts that may start together, before `dial_rate` applies.
 
-    The limit covers addresses learned from legacy nodes or redirects. It applies separately to
+    The limit covers addresses learned from peer lists or redirects. It applies separately to
     addresses that were saved before a restart.
     """
     dial_rate: float = 2.0
     """The number of connection attempts per second once `dial_burst` is used up."""
     dial_queue: int = 1_000
-    """The maximum number of addresses from legacy nodes and redirects that wait for a connection
+    """The maximum number of addresses from peer lists and redirects that wait for a connection
     attempt. Further addresses are ignored."""
     news_delay: float = 0.1
-    """The maximum delay before membership updates are forwarded. Updates that arrive during the
-    delay are sent in one frame, which saves traffic when many packets are lost."""
+    """The longest time for which membership updates are collected before they are forwarded. They
+    can then share frames, which saves traffic when many packets are lost."""
     lost_for: float = 3 * 86_400.0
     """How long the node keeps listing lost (presumed dead) members and trying to reconnect.
 

@@ -5,9 +5,10 @@ acks are read late and links seem quiet, which looks the same as packet loss or 
 node reacted with more pings, connection attempts and forwarded entries, it would prolong the
 overload.
 
-To prevent this, the runtime delivers waiting frames before it fires a timer, and a timer that fires
-late sets `stalled_at`. Code that concludes from a delay that a peer has failed, or that packets are
-being lost, should allow for such stalls, normally by using `late`, `lossy` or `waited`.
+To prevent this, the runtime normally delivers waiting frames before it fires a timer. The health
+sweep and the failure detector set `stalled_at` when they run late. Code that concludes from a delay
+that a peer has failed, or that packets are being lost, should allow for such stalls, normally by
+using `late`, `lossy` or `waited`.
 """
 
 from collections import defaultdict, deque
@@ -39,9 +40,9 @@ from gossip.core.user_messages import CAPABILITY
 from gossip.core.wire.encoding import Encoder
 
 LOSSY_FOR = 60.0
-"""After a late response, we assume heavy packet loss for this many seconds."""
+"""After an unexplained late ack to a probe, we assume heavy packet loss for this many seconds."""
 LATE_FOR = LOSSY_FOR
-"""After a timer fires late, this node considers itself overloaded for this many seconds.
+"""After it detects a stall, this node considers itself overloaded for this many seconds.
 
 An overloaded node reads acks late, which looks like packet loss for the next `LOSSY_FOR` seconds.
 This period is equally long, so that `Context.lossy` can ignore that false signal.
@@ -51,9 +52,10 @@ MOST_PATIENCE = 10
 COMPLAINTS, COMPLAINT_LENGTH, COMPLAINT_PERIOD = 5, 300, 60.0
 """The rate limit for logging rejected input.
 
-For each rejection reason, at most `COMPLAINTS` lines are logged in `COMPLAINT_PERIOD` seconds. Each
-explanation is cut to `COMPLAINT_LENGTH` characters. The values are estimates. They should show
-which data keys a faulty peer writes, without letting an unauthenticated peer fill the log.
+For each kind of notice and rejection reason, at most `COMPLAINTS` lines are logged in each period
+of `COMPLAINT_PERIOD` seconds. Each explanation is cut to `COMPLAINT_LENGTH` characters. The values
+are estimates. They should show which data keys a faulty peer writes, without letting an
+unauthenticated peer fill the log.
 """
 
 
@@ -117,8 +119,8 @@ class Context:
         self.lossy_until = 0.0
         """Monotonic seconds until which we assume that the network loses many packets."""
         self.stalled_at = -inf
-        """The monotonic time at which a timer last fired late, which shows that the node
-        stalled."""
+        """The monotonic time at which the health sweep or the failure detector last ran late, which
+        shows that the node stalled."""
         self._complaints: defaultdict[tuple[NoticeKind, str], set[Notice]] = defaultdict(set)
         """The notices that were logged in the current rate limit period, by kind and reason."""
         self._complaints_since = -inf
@@ -176,7 +178,7 @@ class Context:
             self._effects.append(Send(tuple(clear), frame))
 
     def close(self, link: Link, code: int, reason: str) -> None:
-        """Close a link; nothing more is sent on it."""
+        """Close a link after its queued frames. From now on, `send` skips the link."""
         if not link.closing:
             link.closing, link.closed_with = True, code
             self.links.changed()
@@ -210,7 +212,7 @@ class Context:
 
     @property
     def busy(self) -> bool:
-        """Whether a long-running task is unfinished."""
+        """Whether a long-running task is waiting to be resumed."""
         return bool(self._tasks)
 
     def remember(self, **changes: Any) -> None:
@@ -232,6 +234,7 @@ class Context:
         """Count and log a rejected frame, or a rejected entry if `key` is given.
 
         Use this instead of `refuse` if the operator needs to know, so that the sender can be fixed.
+        The logging is rate-limited (see `COMPLAINTS`).
         """
         self.refuse(reason)
         why = why if key is None else f"key {key[:100]!r}: {why}"

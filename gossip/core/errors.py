@@ -2,14 +2,14 @@
 
     GossipError
     ├── ConfigurationError   a setting is invalid, so nothing was started
-    ├── FrameFault           a peer sent an invalid frame, which was dropped without effect
+    ├── FrameFault           a peer sent an invalid frame, which was dropped
     │   └── EnvelopeFault    the same, but a legacy peer may only have relayed the frame
     ├── EntryFault           a peer or client sent an invalid entry, which was dropped
     ├── WriteRefused         the write didn't happen
     ├── WriteUnconfirmed     the write happened, but too few nodes may have stored it
     └── WriteUnanswered      the write may or may not have happened
 
-The core counts and logs errors in the input from peers, but never raises them to its caller.
+The core handles errors in the input from peers itself, and never raises them to its caller.
 """
 
 
@@ -28,7 +28,7 @@ class FrameFault(GossipError):
     """A peer sent a frame that violates the protocol.
 
     `reason` is a short, stable name under which the error is counted. The message is
-    human-readable, and includes the invalid field or the exceeded limit.
+    human-readable, and describes what is wrong with the frame.
     """
 
     def __init__(self, reason: str, detail: str = "") -> None:
@@ -37,7 +37,7 @@ class FrameFault(GossipError):
 
 
 class EnvelopeFault(FrameFault):
-    """A frame is valid JSON, but not a valid gossip message.
+    """A frame doesn't have the structure of a gossip message, or has an invalid field.
 
     Legacy nodes relay such frames from other nodes, so a legacy peer isn't disconnected for them.
     """
@@ -73,11 +73,11 @@ class WriteRefused(_Refusal):
     The `reason` attribute is one of the following:
 
     - `"condition"`: The write's condition wasn't met.
-    - `"copies"`: Too few nodes are connected to store the requested number of copies.
+    - `"copies"`: The requested copies can't be confirmed, for example for lack of connected nodes.
     - `"quota"`: The data would exceed the node's storage quota.
-    - `"behind"`: The node is missing data, so it can't check a condition or delete an unknown key.
+    - `"behind"`: The node may lack data, so it can't check a condition or delete an unknown key.
     - `"damaged"`: The node's copy of the key is corrupt, so it can't check the condition.
-    - `"clock"`: The node's clock disagrees with most of its peers, or with the stored entry.
+    - `"clock"`: The node's clock disagrees with most of its peers, or a version is too far ahead.
     - `"journal"`: The node couldn't save the write to its database.
     - `"overloaded"`: Too many writes are already waiting.
     - `"owner"`: The key belongs to another node.
@@ -95,7 +95,7 @@ class WriteRefused(_Refusal):
 class WriteUnconfirmed(GossipError):
     """A write was stored and will replicate, but too few nodes confirmed it in time.
 
-    Don't simply retry. The write has happened, so a condition would now fail and an increment would
+    Don't simply retry. The write has happened, so a condition could now fail and an increment would
     be applied twice.
 
     Attributes:

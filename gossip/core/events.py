@@ -20,8 +20,8 @@ LinkId = NewType("LinkId", int)
 """Identifies a connection. The caller assigns increasing numbers, and never reuses one."""
 
 RequestId = NewType("RequestId", int)
-"""Identifies a batch of local writes that a client is waiting for. The caller must not reuse a
-number or assign a negative one."""
+"""Identifies a batch of writes. The caller numbers the batches of local clients, and must not reuse
+a number. Negative numbers are reserved for the commits that peers request."""
 
 Copies: TypeAlias = int | Literal["all"]
 """How many nodes must store a write before it is acknowledged, including the local node.
@@ -58,7 +58,7 @@ class Restored(Event, frozen=True):
 
 
 class Started(Event, frozen=True):
-    """The port is bound and the state is loaded: the node may begin to send."""
+    """The stored state is loaded, and the node may begin to send."""
 
     incarnation: int
     """A number that increases with each start of this node. The caller must already have stored
@@ -119,7 +119,7 @@ class LinkClosed(Event, frozen=True):
 
 
 class LinkBlocked(Event, frozen=True):
-    """The link's send buffer is full. The node holds back data until `LinkWritable`."""
+    """The link's send buffer is full. The node holds back its pushes until `LinkWritable`."""
 
     link: LinkId
 
@@ -138,7 +138,7 @@ class TimerFired(Event, frozen=True):
 
 
 class Resumed(Event, frozen=True):
-    """The response to `ScheduleResume`, after the other queued events were handled."""
+    """The response to `ScheduleResume`, which lets a long task continue."""
 
 
 class KeyWrite(msgspec.Struct, frozen=True, gc=False):

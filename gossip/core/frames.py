@@ -16,7 +16,7 @@ from gossip.core.wire.messages import Envelope, Heartbeat, Join, Leave
 
 
 class Frames:
-    """Decodes incoming frames, and calls `deliver` once for each valid message.
+    """Decodes incoming frames, and calls `deliver` for each message that passes the checks.
 
     `deliver` receives the link, the message and the decrypted frame. It may raise `FrameFault`.
     """
@@ -110,8 +110,8 @@ class Frames:
         if message.id in self._seen:
             context.stats.duplicates += 1
             return None
-        # Don't remember IDs from unauthenticated peers, which could otherwise evict the IDs of
-        # members' messages from the history.
+        # Don't remember IDs from peers that still have to authenticate. They could otherwise evict
+        # the IDs of members' messages from the history.
         if message.id and not (unauthenticated or _is_ignored_relay(link, message)):
             self._seen[message.id] = None
         context.stats.messages_received += 1

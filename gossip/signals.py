@@ -189,7 +189,7 @@ async def _send_received(items: Iterable[Message | Gap | None]) -> None:
 
 
 async def _send_current_state(kinds: set[ChangeKind]) -> None:
-    """Send all members and entries as they are now, in place of changes that were missed."""
+    """Send signals for the active members and all entries, in place of missed changes."""
     await sync_to_async(close_old_connections)()
     if ChangeKind.PEER_JOINED in kinds:
         await _send_members()

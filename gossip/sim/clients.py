@@ -19,9 +19,9 @@ from gossip.sim.services import Unsure
 from gossip.sim.world import World
 
 _POLL_INTERVAL = 2.0
-"""Seconds between two reads of all keys at all nodes."""
+"""Seconds between the regular polls, which read all keys at each responsive node."""
 _ERA = 60.0
-"""Seconds after which writers switch to new keys, so that later writes can't hide a lost one."""
+"""Seconds after which most writers move to new keys, so that later writes can't hide a loss."""
 _TTLS = (10, 60, 60, 3_600, 30 * 86_400)
 _COPIES: tuple[Copies, ...] = (1, 2, 2, 3, "all")
 _SETTINGS = tuple(f"setting/{number}" for number in range(3))
@@ -83,7 +83,7 @@ class Clients:
         self._send_batch(self._hosts[name], [KeyWrite(key, self._value()) for key in keys], copies)
 
     def clear(self, names: Collection[str]) -> None:
-        """Delete each key that `fill` wrote, on the first of these nodes that has the key."""
+        """Delete each key that `fill` wrote, on the first of these nodes that returns the key."""
         for key in [key for key in self._world.ledger.asked if key.startswith("ballast/")]:
             for host in filter(self._is_responsive, (self._hosts[name] for name in names)):
                 if self._read(host, [key]):
@@ -105,7 +105,7 @@ class Clients:
         return host.up and host.process is not None and not host.process.stalled
 
     def poll(self, host: Host) -> Read | None:
-        """Read the health and all keys of this node, if it is responsive.
+        """Read the health and all keys of this node, if it is responsive and `begin` was called.
 
         During the node's initial sync, a real request would wait before it is answered. In that
         case, read the keys again when the wait would end, to check what that request would return.
@@ -265,7 +265,7 @@ class Clients:
             host.services.batch(batch, copies, self._after_reply(batch, copies))
 
     def _after_reply(self, batch: list[KeyWrite], copies: Copies) -> Callable[[], None] | None:
-        """For `copies="all"`, return a callback that reads the batch's keys on every node."""
+        """For `copies="all"`, return a callback that reads the keys on each responsive node."""
 
         def read_everywhere() -> None:
             for each in filter(self._is_responsive, self._hosts.values()):

@@ -40,6 +40,6 @@ class Conditions(msgspec.Struct, frozen=True, kw_only=True):
     fsync: float = 0.0005
     """Duration of one group commit."""
     write_behind: float = 0.25
-    """How long entries from peers are buffered before they are written to disk."""
+    """The longest time that entries from peers are buffered, if the disk is working."""
     yielding: float = 0.0005
     """The delay until a node can resume work that it postponed with `ScheduleResume`."""

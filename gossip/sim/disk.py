@@ -160,7 +160,7 @@ class SimJournal:
             self._apply(self._writing)
 
     def close(self) -> None:
-        """Write the pending commits and buffered changes to the disk, unless it is failing."""
+        """Write the pending commits and buffered changes. A disk fault can prevent either."""
         self._open = False
         self._apply(self._writing + self._waiting)
         self._write_behind()

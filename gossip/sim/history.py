@@ -41,7 +41,7 @@ class WriteInvoked(Observation):
     batch: int | None = None
     """A number that all writes of the same request share."""
     stale: str | None = None
-    """The node's `Gossip-Stale` value when the request was sent: why its data may be incomplete."""
+    """The node's `Gossip-Stale` value when this was recorded: why its data may be incomplete."""
     conditional: bool = False
     """Whether the write has a condition, such as `if_absent` or an expected version."""
 
@@ -61,8 +61,11 @@ class WriteCompleted(Observation):
     it replied.
     """
     not_found: bool = False
-    """Whether the node reported that the key of this delete had no value (404 or `UnknownKey`).
-    That is not a refusal: an unconditional delete must still take effect."""
+    """Whether the node accepted this delete but found no value (404 or `UnknownKey`).
+
+    An unconditional delete must still store a tombstone, unless `ClientHistory.may_skip_tombstone`
+    allows the node to skip it.
+    """
 
 
 class Read(Observation):
@@ -81,7 +84,7 @@ class Read(Observation):
 
 
 class Watching(Observation):
-    """A client read these initial values, and now watches for changes until the node exits."""
+    """A client read these initial values, and watches for changes until the node begins to stop."""
 
     values: Mapping[str, bytes | None]
 

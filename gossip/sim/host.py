@@ -104,7 +104,7 @@ class Host:
         lifetime: int | None = None,
         only_if: Condition | None = None,
     ) -> RequestId | None:
-        """Pass a write or a delete directly to the core. Returns None if no node is up.
+        """Pass a write or a delete directly to the core. Returns None if this node is down.
 
         This is for tests of the core. It skips the waits and checks that apply to real requests, so
         use `services` to simulate a client.

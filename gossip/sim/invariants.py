@@ -28,7 +28,7 @@ class Request(msgspec.Struct, frozen=True):
     key: str
     value: bytes | None
     before: Entry | None
-    """The result of a read of the key when the client sent the request."""
+    """The node's entry for the key when the client sent the request. It may be a tombstone."""
     conditional: bool = False
 
 

@@ -27,7 +27,7 @@ SYN_RESEND = 1.0
 
 
 class SocketOwner(Protocol):
-    """A process as the network sees it. The network calls nothing once `alive` is false."""
+    """A process as the network sees it. It receives no more events once `alive` is false."""
 
     name: str
     alive: bool
@@ -44,7 +44,7 @@ class SocketOwner(Protocol):
     def closed(self, end: "End", code: int | None) -> None:
         """Handle the end of a connection. `code` is None if the connection broke.
 
-        This is called once, and is the last call for that connection.
+        This is called at most once, and is the last call for that connection.
         """
 
     def ends(self) -> Iterable["End"]:
@@ -73,7 +73,7 @@ class End:
         is delivered no earlier.
         """
         self.usable = 0.0
-        """The time at which the other end opens. No frame can arrive there earlier."""
+        """For an accepting end, when the initiator's end opens. No frame arrives there earlier."""
 
 
 class Traffic(msgspec.Struct):
@@ -82,7 +82,7 @@ class Traffic(msgspec.Struct):
     frames: int = 0
     bytes: int = 0
     lost: int = 0
-    """The number of frames that were lost at random or because of a partition."""
+    """How many frames and handshake packets were lost, even if they were then retransmitted."""
 
 
 class Network:
@@ -161,7 +161,7 @@ class Network:
             self._transmit(end, frame)
 
     def close(self, end: End, code: int) -> None:
-        """Send a close frame after all earlier frames.
+        """Send a close frame. It can overtake only frames that `Conditions.reordering` delayed.
 
         The owner's `closed` is called when the peer responds, or after `close_timeout`.
         """
@@ -175,9 +175,10 @@ class Network:
     # Partitions
 
     def partition(self, one: Iterable[str], other: Iterable[str], *, reset: bool) -> None:
-        """Block all traffic between these two groups of hosts until `heal`.
+        """Block new traffic between these two groups of hosts until `heal`.
 
-        Without `reset`, both ends of the blocked connections stay open and silent.
+        Frames that are already on their way still arrive. Without `reset`, both ends of the blocked
+        connections stay open and silent.
         """
         here, there = frozenset(one), frozenset(other)
         self._cut.update((a, b) for a in here for b in there)

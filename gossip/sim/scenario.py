@@ -171,7 +171,7 @@ class FailDisk(Operation, frozen=True):
 
 
 class Damage(Operation, frozen=True):
-    """Corrupt `rows` random rows on the disk of a node that isn't running."""
+    """Corrupt up to `rows` random rows on the disk of a node that isn't running."""
 
     host: str
     rows: int = 1
@@ -251,7 +251,7 @@ class Fill(Operation, frozen=True):
 
 
 class Clear(Operation, frozen=True):
-    """Delete the keys that `Fill` wrote and that exist on `hosts` (by default, on any host)."""
+    """Delete the keys that `Fill` wrote and that a read finds on `hosts` (by default, all)."""
 
     hosts: tuple[str, ...] = ()
 
@@ -269,7 +269,7 @@ class SetConditions(Operation, frozen=True):
 
 
 class Converge(Operation, frozen=True):
-    """Wait until all nodes except `but` have the same entries; fail after `within` seconds."""
+    """Wait until running nodes not in `but` have the same entries; fail after `within` seconds."""
 
     within: float
     but: tuple[str, ...] = ()

@@ -37,7 +37,7 @@ _DETECTION_RESERVE = 30.0
 extended if a node's settings delay failure detection by more than this.
 """
 _EVERY = 10.0
-"""Seconds between two comparisons of one node with its peers."""
+"""The minimum seconds between two comparisons of one node with its peers."""
 
 
 class Configured(Observation):
@@ -60,7 +60,7 @@ def repair_delay(config: Config) -> float:
 
 
 def detection_delay(config: Config) -> float:
-    """Return the extra seconds to allow for failure detection if `config` makes it slower."""
+    """Return the extra seconds to allow for a custom suspicion timeout and for slower probes."""
     timeout = config.suspicion_timeout if config.suspicion_timeout_is_set else 0.0
     return timeout + 8 * max(0.0, config.probe_interval - 1)
 

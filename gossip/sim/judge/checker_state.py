@@ -65,7 +65,7 @@ class CheckerState:
         A key is removed from this mapping when reading it fails with 503.
         """
         self.health: dict[str, HealthChecked] = {}
-        """The latest health check of each node's current process."""
+        """The latest health check of each node's most recent process."""
         self._floor = -inf
         """Until this time, new writes may get versions that lie in the future.
 

@@ -67,7 +67,7 @@ class Faults:
         return both and not self.cuts(one, other, since, until)
 
     def accepts(self, one: str, other: str, since: float, until: float) -> bool:
-        """Return whether `one` was running and able to answer `other` promptly in this period."""
+        """Return whether `one` can be assumed to answer `other` promptly throughout this period."""
         before = since - _LINKED
         return (
             self.runs(one, before, until)
@@ -103,7 +103,7 @@ class Faults:
         return at
 
     def ahead(self, node: str, since: float, until: float) -> tuple[float, float]:
-        """Return the minimum and maximum offset of the node's clock in the period, in seconds."""
+        """Return lower and upper bounds on the node's clock offset in the period, in seconds."""
         wrong = self.during(node, since, until, FaultKind.CLOCK)
         amounts = [fault.amount for fault in wrong]
         if not any(fault.at <= since and fault.until > until for fault in wrong):
@@ -111,7 +111,7 @@ class Faults:
         return min(amounts), max(amounts)
 
     def most_ahead(self, node: str, since: float, until: float) -> tuple[float, float]:
-        """Return the minimum and maximum error, in seconds, of the node's estimate of cluster time.
+        """Return bounds on the error, in seconds, of the node's estimate of cluster time.
 
         A node estimates the time from the majority of the clocks that it sees, so it can't detect
         an error that most of them share. If the majority is fast, the checker lets keys expire

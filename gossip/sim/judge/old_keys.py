@@ -24,7 +24,7 @@ The node collects such keys for this long, and then lists up to 20 in each warni
 
 
 class OldKeyChecker:
-    """Checks that every deleted key that comes back is mentioned in a warning."""
+    """Checks for a warning when a key comes back after its tombstone was garbage collected."""
 
     def __init__(self, state: CheckerState) -> None:
         self._state = state

@@ -14,7 +14,7 @@ The kinds of finding are:
     denied     A new node reported an existing key as missing, while it was ready or without
                marking the response as stale.
     unsure     A ready node that has all the data returned 503 for a key that isn't corrupt.
-    quota      A node stores far more than its quota, or rejected a delete because of it.
+    quota      A node stores far more than its quota, or wrongly rejected a delete because of it.
 
 A delete that reported "not found" counts as an acknowledged write, so returning an earlier value
 afterwards is reported as `back`. There are two exceptions: a conditional delete must write nothing,
@@ -22,10 +22,10 @@ and a node may skip the tombstone if it warns that it has no room
 (`ClientHistory.may_skip_tombstone`).
 
 Once a restarted node is ready, it must know the writes that all of its peers knew, provided that
-a bootstrap peer with all the data could respond, and that the node was ready within
-`COMPARE_TIMEOUT`.
+a bootstrap peer with all the data could respond, that the node was ready within `COMPARE_TIMEOUT`,
+and that no node reports a quota problem.
 
-Two limits are tolerated. After a crash, a node may have lost the entries that it received from
+Some limits are tolerated. After a crash, a node may have lost the entries that it received from
 peers in about the last second (`slack`), or earlier if its disk writes were held up, until it
 fetches them again. A new node needs to have only the keys that all of its possible sources had,
 because the peer with the most keys may fail during the download.

@@ -35,7 +35,7 @@ class Knowledge(NamedTuple):
     followed: int = 0
     """The writes that the node must treat as outdated, because it knows a later write."""
     replaced: int = 0
-    """The writes that the node used to return, but no longer does."""
+    """The writes whose values the node returned earlier, and has since overwritten or removed."""
     old: int = 0
     """The writes that were deleted by a tombstone that the node has since garbage collected.
 

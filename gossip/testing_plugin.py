@@ -1,6 +1,7 @@
 """The pytest plugin, which isolates each test's writes and provides the `gossip` fixture.
 
-Every pytest run loads this module, so it imports nothing else from `gossip` at the top level.
+pytest loads this module even for unrelated projects in the same environment, so it imports nothing
+else from `gossip` at the top level.
 """
 
 from collections.abc import Iterator

@@ -5,7 +5,7 @@ plugin reports the current scopes. Other runners don't tell an app which test is
 the scopes by inspecting the stack.
 
 The first call to `gossip.services` in a scope saves the state, and the first call after the scope
-has ended restores it. A write outside all scopes is never undone, just like a data migration's
+has ended restores it. A write before the first scope is never undone, just like a data migration's
 changes to the test database.
 """
 
@@ -60,13 +60,16 @@ class ScopedEngine:
     def port(self) -> NodePort:
         """The interface to the node.
 
-        Accessing it saves the node's state, so that the running test's writes can be undone.
+        A test's first access saves the node's state, so that the test's writes can be undone.
         """
         self.enter()
         return self.engine.port
 
     def enter(self) -> None:
-        """Undo the writes of finished tests, classes and modules, and save the current state."""
+        """Undo the writes of finished tests, classes and modules.
+
+        If a different test, class or module is now using the node, also save the current state.
+        """
         # Do nothing between tests, or in the node's own thread. Code in that thread runs on behalf
         # of a call from another thread, which has already called `enter()`.
         if running_loop() is self.engine.port.loop or (scopes := _scopes()) is None:
@@ -167,7 +170,7 @@ os.register_at_fork(after_in_child=ISOLATION.after_fork)
 
 
 def _scopes() -> _Scopes | None:
-    """Return the running test with its class and module, or None between tests."""
+    """Return the running test with its class and module, or None if none of them is running."""
     # We do not import the plugin, because it needs pytest.
     plugin = sys.modules.get("gossip.testing_plugin")
     if plugin and (nodes := list(getattr(plugin, "RUNNING", ()))):

@@ -70,9 +70,10 @@ class MemoryNode:
 
     @property
     def sent(self) -> list[Message]:
-        """A list of every `Message` that your code has sent, oldest first.
+        """A list of the `Message` objects that your code has sent, oldest first.
 
-        It includes queries and replies.
+        It includes queries and replies. When a `memory_node` or `undone` block ends, the messages
+        that were sent in that block are removed.
 
         Examples:
             >>> with memory_node() as node:

@@ -28,7 +28,7 @@ _CONFIG = Config(
 
 
 class SavedState(NamedTuple):
-    """The state that a test may change."""
+    """The entries, fake members and tags that are restored after a test."""
 
     entries: Mapping[str, Entry] = {}
     """The entries by key, including tombstones."""

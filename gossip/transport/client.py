@@ -94,7 +94,7 @@ class SocketWire:
             return
 
     async def close(self, code: int, reason: str) -> None:
-        """Send a close frame after all other frames; release the socket within two seconds."""
+        """Close the connection gracefully, or abort it if that takes over `CLOSE_TIMEOUT`."""
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT):
                 await self._connection.close(code, truncate_reason(reason))

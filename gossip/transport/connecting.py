@@ -21,9 +21,9 @@ T = TypeVar("T")
 
 
 class ConnectFailed(GossipError):
-    """Connecting failed for all addresses.
+    """No connection to the host could be established.
 
-    `refused` is True if every host reported that nothing is listening on the port.
+    `refused` is True if connecting failed because nothing is listening on the port.
     """
 
     def __init__(self, causes: Iterable[str], *, refused: bool = False) -> None:

@@ -72,8 +72,8 @@ class Lookups:
     """Runs DNS lookups in threads, with at most one lookup in progress for each name.
 
     A lookup continues after its caller has timed out, and the next caller waits for the same
-    lookup. So a name is eventually resolved, even if the system first has to try many unresponsive
-    name servers.
+    lookup if it is still running. So a retry can succeed even if the system first has to try many
+    unresponsive name servers.
     """
 
     def __init__(
@@ -171,7 +171,7 @@ class Resolver:
 
 
 def _address(text: str) -> Address:
-    # Drop the scope ID, as in fe80::1%eth0. Only link-local addresses have one, and those are
+    # Drop the scope ID, as in fe80::1%eth0. It is needed for link-local addresses, but those are
     # forbidden anyway.
     return ipaddress.ip_address(text.partition("%")[0])
 

@@ -51,7 +51,7 @@ class _Validity(NamedTuple):
 
     @property
     def warning(self) -> str:
-        """A phrase such as "expires on ...", or an empty string if no renewal is due."""
+        """A phrase such as "expires on ...", or "" if the certificate needs no warning."""
         now, (start, end) = datetime.now(UTC), self
         if now < start:
             return f"is not valid before {start:%Y-%m-%d at %H:%M} UTC"
@@ -75,7 +75,7 @@ class _Loaded(NamedTuple):
 
     @property
     def warning(self) -> str:
-        """A message if a certificate in the chain is invalid or expires soon, and otherwise ""."""
+        """A message if a certificate in the chain is expired, expiring or not yet valid, or ""."""
         # Report an invalid certificate in preference to one that merely expires soon.
         invalid = [each for each in self.chain if not _is_valid(each)]
         for certificate in invalid or self.chain:
@@ -87,7 +87,7 @@ class _Loaded(NamedTuple):
 
     @property
     def is_valid(self) -> bool:
-        """Whether each certificate of the chain is valid now."""
+        """Whether each certificate of the chain is within its validity period."""
         return all(map(_is_valid, self.chain))
 
 
@@ -225,7 +225,10 @@ def _load_for_peers(authorities: Path | None, certificate: Path | None) -> _Load
 
 
 def _chain(file: Path) -> "list[x509.Certificate]":
-    """Return the certificates of a file that OpenSSL has accepted."""
+    """Parse the certificates of a file that OpenSSL has accepted.
+
+    If one can't be parsed, return just the first certificate, or an empty list if that fails too.
+    """
     from cryptography import x509
 
     try:

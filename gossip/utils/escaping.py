@@ -38,7 +38,7 @@ class _Stream(Protocol):
 def for_stream(text: str, stream: _Stream) -> str:
     """Escape control characters if the stream is a terminal, and otherwise return `text` as is.
 
-    Commands must use this or `in_line` for any output that comes from keys, values, files or nodes.
+    Use this for command output that comes from keys, values, files or nodes.
     """
     return in_text(text) if stream.isatty() else text
 
@@ -54,7 +54,7 @@ def in_line(text: str) -> str:
 
 
 def visible(key: str) -> str:
-    """Return a key or a name with an escape for each character that a reader could not see.
+    """Return a key or a name with escapes for invisible characters and easily missed spaces.
 
     Different keys give different results: `literal` reverses this.
     """

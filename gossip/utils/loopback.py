@@ -12,7 +12,7 @@ _NAMES = frozenset({"forwarded", "via", "x-real-ip"})
 
 
 def is_loopback(host: str) -> bool:
-    """Return whether a host name or address, with or without brackets, means this machine."""
+    """Return whether a host, with or without brackets, is `localhost` or a loopback address."""
     bare = host.strip("[]").lower()
     return bare == "localhost" or is_loopback_address(bare)
 

@@ -1,6 +1,6 @@
-"""Exit with an explanation if the operating system can't run a node.
+"""Exit with an explanation on a system without `os.fork`, such as Windows.
 
-Each entry point of the node imports this module first, because importing `fcntl` or `resource`
+Each entry point of the node imports this module early, because importing `fcntl` or `resource`
 would otherwise fail with a traceback on Windows. The commands that need POSIX signals or files
 import it too, but the client must never do so.
 """

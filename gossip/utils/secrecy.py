@@ -27,7 +27,7 @@ _FILE_NAME: Final = re.compile(r"[a-z]{1,15}(_[a-z]{1,15})+")
 
 
 def without_secrets(text: str) -> str:
-    """Return the text with `HIDDEN` for each word that may be a secret."""
+    """Return the text with `HIDDEN` for each long word that doesn't look harmless."""
     return _LONG_WORD.sub(lambda it: it[0] if _HARMLESS.search(it[0]) else HIDDEN, text)
 
 

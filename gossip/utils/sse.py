@@ -23,7 +23,7 @@ _encode = msgspec.json.Encoder().encode
 
 def event(kind: str, payload: object, event_id: str | None = None) -> bytes:
     """Encode one server-sent event, with `payload` as its JSON data."""
-    # JSON text has no line breaks, so it fits into one line of `data`.
+    # Compact JSON has no line breaks, so it fits into one line of `data`.
     named = b"" if event_id is None else b"id: %b\n" % event_id.encode()
     return named + b"event: %b\ndata: %b\n\n" % (kind.encode(), _encode(payload))
 

@@ -3,7 +3,7 @@
 A background thread does the writing, because a write to a full pipe or a stopped terminal blocks.
 The descriptor can't be made non-blocking, because other processes share that flag.
 
-The caller waits briefly for its line to be written. As long as the log is being read, the line
+The caller waits briefly for its line to be written. If the log's reader keeps up, the line
 therefore appears even if the process is killed right afterwards.
 
 The queue has a size limit. When it is full, the oldest lines are dropped, because the last lines
@@ -26,7 +26,7 @@ from typing import Final
 from gossip.utils.escaping import for_stream
 
 QUEUED: Final = 1_048_576
-"""The maximum number of unwritten bytes to queue, which is a few thousand lines."""
+"""Above this many unwritten bytes (a few thousand lines), the oldest queued lines are dropped."""
 WRITE_TIMEOUT: Final = 0.1
 """Seconds that a logging call waits for its line to be written.
 

@@ -13,8 +13,8 @@ from typing import Final
 IN_REQUEST: Final = ContextVar("in_request", default=False)
 """Whether the current task serves a request whose streams must end when the server stops.
 
-This is true for HTTP requests and the node's WebSockets. It is false for the host project's own
-WebSockets, background jobs and signals, so their watches keep running.
+This is true for HTTP requests and the node's WebSockets. It is false for background jobs and for
+the WebSockets of a site that embeds the node, so their watches keep running.
 """
 
 

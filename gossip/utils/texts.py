@@ -36,9 +36,9 @@ class Undecodable(ValueError):
 def utf8(data: bytes, declared: str = "") -> bytes:
     """Return the same text in UTF-8, without a byte-order mark. Raises `Undecodable`.
 
-    The text must not contain NUL characters, which is true of JSON. Valid UTF-8 is returned
-    unchanged, regardless of the `declared` charset. JSON must be UTF-8 (RFC 8259, 8.1), and some
-    clients declare a charset that they don't use.
+    The text must not contain NUL characters, which is true of JSON. The `declared` charset is
+    ignored if the data has a byte-order mark, or is valid UTF-8 without NUL bytes. JSON must be
+    UTF-8 (RFC 8259, 8.1), and some clients declare a charset that they don't use.
     """
     if mark := _marked(data):
         return _decoded(data, mark).encode()

@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 LONGEST_PATH: Final = 103
-"""The longest socket path, in bytes, that every system accepts."""
+"""The longest socket path, in bytes, that Linux, macOS and the BSDs all accept."""
 DESCRIPTORS: Final = Path("/proc/self/fd")
 """The directory in which Linux provides a path for each open file of the process."""
 LINKS: Final = Path("/tmp")  # noqa: S108  # `short_path` creates a private directory in it.

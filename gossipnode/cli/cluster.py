@@ -195,7 +195,10 @@ def _names(member: "Member") -> set[str]:
 
 
 def _find(named: str, listed: list["Member"]) -> "Member":
-    """Return the member with this id, or else with this name or address."""
+    """Return the member with this ID, or else with this name or address.
+
+    Raises `Failure` if no member matches, or if the choice is ambiguous.
+    """
     found = [member for member in listed if member.node_id == named]
     found = found or [member for member in listed if named in _names(member)]
     # Prefer failed members, because a new machine often has the same name as the one it replaced.

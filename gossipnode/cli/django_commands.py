@@ -1,6 +1,6 @@
 """Exposes Django management commands as `gossipnode` subcommands, with their options and help.
 
-These commands work on the local node. Only `import` and `export` can use a node's URL instead.
+These commands run on this machine. Only `import` and `export` can use a node's URL instead.
 """
 
 import os
@@ -45,7 +45,7 @@ BY_URL: Final = ("export", "import")
 
 
 class Forwarded(TyperCommand):
-    """A Typer command that passes all its arguments to Django unparsed, including `--help`."""
+    """A Typer command that leaves all its arguments, including `--help`, to Django's parser."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         ctx.args = args
@@ -98,7 +98,7 @@ def run_django_command(
 
 
 def _refuse_unused(name: str, given: "Namespace") -> None:
-    """Raise `Failure` for an option that would have no effect."""
+    """Raise `Failure` if `--url`, `--token` or `--copies` would have no effect."""
     if getattr(given, "copies", None) is not None and given.url is None:
         raise Failure(f"--copies needs --url: without it `{name}` is local", ExitCode.USAGE)
     if given.url is None and given.token is None:
@@ -124,7 +124,7 @@ def _verb(name: str) -> tuple[str, ...]:
 
 
 def _parser(name: str) -> "ArgumentParser":
-    """Return the management command's argument parser, with `gossipnode` as the program name."""
+    """Return the argument parser for this subcommand, with `gossipnode` as the program name."""
     from django.core.management import load_command_class
 
     import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)

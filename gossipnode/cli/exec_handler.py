@@ -1,6 +1,6 @@
 """Prints each item that `watch` or `listen` receives, or runs the `--exec` program for it.
 
-The program runs without a shell, so keys, topics and values are never interpreted as code.
+The program runs without a shell, and keys, topics and values are never put on its command line.
 """
 
 import os
@@ -42,8 +42,8 @@ class Report(NamedTuple):
     """The text that the command prints if there is no `--exec` program."""
     input: str
     variables: dict[str, str]
-    """The program's environment variables. A prefix such as `GOSSIP_WATCH_` is added to each name
-    when the program runs.
+    """Extra environment variables for the program. A prefix such as `GOSSIP_WATCH_` is added to
+    each name when the program runs.
     """
 
 
@@ -67,12 +67,12 @@ def deliver(report: Report, program: "Program | None") -> int:
 
 
 class Program:
-    """The `--exec` program, which is run once for each change, group of changes or message."""
+    """The `--exec` program, which is run for each change, group of changes or message."""
 
     def __init__(self, text: str, prefix: str) -> None:
         """Parse the command line in `text`. Raises `Failure` if the program isn't found.
 
-        `prefix` is added to the names of the environment variables that the program receives.
+        `prefix` is added to the names of the environment variables in each `Report`.
         """
         import gossip.utils.posix  # noqa: F401  (exits with an explanation on Windows)
 
@@ -184,7 +184,7 @@ def _is_in_foreground() -> bool:
 
 
 def _read_output(process: Process, pipe: IO[bytes]) -> bytes:
-    """Read the program's output until the program exits or the output gets too long.
+    """Read the program's output until it exits, closes the pipe or prints too much.
 
     We can't just wait for EOF, because a child of the program may keep the pipe open forever.
     """

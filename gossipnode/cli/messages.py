@@ -81,8 +81,8 @@ def ask(
     replied: set[str] = set()
     with node(url, token) as client, client.ask(topic, given, to=to, wait=wait) as replies:
         for reply in replies:
-            # With `--count`, use only each member's first reply, so that a member can't count
-            # twice.
+            # With `--count` or `--to`, print only each member's first reply, because the limit
+            # counts members.
             if count is None or reply.sender not in replied:
                 payload = {"from": reply.sender, "value": reply.value}
                 print_line(

@@ -53,7 +53,7 @@ COMPLETION_TIMEOUT: Final = 1.0
 
 
 def complete_key(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Return the keys that begin with `incomplete`, or an empty list if the request fails.
+    """Return up to `MAX_COMPLETIONS` keys that begin with `incomplete`, or none on an error.
 
     The shell inserts completions unquoted, so keys that would need quoting are left out.
     """

@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 LONGEST_INPUT: Final = 4 * 1_048_576
-"""The maximum number of bytes to read from a pipe.
+"""The maximum size in bytes of a value from standard input, or a reply from `--exec`.
 
-This is well above the size limit of a value, to allow for JSON escapes and indentation.
+This is well above the node's limit for a value, to allow for JSON escapes and indentation.
 """
 PROGRESS_STEP: Final = 1_000
 """The number of items between updates of the progress counter on standard error."""
@@ -157,7 +157,7 @@ def waiting(text: str) -> Iterator[Callable[[str], None]]:
 
 
 def counted(items: Iterable[T], text: str) -> Iterator[T]:
-    """Yield the items, and show a running count on stderr if stdout is redirected."""
+    """Yield the items. If stdout is redirected and stderr is a terminal, show a running count."""
     left = iter(items)
     if sys.stdout.isatty():
         yield from left

@@ -47,8 +47,8 @@ from gossipnode.client.batches import Checked, check
 from gossipnode.client.endpoints import json_text
 
 FEW: Final = 100
-"""If an import has at most this many keys, look up each one instead of listing their prefix, which
-could include a million other keys.
+"""To find out which of an import's keys exist, look up each one if there are at most this many.
+Listing their common prefix could return a million other keys.
 """
 _LONGEST_TTL: Final = 3_155_760_000
 """The longest TTL that a node accepts, in seconds (100 years)."""
@@ -293,7 +293,7 @@ class _Sender:
         """The number of entries in the request that is waiting for its response."""
 
     def send_all(self) -> int:
-        """Send all entries; return how many keys have changed."""
+        """Send the plan's entries, and return how many of them the node has written."""
         return self._merge() if self._plan.merges else self._write()
 
     def describe_failure(self, error: BaseException) -> str:

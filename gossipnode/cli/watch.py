@@ -31,7 +31,7 @@ and catches up later.
 """
 FIRST_DELAY: Final = 1.0
 """Seconds before a failed `--exec` program is retried, with `--current` and `--debounce`. The delay
-doubles with each failure.
+doubles with each consecutive failure, up to `LONGEST_DELAY`.
 """
 LONGEST_DELAY: Final = 60.0
 
@@ -50,6 +50,8 @@ class Debouncer(Generic[T]):
     def __init__(self, subject: Callable[[T], str], quiet: float, *, held: bool = False) -> None:
         """Create a debouncer that yields a group of items once none arrive for `quiet` seconds.
 
+        A group is yielded sooner if it is full, or has waited `LONGEST_BURST` times that long.
+
         If `held` is true, the first group waits for a call to `release`, or until it is full.
         """
         self._is_held = held
@@ -59,7 +61,7 @@ class Debouncer(Generic[T]):
         self._burst: dict[str, T] = {}
         self._first = self._last = 0.0
         self._due = math.inf
-        """The monotonic time at which to yield a group of items, even if none of them are new."""
+        """The monotonic time at which to yield a group of items if no new ones have arrived."""
         self._failed: list[T] = []
         self._has_ended = False
         self._error: Exception | None = None

@@ -16,7 +16,7 @@ from gossipnode.client.proxies import proxy_for
 URL: Final = "GOSSIP_URL"
 TOKEN: Final = "GOSSIP_TOKEN"  # noqa: S105  # the name of a variable
 DEFAULT: Final = "http://localhost:3001"
-"""The URL of the node that `make run` starts."""
+"""The URL of the node that `make run` starts by default."""
 MAX_URLS: Final = 64
 """The maximum number of URLs. A call may try each one, so more would only delay its error."""
 
@@ -94,7 +94,10 @@ def _token(text: str) -> str:
 
 
 def _default_tls(urls: Sequence[httpx.URL]) -> ssl.SSLContext:
-    """Return an SSL context that uses the system's CAs and `SSL_CERT_FILE`, not httpx's bundle."""
+    """Return an SSL context for these URLs.
+
+    For HTTPS, it trusts the system's CAs and `SSL_CERT_FILE` instead of httpx's bundle.
+    """
     if any(url.scheme == "https" for url in urls):
         return ssl.create_default_context()
     # Loading CA certificates is slow, and plain HTTP doesn't need them, so return an empty context.

@@ -1,6 +1,6 @@
 """Structured logs: one line of `key=value` pairs for each event that matters, on standard error.
 
-Our own events and the messages of libraries get the same format.
+In a standalone node, our own events and the messages of libraries get the same format by default.
 """
 
 import logging

@@ -95,9 +95,10 @@ class Journal(Protocol):
         """
 
     def forget_entry(self, tombstone: Entry) -> None:
-        """Delete a tombstone in the background, keeping only its version and a hash of its key.
+        """Delete a tombstone in the background, keeping its version and a hash of its key.
 
-        If the database has a newer entry for the key, that entry stays.
+        A signed tombstone is archived in full instead. If the database has a newer entry for the
+        key, that entry stays.
         """
 
     def store_sync_status(
@@ -134,7 +135,7 @@ class Journal(Protocol):
 
     @property
     def full(self) -> bool:
-        """Whether the backlog has reached its limit, so that `wait_for_room` would block."""
+        """Whether the journal is running and its backlog is at the limit. See `wait_for_room`."""
 
     @property
     def error(self) -> str | None:
@@ -243,7 +244,7 @@ class NodePort(Protocol):
 
     @property
     def ready(self) -> bool:
-        """Whether the node is running, has caught up, has a working database and isn't stopping."""
+        """Whether the node should receive requests from clients. See `Engine.ready`."""
 
     @property
     def stale_for(self) -> float:
@@ -253,8 +254,8 @@ class NodePort(Protocol):
         worker saved a status snapshot after its last response, the time is counted from that
         snapshot.
 
-        Reads still work while the worker is unresponsive, but they may miss expirations and changes
-        from peers.
+        While the worker is unresponsive, reads fall back to the database, so they may miss
+        expirations and changes from peers.
         """
 
     @property
@@ -367,14 +368,16 @@ class NodePort(Protocol):
     async def ask_for_links(self) -> None:
         """Ask the directly connected members to report their connections.
 
-        The reports appear in the result of `members` shortly afterwards.
+        The reports appear in the result of `members` shortly afterwards. The node skips the request
+        if it sent one recently or has many connections.
         """
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
-        """Set a tag of this node for `lifetime` milliseconds, or remove it if `value` is None.
+        """Set a tag of this node, or remove it if `value` is None.
 
-        When this returns, the change is visible in `overview`, and survives a takeover by another
-        process. Raises `WriteRefused` or `WriteUnanswered`.
+        The tag expires after `lifetime` milliseconds, or never if that is None. When this returns,
+        the change is visible in `overview`, and the connected standbys and ASGI server processes
+        have a copy to use after a takeover. Raises `WriteRefused` or `WriteUnanswered`.
         """
 
     async def forget(self, node_id: str) -> None:
@@ -383,7 +386,7 @@ class NodePort(Protocol):
     async def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
     ) -> Watch:
-        """Watch all changes from now on, or all after the change with the id `after`.
+        """Watch the matching changes, resuming after the change with the ID `after` if possible.
 
         If several writes of one key are committed together, only the last is reported. Reads see a
         change before it is reported. `reader` is the event loop in which the watch is iterated and

@@ -1,9 +1,9 @@
 """Lets `gossip.services` find the node, in this process or in another one.
 
 An engine registers itself here while it is running. If another process (the worker) runs the node,
-an ASGI server process registers its connection to that worker. Any other process, such as a
-background job or a shell, asks its `Fallback` instead. The fallback for Django projects is in
-`gossip.lookup`.
+an ASGI server process registers its connection to that worker. A process that has registered
+nothing, such as a background job or a shell, asks its `Fallback` instead. The fallback for Django
+projects is in `gossip.lookup`.
 """
 
 import asyncio
@@ -125,7 +125,7 @@ def why_given_up() -> str:
 
 
 def register(node: NodeHandle) -> None:
-    """Make `running` return this node. Raises `RuntimeError` if the process already has one."""
+    """Make `running` return this node. Raises `RuntimeError` if one is already registered."""
     if _lookup.registered is not None:
         raise RuntimeError("this process runs a node already")
     _lookup.registered = node

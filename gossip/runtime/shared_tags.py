@@ -175,8 +175,8 @@ class SharedTags:
     def release(self) -> bool:
         """Prepare to exit, and return True if there is no need to wait for another process.
 
-        If there are tags, this marks the table as `orphaned`, which asks the node's other processes
-        to keep them. The result is True once one of those processes has confirmed that.
+        If there are unexpired tags, this marks the table as `orphaned`, which asks the node's other
+        processes to keep them. The result is True once one of those processes has confirmed that.
 
         The result is also True if no other process has been seen for `REPLACED_WITHIN` seconds. The
         tags can then be lost when this process exits.

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from gossip.utils.log import get_logger
 
 END_WITHIN = 0.3
-"""Seconds to wait for cancelled tasks to end. This is part of the five-second shutdown budget."""
+"""Seconds that `Tasks.stop` waits for cancelled tasks, out of the five-second shutdown budget."""
 
 CANCEL_EVERY = 0.05
 """Seconds to wait before cancelling a task again, if it is still running."""

@@ -49,7 +49,7 @@ class ChangeKind(StrEnum):
     PEER_LEFT = NoticeKind.PEER_LEFT.value
     """A member shut down cleanly or was forgotten."""
     PEER_REMOVED = NoticeKind.PEER_REMOVED.value
-    """A member was suspected for `GOSSIP_CLEANUP_TIMEOUT`, and now has the status `"lost"`."""
+    """A member is now `"lost"`, normally after being suspected for `GOSSIP_CLEANUP_TIMEOUT`."""
     PEER_UPDATED = NoticeKind.PEER_UPDATED.value
     """The tags of a member or of the local node changed."""
 
@@ -115,7 +115,7 @@ class WatchRefused(GossipError):
 class WatchEnded(GossipError):
     """A watch or listener has ended, so you may have missed changes or messages.
 
-    The `reason` attribute is one of the following:
+    In the Python API, the `reason` attribute is one of the following:
 
     - `"slow"`: Your code fell too far behind.
     - `"lost"`: This process lost its connection to the process that runs the node.
@@ -259,7 +259,7 @@ class Subscription(Generic[T]):
         return self._ended is not None
 
     async def batch(self, deadline: float | None = None) -> list[T]:
-        """Wait for the next items, and return up to about 64 KiB of them together.
+        """Wait for the next items, and return them together, usually up to about 64 KiB.
 
         Args:
             deadline: When to stop waiting, on the clock of the running event loop (`loop.time()`).
@@ -292,7 +292,7 @@ class Subscription(Generic[T]):
             await self._wakeup.wait()
 
     async def wait_for_turn(self) -> None:
-        """Let other readers in the node's event loop run. Call this before lengthy work."""
+        """Take turns if many readers share the node's event loop. Call this before lengthy work."""
         if self.turn is not None and self._reader_loop is self._node_loop:
             await self.turn()
 

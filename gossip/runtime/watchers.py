@@ -50,7 +50,7 @@ class WatchCounts(msgspec.Struct, frozen=True):
     watching: int
     """The number of watches or listeners that are open now."""
     refused: int
-    """The number of subscriptions rejected so far, because too many were open."""
+    """The number of subscriptions rejected so far, usually because too many were open."""
     dropped: int
     """The number of subscriptions dropped so far, because they were read too slowly."""
 

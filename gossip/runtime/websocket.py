@@ -4,7 +4,8 @@ In each iteration, the event loop reads once from every socket that has data, an
 that it has read. An HTTP request needs several iterations, so large reads would slow it down.
 Busy connections therefore share one budget of bytes per iteration, so that several of them cause no
 more delay than a single one. However, each connection may always read `LEAST` bytes. The budget
-doesn't apply to incoming connections under Daphne.
+applies to outgoing connections to peers, and to incoming ones under gossipnode's own uvicorn
+server.
 """
 
 import asyncio
@@ -23,7 +24,7 @@ NOT_A_LINK: Final = "gossip.not_a_link"
 Their clients aren't peers and don't authenticate as such, so `UNPROVEN_LIMIT` doesn't apply.
 """
 MESSAGE_LIMIT: Final = Limits().frame_accepted_plain
-"""The size limit for an incoming WebSocket message, in bytes.
+"""The highest size limit for an incoming WebSocket message, in bytes. See `message_limit`.
 
 It is high because a legacy node sends all its data in one message. The core applies lower limits to
 other peers.
@@ -36,14 +37,14 @@ the limit is room for frame headers and pings, and lets a slightly oversized fra
 which then rejects it.
 """
 PING_INTERVAL: Final = 20.0
-"""Seconds between WebSocket pings. Daphne uses its own interval and timeout instead."""
+"""Seconds between WebSocket pings. Daphne and external servers use their own settings instead."""
 PING_TIMEOUT: Final = 20.0
 """Seconds to wait for a pong before the socket is dropped.
 
 On an outgoing connection to a peer, any received data counts as a pong.
 """
 BUDGET: Final = 16_384
-"""How many bytes all busy connections together may read in one event loop iteration.
+"""The bytes per event loop iteration that busy connections share. Each gets at least `LEAST`.
 
 That is about 100 short frames.
 """

@@ -73,14 +73,15 @@ async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> li
     Once you have read one of the writes on the local node, later reads see the others too. However,
     a listing that is already in progress may include only part of the batch.
 
-    An unconditional delete of a missing key isn't an error, and normally removes a value that was
-    just set on another node and hasn't arrived yet.
+    Once the node has caught up, an unconditional delete of a missing key isn't an error. It
+    normally removes a value that was just set on another node and hasn't arrived yet.
 
     Args:
         writes: Up to 1,000 `Write` objects, each for a different key. Their keys and values can
             total up to 1 MiB.
         copies: Wait until this many nodes, including the local one, have stored the batch. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         A list with one result for each write, in the same order. The result is the new `Entry`, or
@@ -120,8 +121,8 @@ def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entr
     Once you have read one of the writes on the local node, later reads see the others too. However,
     a listing that is already in progress may include only part of the batch.
 
-    An unconditional delete of a missing key isn't an error, and normally removes a value that was
-    just set on another node and hasn't arrived yet.
+    Once the node has caught up, an unconditional delete of a missing key isn't an error. It
+    normally removes a value that was just set on another node and hasn't arrived yet.
 
     In async code, use `abatch` instead.
 
@@ -129,7 +130,8 @@ def batch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entr
         writes: Up to 1,000 `Write` objects, each for a different key. Their keys and values can
             total up to 1 MiB.
         copies: Wait until this many nodes, including the local one, have stored the batch. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         A list with one result for each write, in the same order. The result is the new `Entry`, or
@@ -191,7 +193,8 @@ async def amerge(
             the first and last lines of the file, which aren't entries. You can pass up to 1,000
             entries and 1 MiB of keys and values in one call.
         copies: Wait until this many nodes, including the local one, have stored the entries. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         The number of entries that were newer than the node's own, and so were stored.
@@ -235,7 +238,8 @@ def merge(entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | No
             the first and last lines of the file, which aren't entries. You can pass up to 1,000
             entries and 1 MiB of keys and values in one call.
         copies: Wait until this many nodes, including the local one, have stored the entries. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         The number of entries that were newer than the node's own, and so were stored.
@@ -286,7 +290,8 @@ async def adelete_prefix(
         prefix: The start of the keys to delete. It can't be empty.
         dry_run: Only count the keys, without deleting them.
         copies: Wait until this many nodes, including the local one, have stored the deletes. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         The number of keys that were deleted, or that would be deleted in a dry run.
@@ -340,7 +345,8 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
         prefix: The start of the keys to delete. It can't be empty.
         dry_run: Only count the keys, without deleting them.
         copies: Wait until this many nodes, including the local one, have stored the deletes. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         The number of keys that were deleted, or that would be deleted in a dry run.

@@ -593,7 +593,7 @@ def history(kind: str = "", before: int | None = None, limit: int | None = None)
     """Return the events that the local node has recorded, newest first.
 
     The history includes starts and stops of the node, membership changes, and the beginning and end
-    of each health problem. The node keeps up to 20,000 records, even across restarts.
+    of most health problems. The node keeps up to 20,000 records, even across restarts.
 
     In async code, use `ahistory` instead.
 
@@ -699,7 +699,7 @@ def ready() -> Readiness:
 
 
 def stale_for() -> float:
-    """Return how long this process has been without a response from the local node.
+    """Return how long this process has been without a sign of life from the local node.
 
     While the node doesn't respond, reads still include every write that it has acknowledged, but
     they may miss other changes.

@@ -91,9 +91,10 @@ async def aget(key: str) -> Entry | None:
 
 
 async def aget_partial(key: str) -> Entry | None:
-    """Return a key's entry, or None if it is missing, even if the node hasn't caught up.
+    """Return a key's entry like `aget`, but return None instead of raising `Incomplete`.
 
-    Use this only for responses that report incomplete data with the `Gossip-Stale` header.
+    A key is thus reported as missing if the node has stopped waiting for its initial sync. Use this
+    only for responses that report incomplete data with the `Gossip-Stale` header.
     """
     try:
         return await aget(key)
@@ -312,8 +313,8 @@ async def aset(
     Args:
         key: The key to write, between 1 and 512 bytes in UTF-8.
         value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up to
-            128 KiB as JSON. Integers above 2**53 are rounded, with a `RuntimeWarning`. To pass JSON
-            that is already encoded, wrap it in `msgspec.Raw`.
+            128 KiB as JSON. Integers above 2**53 may be rounded, with a `RuntimeWarning`. To pass
+            JSON that is already encoded, wrap it in `msgspec.Raw`.
         ttl: Expire the key after this many seconds. Each node compares the expiry time with its own
             clock. By default the key never expires, even if its previous value had a `ttl`.
         only_if: Write only if this condition is met, for example `Present()`. You can't combine it
@@ -322,7 +323,8 @@ async def aset(
         if_version: Write only if the key currently has this version. `0` means that the key must
             not exist.
         copies: Wait until this many nodes, including the local one, have stored the write. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         The new `Entry`, including its `version`.
@@ -382,8 +384,8 @@ def set(  # noqa: A001  (the word that users know)
     Args:
         key: The key to write, between 1 and 512 bytes in UTF-8.
         value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up to
-            128 KiB as JSON. Integers above 2**53 are rounded, with a `RuntimeWarning`. To pass JSON
-            that is already encoded, wrap it in `msgspec.Raw`.
+            128 KiB as JSON. Integers above 2**53 may be rounded, with a `RuntimeWarning`. To pass
+            JSON that is already encoded, wrap it in `msgspec.Raw`.
         ttl: Expire the key after this many seconds. Each node compares the expiry time with its own
             clock. By default the key never expires, even if its previous value had a `ttl`.
         only_if: Write only if this condition is met, for example `Present()`. You can't combine it
@@ -392,7 +394,8 @@ def set(  # noqa: A001  (the word that users know)
         if_version: Write only if the key currently has this version. `0` means that the key must
             not exist.
         copies: Wait until this many nodes, including the local one, have stored the write. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         The new `Entry`, including its `version`.
@@ -470,7 +473,8 @@ async def adelete(
         only_if: Delete only if this condition is met. You can't combine it with `if_version`.
         if_version: Delete only if the key currently has this version.
         copies: Wait until this many nodes, including the local one, have stored the delete. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         An `Entry` that records the delete (a tombstone). Its `deleted` attribute is `True`. It
@@ -525,7 +529,8 @@ def delete(
         only_if: Delete only if this condition is met. You can't combine it with `if_version`.
         if_version: Delete only if the key currently has this version.
         copies: Wait until this many nodes, including the local one, have stored the delete. Pass
-            `"all"` to wait for every active node. Defaults to the `GOSSIP_COPIES` setting.
+            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
+            `GOSSIP_COPIES` setting.
 
     Returns:
         An `Entry` that records the delete (a tombstone). Its `deleted` attribute is `True`. It
@@ -567,7 +572,7 @@ async def adelete_counted(key: str, only_if: Condition | None, copies: object) -
 
 
 async def adelete_existing(key: str, only_if: Condition | None, copies: Copies | None) -> bool:
-    """Delete a key only if it has a value on this node, and return whether it had one.
+    """Delete a key that has a value on this node, even a corrupt one. Return whether it had one.
 
     Unlike `adelete`, this writes nothing for a missing key. The arguments must already be valid.
     """
@@ -598,8 +603,8 @@ def aslices(
             `deleted` attribute of a tombstone is `True`.
 
     Returns:
-        An async iterator of lists of `Entry` objects. Each list has up to 500 entries or about 64
-        KiB.
+        An async iterator of lists of `Entry` objects. Each list has up to 500 entries, and fewer if
+        they add up to more than about 64 KiB.
 
     Raises:
         Unavailable: If neither the node nor its database responds, or the node is new and still
@@ -647,7 +652,8 @@ def slices(
             `deleted` attribute of a tombstone is `True`.
 
     Returns:
-        An iterator of lists of `Entry` objects. Each list has up to 500 entries or about 64 KiB.
+        An iterator of lists of `Entry` objects. Each list has up to 500 entries, and fewer if they
+        add up to more than about 64 KiB.
 
     Raises:
         Unavailable: If neither the node nor its database responds, or the node is new and still
@@ -900,7 +906,7 @@ async def _delete(
 
 
 async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> None:
-    """Write a tombstone for a key that has no value on this node.
+    """Try to write a tombstone for a key that has no value on this node.
 
     The tombstone normally removes a value that was just set on another node and hasn't arrived yet.
     """
@@ -921,7 +927,7 @@ async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> No
 async def _delete_existing(
     port: NodePort, key: str, only_if: Condition | None, copies: Copies | None
 ) -> Written[Entry] | None:
-    """Delete a key. Return None without writing anything if the key has no value here."""
+    """Delete a live or corrupt key. For a missing key, return None without writing anything."""
     try:
         if _if_live(await port.get(key)) is None:
             return None
@@ -947,7 +953,7 @@ async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
 
 
 def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """Return the chunks of a listing. Call this in the node's own event loop."""
+    """Return the chunks of a listing. Call this in the port's event loop, if it has one."""
     if wanted.partial or port.peek(_NO_KEY)[0]:
         return _filtered(port.entries(wanted.prefix, wanted.after), wanted, instant().wall)
     return _steps_if_caught_up(port, wanted)
@@ -977,14 +983,14 @@ async def _filtered(
 
 
 async def _steps_for_loop(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """Read the chunks in the node's event loop, and yield them in the caller's loop."""
+    """Yield the chunks in the caller's event loop, reading them in `port.loop` if there is one."""
     steps = await read(port, _start_steps(port, wanted))
     while step := await read(port, _next(steps)):
         yield step
 
 
 def _steps_for_thread(instead: str, wanted: Listing) -> Iterator[list[Entry]]:
-    """Read the chunks in the node's event loop, and yield them in the calling thread."""
+    """Yield the chunks in the calling thread, reading them in the port's loop if it has one."""
     port, wanted = reading_port(), _checked_listing(wanted)
     steps = wait(instead, lambda: _start_steps(port, wanted), port=port)
     return iter(lambda: wait(instead, lambda: _next(steps), port=reading_port()), [])

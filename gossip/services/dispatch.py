@@ -1,4 +1,4 @@
-"""Runs calls in the node's event loop with a timeout, and defines the related exceptions.
+"""Runs calls in the node's event loop, and defines the related timeout and exceptions.
 
 `gossip.services` calls the node through the `NodePort` interface. In this module, `port` is an
 object that implements that interface, not a network port.
@@ -40,9 +40,9 @@ class NoEngine(GossipError):
     message explains why. Start the node with `manage.py rungossip`, or use `gossip.embed` to run it
     in your ASGI server.
 
-    Reads raise this exception only if they can't use the node's database instead. For example, that
-    happens if no node has ever run, or if a data directory that was created in development is used
-    with cluster settings.
+    Reads of keys raise this exception only if they can't use the node's database instead. For
+    example, that happens if no node has ever run, or if a data directory that was created in
+    development is used with cluster settings.
     """
 
     def __init__(self, *, ours: bool = False) -> None:

@@ -312,8 +312,8 @@ async def alisten(prefix: str = "", *, internal: bool = False) -> AsyncIterator[
     A query is skipped if its sender's `wait` runs out before you get to it.
 
     Args:
-        prefix: Receive only topics that start with this string. By default, you receive every
-            topic.
+        prefix: Receive only topics that start with this string. By default, you receive everything
+            except replies to queries.
         internal: Reserved for gossipnode's own use.
 
     Returns:
@@ -355,8 +355,8 @@ def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message 
     In async code, use `alisten` instead.
 
     Args:
-        prefix: Receive only topics that start with this string. By default, you receive every
-            topic.
+        prefix: Receive only topics that start with this string. By default, you receive everything
+            except replies to queries.
         wait: Stop listening after this many seconds, up to 300. By default there is no limit.
 
     Returns:
@@ -496,7 +496,7 @@ def is_reply(message: Outgoing) -> bool:
 
 
 def skip_expired(item: Message | Gap) -> bool:
-    """Return whether the item is an expired query, and log it if so.
+    """Return whether the item is an expired query, and log a rate-limited warning if so.
 
     Code that reads whole batches calls this for each item, because a query can expire while earlier
     items are being handled.

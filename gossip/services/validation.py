@@ -183,7 +183,7 @@ def _json(value: object) -> bytes:
 
 
 def _refuse_non_json(value: object, depth: int) -> None:
-    """Raise `EntryFault` for a value that JSON encoding would silently change, such as NaN."""
+    """Raise `EntryFault` for a value that is nested too deeply or isn't JSON data, such as NaN."""
     match value:
         case None | bool() | int() | str():
             return

@@ -6,7 +6,7 @@ from typing import Any
 
 
 class Scheduler:
-    """The only clock of a simulation. It jumps directly from one scheduled action to the next."""
+    """A simulation's virtual clock. It jumps directly from one scheduled action to the next."""
 
     def __init__(self) -> None:
         self.now = 0.0

@@ -1,4 +1,4 @@
-"""The simulator's equivalent of `gossip.services`, which all simulated clients call.
+"""The simulator's equivalent of `gossip.services`, which simulated clients call.
 
 A real request passes through `gossip.services` and `gossip.runtime.in_process` before it reaches
 the core. Those layers make some requests wait, and answer others themselves. They need an event

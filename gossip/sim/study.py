@@ -47,7 +47,7 @@ _AT_REST_WITHIN = 300.0
 _AWAY = 10.0
 """Seconds until a crashed node comes back."""
 _WRITERS = 5
-"""The number of nodes that take turns to write."""
+"""The maximum number of nodes that take turns to write."""
 _BETWEEN_WRITES = 0.1
 _EVERYWHERE_WITHIN = 30.0
 _NOTICED_WITHIN = 120.0
@@ -70,11 +70,11 @@ class StudyPlan(msgspec.Struct, frozen=True, kw_only=True):
     quiet: float = 60.0
     """How long to measure the traffic of the idle cluster."""
     churn: float = 0.0
-    """Nodes to kill per minute during the idle measurement. Each restarts ten seconds later, and at
-    least two nodes always keep running.
+    """Nodes to kill per minute during the idle measurement. Each restarts ten seconds later. A
+    kill is skipped if it would leave fewer than two nodes running.
     """
     writes: int = 100
-    """The number of writes. They are sent at ten per second, to five nodes in turn."""
+    """The number of writes. They are sent at about ten per second, to up to five nodes in turn."""
     kills: int = 6
     """The number of nodes to kill.
 

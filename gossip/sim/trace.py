@@ -1,4 +1,4 @@
-"""A hash of all events in a simulation. Two runs with the same hash behaved identically."""
+"""A hash of the events that simulated nodes receive, to check that a run is repeatable."""
 
 from collections import deque
 from hashlib import blake2b
@@ -34,5 +34,5 @@ class Trace:
 
     @property
     def digest(self) -> str:
-        """Hex digest of all events so far."""
+        """Hex digest of the events that were recorded while `enabled` was True."""
         return self._hash.hexdigest()

@@ -28,7 +28,7 @@ class BacklogBatch(NamedTuple):
 
     entries: dict[str, Entry]
     dropped: dict[str, Entry]
-    """Tombstones to discard after `entries` are written. Their hashes are saved in their place."""
+    """Tombstones whose rows are deleted after `entries` are written."""
     peers: dict[str, PeerRecord | None]
     """Maps each node ID to the member to save, or to None to delete that member."""
     records: dict[int, Record]
@@ -42,7 +42,7 @@ class BacklogBatch(NamedTuple):
 
 
 class Backlog:
-    """A queue of the changes that no client waits for, which the journal saves in the background.
+    """A queue of the changes that the journal saves in the background.
 
     Entries and members are ordered by when their key or ID was first queued. The queue has no limit
     for them, so the caller must apply backpressure. It isn't thread-safe.
@@ -102,8 +102,8 @@ class Backlog:
         """
         peers = _take(self._waiting.peers, limit)
         entries = _take(self._waiting.entries, limit - len(peers))
-        # Remove tombstones only when no entries are left in the queue, so that a removal never runs
-        # before an entry that was queued earlier for the same key.
+        # Fill the remaining room with tombstone removals only if no entries are left in the queue,
+        # so that a removal never runs before an entry that was queued earlier for the same key.
         room = limit - len(peers) - len(entries)
         dropped = {} if self._waiting.entries else _take(self._waiting.dropped, room)
         records = _take(self._waiting.records, RECORDS)

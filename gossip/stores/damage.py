@@ -8,7 +8,7 @@ If the damage is in the key itself, `integrity.key_of` may be unable to recover 
 then doesn't know which key is damaged. Reading that key reports it as missing (404), instead of
 failing, until a peer sends it again.
 
-Call the functions that write inside a transaction.
+Call the functions that move rows inside a transaction.
 """
 
 from collections.abc import Iterable, Sequence
@@ -29,7 +29,7 @@ from gossip.utils.log import get_logger
 log = get_logger()
 
 _AT_ONCE: Final = 500
-"""The maximum number of rows to fetch in one query."""
+"""The maximum number of rows that `repair_index` fetches in one query."""
 NAMED: Final = 10
 """The maximum number of keys to list in an error message."""
 _BEHIND: Final = "the node has not caught up with its cluster yet"

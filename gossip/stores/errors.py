@@ -23,7 +23,7 @@ _REMEDIES: Final = {
     "42P01": "run `python manage.py migrate` first",
     "42703": "run `python manage.py migrate` first",
 }
-"""Maps database error codes to advice. With our queries, each code has only one likely cause."""
+"""Maps each database error code to advice for its most likely cause."""
 
 
 @contextmanager

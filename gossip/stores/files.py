@@ -11,7 +11,7 @@ from gossip.core.errors import ConfigurationError
 
 
 def prepare_directory(data_dir: Path) -> None:
-    """Create the data directory with access for its owner only, and check that it is writable.
+    """Create a private data directory if there is none, and check that it is writable.
 
     Raises `ConfigurationError` if the directory can't be created or written to.
     """

@@ -41,7 +41,7 @@ class _StateFile(msgspec.Struct, frozen=True, rename="camel"):
 def resolve(node_id: str | None, state_file: Path | None, data_dir: Path) -> Identity:
     """Return the identity from `NODE_ID` or `NODE_STATE_FILE`, else from the node's own key.
 
-    The first start always generates a private key in `data_dir`, because the node needs it to sign
+    This generates a private key in `data_dir` if there is none, because the node needs it to sign
     its member descriptor. `Identity.public_key` is read from `NODE_STATE_FILE` if that is set, and
     is otherwise derived from the private key.
 

@@ -28,7 +28,7 @@ _in_order = msgspec.json.Encoder(order="sorted").encode
 
 
 class RowDamaged(ValueError):
-    """Raised when a row has changed since the node wrote it. The message says what is wrong."""
+    """Raised when a row is malformed or doesn't match its hashes. The message has the details."""
 
 
 def entry_from_row(row: Row) -> Entry:

@@ -1,8 +1,8 @@
 """Loads entries, members and history from the database, and begins a new `Epoch` at startup.
 
-Call these functions from a thread without an event loop. Unless they say otherwise, they close the
-thread's connection. They raise a one-line `ConfigurationError` if the database can't be read, or if
-an entry's row is damaged. Only `restore_entries` quarantines damaged rows instead.
+Call these functions from a thread without an event loop. Unless they say otherwise, those that
+query the database close the thread's connection, and raise a one-line `ConfigurationError` if the
+database can't be read or an entry's row is damaged.
 """
 
 from collections.abc import Iterator

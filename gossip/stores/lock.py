@@ -6,8 +6,7 @@ epoch) stops the others from writing. An import that writes directly to the data
 lock, to keep the node from starting.
 
 This is an advisory lock (`flock`), so the kernel releases it when a process is killed. The lock
-file describes the process that holds the lock. Commands that can run while the node is running
-don't acquire it.
+file describes the last process that acquired the lock.
 """
 
 import fcntl
@@ -23,7 +22,7 @@ import msgspec
 from gossip.core.errors import ConfigurationError
 
 NO_PORT = 0
-"""A placeholder port number in the lock file, which means that the process doesn't serve HTTP.
+"""A placeholder port number in the lock file, for a process that doesn't serve the node's API.
 
 It is written by `rungossip --no-web` without Redis, and by the node that a site starts
 automatically in development.
@@ -91,8 +90,8 @@ class EngineLock:
         `about` provides further fields of `LockHolder`.
 
         Raises:
-            ConfigurationError: The lock can't be acquired. If another process holds it, the message
-                identifies that process. For a shared lock, that is the last one to acquire it.
+            ConfigurationError: The lock can't be acquired. If it is taken, the message normally
+                identifies the last process that acquired it.
         """
         try:
             self._descriptor = self._lock(fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
@@ -127,7 +126,7 @@ class EngineLock:
             os.utime(self.path)
 
     def last_request(self) -> int | None:
-        """Return the lock file's modification time, or None if the file is gone.
+        """Return the lock file's modification time, or None if the file is gone or inaccessible.
 
         Another process updates this time by calling `request`, to ask for the lock.
         """

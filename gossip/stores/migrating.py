@@ -7,7 +7,7 @@ lock, so they must win the lease first.
 If the database already has tables, the node applies only the migrations of `SHIPPED_APPS`. Any
 other migration on disk could be an unfinished one that would delete the user's data.
 
-If the migrations of `SHIPPED_APPS` are already applied, `prepare_database` imports no migration at
+If the tables of `SHIPPED_APPS` are already up to date, `prepare_database` imports no migration at
 all. A standby process may take over long after it has started, when a deployment has put new
 migrations on the disk. Importing them can fail, because they may refer to functions that the
 modules in this process don't have yet.
@@ -154,7 +154,7 @@ class Pending:
             (self.ours if is_ours else self.others).append(step)
 
     def apply_ours(self) -> None:
-        """Apply the pending migrations of gossipnode and Django's apps (`ours`) atomically.
+        """Atomically apply the pending migrations that involve only `SHIPPED_APPS` (`ours`).
 
         This doesn't send `post_migrate`, because its receivers may need the user's migrations,
         which haven't been applied.
@@ -171,7 +171,7 @@ def has_added_migrations() -> bool:
 
 
 def unapplied_migrations(connection: BaseDatabaseWrapper) -> list[tuple[str, str]]:
-    """Return the app label and name of each migration that this database has not recorded.
+    """Return the app label and name of each unapplied migration that belongs in this database.
 
     Unlike `Pending`, this only compares file names, so it imports no migration.
     """

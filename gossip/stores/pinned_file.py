@@ -100,7 +100,7 @@ def is_lost(path: Path) -> bool:
 
 
 def connections_to(path: Path) -> WeakSet[sqlite3.Connection]:
-    """Return the set of open connections to this file. Each new connection must add itself.
+    """Return the set of open connections to this pinned file. Each new connection must add itself.
 
     If the file disappears and comes back, it is used again only if a connection has stayed open.
     """

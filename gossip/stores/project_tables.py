@@ -1,6 +1,6 @@
 """Finds rows that are in the wrong database when the project and the node have separate ones.
 
-This module also makes the project's tables read-only for `rungossip --offline`.
+This module also restricts writes to the project's tables for `rungossip --offline`.
 """
 
 from collections.abc import Iterator
@@ -83,7 +83,7 @@ def _names(models: set[type[Model]]) -> str:
 
 
 def refuse_writes(alias: str) -> None:
-    """Add triggers that reject writes to the project's tables, except those needed to log in.
+    """Add triggers that reject writes to the project's data, but still let users log in.
 
     The triggers stay in the database, so use this only on a temporary SQLite copy.
     """

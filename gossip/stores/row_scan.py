@@ -30,7 +30,7 @@ _ON_SERVER: Final = """
     WHERE coalesce(ahead, 0) < %s ORDER BY key
 """
 _KEYS: Final = 500
-"""The maximum number of keys per query. Old versions of SQLite allow only 999 parameters."""
+"""The maximum number of keys in an `IN` list. Old versions of SQLite allow only 999 parameters."""
 
 lenient: Final = partial(str, encoding="utf-8", errors="surrogateescape")
 """Decodes any bytes; those that are not UTF-8 become lone surrogates."""

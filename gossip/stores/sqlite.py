@@ -35,7 +35,7 @@ CHECKPOINT: Final = 1_000
 This is SQLite's default. The commit doesn't return until the checkpoint has finished.
 """
 EARLIER: Final = 50
-"""Once this many rows have changed, the journal runs a checkpoint if no local write is queued.
+"""Once this many rows have changed, the journal runs a checkpoint if it isn't busy.
 
 This makes it less likely that a later commit has to wait for an automatic checkpoint.
 """
@@ -50,12 +50,12 @@ _NOT_COMMITTED: Final = ("SQLITE_FULL", "SQLITE_IOERR_WRITE", "SQLITE_BUSY")
 
 _creating = threading.Lock()
 _open: Final["WeakSet[Connection]"] = WeakSet()
-"""All open connections to database files, excluding in-memory databases."""
+"""The open instances of `Connection`, except those created with `:memory:` or a `file:` URI."""
 _inherited: Final[set["Connection"]] = set()
 
 
 class Connection(sqlite3.Connection):
-    """A SQLite connection that has automatic checkpoints off, and closes itself if its setup fails.
+    """A SQLite connection that starts with automatic checkpoints off, and closes if setup fails.
 
     It also makes the database file inaccessible to other users. Databases that the host project
     defines itself use this class only if their `factory` option selects it.
@@ -150,8 +150,8 @@ def is_inherited(file: str | Path) -> bool:
 
 
 def _close_before_fork() -> None:
-    """Close this thread's idle SQLite connections, so that a forked child doesn't inherit them."""
-    # Skip Django's `connections` if no SQLite file is open. Django may not be configured yet.
+    """Close this thread's idle `Connection` objects, so that a forked child can't inherit them."""
+    # Skip Django's `connections` if there is nothing to close. Django may not be configured yet.
     for each in connections.all(initialized_only=True) if _open else ():
         if each.connection in _open and not each.connection.in_use:
             each.close()

@@ -106,7 +106,7 @@ def hashes_after(alias: str, last: int) -> tuple[Restored, int] | None:
 
 
 def load_hashes(alias: str) -> TombstoneHashes:
-    """Return the hashes of all discarded tombstones, so that an import can skip deleted entries.
+    """Return the stored hashes of discarded tombstones, so that imports can skip deleted entries.
 
     The result is empty if the database is too old to have the table of hashes.
     """

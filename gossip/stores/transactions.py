@@ -3,8 +3,8 @@
 If the connection to the server breaks during a commit, or SQLite fails to flush a commit, the
 outcome is unknown. The commit is then *in doubt* until the caller has repeated it successfully.
 
-If an existing connection turns out to be broken, the transaction is retried immediately on a new
-connection.
+If an existing connection to a server turns out to be broken, the transaction is retried immediately
+on a new connection.
 """
 
 import sqlite3

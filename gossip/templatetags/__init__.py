@@ -1,5 +1,5 @@
 """Template libraries.
 
 Start reading at `gossip`, which has the filter that reads keys in a site's templates.
-`gossip_static` has the `{% static %}` tag that the node's own pages use.
+`gossip_static` has the `{% static %}` tag that the node's pages outside the admin use.
 """

@@ -48,7 +48,7 @@ class NullJournal(Journal):
 
 
 def diff_entries(before: Mapping[str, Entry], after: Mapping[str, Entry]) -> Iterator[Entry]:
-    """Yield the new entry of each key that changed; a tombstone for a key that is gone."""
+    """Yield each new or changed entry, and a tombstone for each removed key that had a value."""
     for key, entry in before.items():
         if key not in after and not entry.deleted:
             yield Entry(key, entry.version, None)

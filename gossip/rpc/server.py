@@ -79,7 +79,7 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
     """The address of an `RpcServer`."""
 
     epoch: int = 0
-    """A number that increases with each takeover. Clients switch to a worker with a greater one."""
+    """With Redis, this increases at each takeover, so that clients recognize a newer worker."""
     host: str = ""
     port: int = 0
     secret: str = ""
@@ -160,7 +160,7 @@ class RpcServer:
 
     @property
     def processes(self) -> int:
-        """The number of other processes that are connected to the worker, excluding standbys."""
+        """The number of RPC clients connected to this server, excluding standbys."""
         return max(0, self._connected - self._standbys)
 
     async def open(self, host: str, port: int = 0) -> int:

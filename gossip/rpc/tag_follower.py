@@ -75,7 +75,7 @@ class TagFollower:
 
     @property
     def table(self) -> TagTable:
-        """This process's copy of the worker's tags, emptied if a change may have been missed."""
+        """This process's copy of the worker's tags, emptied after a long stall (see `STALL`)."""
         self._check_stall()
         return self._table
 

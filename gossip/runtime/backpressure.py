@@ -15,8 +15,8 @@ The node receives all accepted messages as one event, so messages from the same 
 can share a frame.
 
 If a message can't be accepted, its sender waits, and fails after `SEND_TIMEOUT`. There is one
-first-in, first-out queue for each set of destinations, so a slow member doesn't delay messages to
-other members.
+first-in, first-out queue for each set of destinations, so senders that wait for a slow member
+don't hold up the other queues.
 """
 
 import asyncio
@@ -83,7 +83,7 @@ A `send` call that would exceed it is rejected as `overloaded`.
 ALL_WAITING: Final = 2 * WAITING
 """The limit in bytes for all blocked sends together.
 
-It is greater than `WAITING`, so that sends to one slow member can't use up all the space.
+It is greater than `WAITING`, so that the queue for one slow member can't use up all the space.
 """
 RECORD: Final = 200
 """The approximate memory overhead of a message in bytes, excluding its topic and value."""
@@ -157,7 +157,7 @@ class Writers:
         """The total size in bytes of all pending large batches, as estimated by `_weight`."""
         self._open = True
         self.committing: set[RequestId] = set()
-        """The requests that were passed to the journal, and so may already be on disk."""
+        """The pending requests that were passed to the journal, and so may already be on disk."""
         self._awaiting_copies: set[RequestId] = set()
         """The requests that are committed locally, and are waiting for peers to store them."""
 
@@ -337,7 +337,7 @@ class Senders:
         self._accepted: list[Outgoing] = []
         self._accepted_size = 0
         self._queues: OrderedDict[frozenset[str], _Queue] = OrderedDict()
-        """One queue for each set of destinations. The most recently served queue is last."""
+        """One queue for each set of destinations. A queue moves to the end when it is served."""
         self._waiting_size = 0
         self._open = True
         self.refused = 0

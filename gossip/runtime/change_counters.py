@@ -156,9 +156,9 @@ class CounterReader:
     def open(cls, location: Location, requested_at: int) -> Self | None:
         """Open the engine's counters, or return None if this process can't access them.
 
-        They are inaccessible if the engine runs on another machine, in another container or as
-        another user. `requested_at` is the monotonic time in nanoseconds just before the caller
-        requested the location.
+        They are usually inaccessible if the engine runs in another container or as another user,
+        and always on another machine. `requested_at` is the monotonic time in nanoseconds just
+        before the caller requested the location.
         """
         # The engine's own process can't be a reader. A process doesn't see its own POSIX lock, and
         # closing any descriptor of the file would release that lock.

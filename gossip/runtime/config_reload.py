@@ -19,7 +19,7 @@ class RulesFiles(Protocol):
         """Messages that explain why the current content of a file is being ignored."""
 
     def poll(self) -> Rules | None:
-        """Return the new rules if a file has changed, or else None. This blocks on disk I/O."""
+        """Return new rules if this poll loaded a valid change, or else None. Does blocking I/O."""
 
 
 async def reload_rules(files: RulesFiles, changed: Callable[[Rules], None]) -> None:

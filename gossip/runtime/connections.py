@@ -229,7 +229,7 @@ class LinkConnection:
         self._outbound.send(frame)
 
     def close(self, code: int, reason: str) -> None:
-        """Close after sending what is queued. Drop what the peer sends from now on."""
+        """Try to send what is queued, and then close. Drop what the peer sends from now on."""
         self._outbound.close(code, reason)
         # Wake the transport if it is blocked in `room`. Otherwise, it would never read from the
         # socket again, and wouldn't notice the close.
@@ -265,7 +265,7 @@ class DialRunner:
     async def run(self, dial: Dial) -> None:
         """Connect to a peer, and return when the connection closes.
 
-        If no connection was opened, report `DialFailed`, whatever the cause.
+        If no connection was opened, report `DialFailed`, unless the attempt was cancelled.
         """
         attempt = _Attempt(self._hub)
         refused, detail = False, ""

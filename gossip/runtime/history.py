@@ -10,7 +10,7 @@ import msgspec
 MAX_RECORDS: Final = 20_000
 """The maximum number of records, which use about 5 MB.
 
-That is enough for two weeks of samples, or for three days with about 200 other records an hour.
+That is enough for almost two weeks of samples, or for three days with 200 other records an hour.
 """
 SAMPLE: Final = "sample"
 """The `kind` of the records that summarize one minute. Their `detail` is a `Sample` as JSON."""
@@ -43,9 +43,9 @@ class Sample(msgspec.Struct, frozen=True):
     writes: float
     """The number of local writes per second."""
     frames: float
-    """The number of frames received from other nodes per second."""
+    """The number of valid frames received from other nodes per second."""
     commit: float | None
-    """The 99th percentile of commit times in milliseconds, or `None` without local writes."""
+    """The 99th percentile of commit times in milliseconds, or `None` if none were measured."""
     lag: float | None
     """The 99th percentile of the delay of the node's timers, in milliseconds."""
     members: int

@@ -33,7 +33,7 @@ PAUSED: Final = 5.0
 Load alone is unlikely to cause such a long delay.
 """
 JOIN_WINDOW: Final = 10.0
-"""Members that join within this many seconds of startup get no history record of their own.
+"""Members that join within this many seconds of startup get no `peer_joined` record.
 
 Instead, a single record gives their number.
 """

@@ -5,8 +5,8 @@ There are four kinds of event:
 - Urgent events are all those that aren't listed below, such as commit results, failed connection
   attempts, flow control, outgoing messages and the request to stop. There are few of them, because
   most result from something that the node did, and outgoing messages are combined into one event.
-- Timers are also few. If 30 connection events are queued when a timer fires, the timer waits until
-  30 have been handled. Each connection adds at most `AHEAD_OF_TIMERS` to that number.
+- Timers are also few. If 30 connection events are queued when a timer fires, it normally waits
+  until 30 have been handled. Each connection adds at most `AHEAD_OF_TIMERS` to that number.
 - Writes come from local clients, and are limited by `Limits.pending_writes`.
 - Connection events wait in a bounded queue for each connection (see `connections`).
 
@@ -103,7 +103,7 @@ class Inbox:
     def hold(self) -> None:
         """Suspend the connection that supplied the last event, until `release` is called.
 
-        The driver calls this when the node couldn't finish its work in one time slice. Otherwise,
+        The driver calls this when the node postpones part of its work for an event. Otherwise,
         the connection's further frames would pile up more unfinished work in the node.
         """
         source = self._served
@@ -137,7 +137,7 @@ class Inbox:
         return bool(len(self) or (self._ready and not self._paused))
 
     async def wait(self) -> None:
-        """Wait until something has been added since the previous call."""
+        """Wait until an event may be available. `next` can still return None afterwards."""
         await self._wake.wait()
         self._wake.clear()
 

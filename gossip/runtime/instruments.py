@@ -74,7 +74,7 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     loop_lag: Distribution
     """How late the event loop ran the node's timers. At least one timer is due every second."""
     commits: Distribution
-    """How long local writes took to reach the disk.
+    """How long local writes, and copies that peers asked this node to store, took to reach disk.
 
     If several writes are committed together, only the one that waited longest is measured.
     """
@@ -83,7 +83,7 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     journal_failing: bool
     """Whether the node is currently failing to write to its database."""
     writes_waiting: int
-    """The number of local writes that the node hasn't acknowledged yet."""
+    """The number of local writes that are waiting for the node's reply. A batch counts as one."""
     events_waiting: int
     """The number of events, mostly received frames, that the node hasn't processed yet."""
     outbound_waiting: int
@@ -102,7 +102,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     web_processes: int = 0
     """The number of other processes that are connected to the one that runs the node.
 
-    Standbys aren't counted. Without Redis, this is always 0.
+    Standbys aren't counted, and a process with two RPC clients counts twice. Without Redis, this is
+    always 0.
     """
     layer: dict[str, LayerCounts] = {}
     """Deprecated. If `worker` is set, this maps `"web"` and `"worker"` to counts of zero."""

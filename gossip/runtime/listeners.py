@@ -24,7 +24,7 @@ QUEUED: Final = 16 * 1_048_576
 RECORD: Final = 300
 """The approximate memory overhead of a message in bytes, excluding the content of its fields."""
 LISTENERS: Final = ReaderKind("listener", descriptors=8)
-"""One listener is allowed for every eight file descriptors in the process's limit.
+"""At most one listener is allowed for every eight file descriptors in the process's limit.
 
 A listener in a web process uses two descriptors, so listeners use at most a quarter of `ulimit -n`.
 Watchers use at most half, which leaves a quarter for everything else.
@@ -49,7 +49,7 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
     reply: str | None = None
     """The topic for replies if the message is a query, and otherwise `None`."""
     position: Position | None = None
-    """The message's position in the sender's sequence of broadcasts. Comparisons ignore it."""
+    """For a broadcast, its position among the sender's broadcasts. Comparisons ignore it."""
     deadline: int | None = None
     """When the sender of a query stops waiting, as Unix time in milliseconds on the local clock.
 
@@ -95,10 +95,10 @@ class Message(msgspec.Struct, frozen=True, eq=False, weakref=True, tag=True):
 class Gap(msgspec.Struct, frozen=True, weakref=True, tag=True):
     """A notice that messages from one member may have been lost.
 
-    Every listener receives it, because the topics of the lost messages are unknown. It usually
-    arrives within 3 seconds after the member is reachable again, but can take 18 seconds or more.
-    You also receive one after the member restarts, unless it shut down cleanly while it was
-    connected to the local node.
+    You receive it whichever prefix you listen to, because the topics of the lost messages are
+    unknown. It usually arrives within 3 seconds after the member is reachable again, but can take
+    18 seconds or more. You also receive one after the member restarts, unless it shut down cleanly
+    while it was connected to the local node.
 
     There is no notice while the member stays unreachable, or if it both started and crashed while
     the local node was disconnected from it.

@@ -48,7 +48,8 @@ class AsyncClient:
     The client doesn't need Django settings. You can share it between the tasks of one event loop.
     After a fork, the child process opens its own connections. Use the client in an `async with`
     block, or await `close` when you have finished. It sends up to 32 requests at a time, and
-    further calls wait for their turn. Open streams and exports don't count towards that limit.
+    further calls wait for their turn. Open streams, exports and the client's own health checks
+    don't count towards that limit.
 
     **Errors.** Every method raises subclasses of `ClientError`. In addition to the exceptions that
     a method lists, it can raise `Refused` if the token doesn't permit the request, `BadRequest` if
@@ -96,8 +97,8 @@ class AsyncClient:
       match only the subdomains.
     - `host:port` for a single port, or `*` for every URL.
 
-    **Logging.** The `gossipnode.client` logger warns when a stream reconnects, and when the node
-    had to change a value, for example by rounding a large integer.
+    **Logging.** The `gossipnode.client` logger warns about failures that make a stream reconnect,
+    and when the node had to change a value, for example by rounding a large integer.
 
     Args:
         url: The node's URL, which may include a path. For failover, pass up to 64 URLs as a list or
@@ -962,10 +963,10 @@ class AsyncClient:
             current: Yield the current values first, and then the changes.
             exact: Treat `prefix` as a complete key, and watch only that key.
             on_synced: A regular function, not a coroutine function, to call once, without
-                arguments, after your loop has received all of the current values, even if there are
-                none. If you pass it, the watch doesn't start on a node whose data may be
-                incomplete, meaning that its `Gossip-Stale` header is `provisional`, `behind` or
-                `worker`.
+                arguments, after the watch has listed the current values, even if there are none.
+                With `current`, your loop has received them by then. If you pass a function, the
+                watch doesn't start on a node whose data may be incomplete, meaning that its
+                `Gossip-Stale` header is `provisional`, `behind` or `worker`.
 
         Yields:
             A `Change` for each write or delete. After a delete, `change.deleted` is `True` and
@@ -1004,8 +1005,9 @@ class AsyncClient:
         Args:
             current: Yield all of the current members first, and then the changes.
             on_synced: A regular function, not a coroutine function, to call once, without
-                arguments, after your loop has received all of the current members. If you pass it,
-                the watch doesn't start on a node whose data may be incomplete.
+                arguments, after the watch has listed the current members. With `current`, your loop
+                has received them by then. If you pass a function, the watch doesn't start on a node
+                whose data may be incomplete.
 
         Yields:
             A `Member` with its new status and tags. A member that the node no longer lists has the
@@ -1043,7 +1045,8 @@ class AsyncClient:
             The key's `Entry`.
 
         Raises:
-            WaitTimeout: If a node responded, but the key didn't appear in time.
+            WaitTimeout: If a node responded, but the key or its newer version didn't appear in
+                time.
             Refused: If the client isn't allowed to read this key.
             Unreachable: If the client never managed to connect to a node.
             Unavailable: If the client connected, but no node accepted the request.
@@ -1083,7 +1086,7 @@ class AsyncClient:
 
         Loops over `watch`, `watch_members` and `listen` end without an error. A write, `send` or
         `ask` that is waiting for its response raises `AnswerLost`. A pending `wait`, a `listen`
-        that hasn't connected yet, and all later calls raise `BadRequest`.
+        that hasn't connected yet, and later calls that need a node raise `BadRequest`.
 
         Returns:
             `None`. It isn't an error to close a client twice.

@@ -39,10 +39,11 @@ def in_batches(items: Iterable[Item]) -> Iterator[list[Item]]:
         items: `Write` objects for `batch`, or lines of an export for `merge`.
 
     Yields:
-        Lists of up to 1,000 items, with a total size of up to 1 MiB.
+        Lists of up to 1,000 items, with a total size of up to 1 MiB. A single item that is larger
+        than that gets its own list, which `batch` or `merge` will reject.
 
     Raises:
-        BadRequest: If a `Write` is invalid, for example because its value can't be encoded as JSON.
+        BadRequest: If a `Write` can't be encoded, for example because its value isn't valid JSON.
 
     Examples:
         >>> from gossipnode.client import Client, Write, in_batches
@@ -185,7 +186,7 @@ class Export:
         return {"method": "GET", "url": "gossip/export", "params": self._query}
 
     def check(self, response: httpx.Response) -> None:
-        """Raise `ClientError` if the request failed or the node's data is incomplete.
+        """Raise `ClientError` if the request failed, or the data is incomplete without `partial`.
 
         If the status is an error, the caller must have read the body already.
         """

@@ -1,9 +1,9 @@
 """Holds a client's HTTP connections, and interrupts waiting calls when the client is closed.
 
 Closing an httpx client doesn't wake a thread that is waiting for a socket, or a task that is
-connecting. These classes wake them, so that watches and listeners end promptly. `Connections` shuts
-down the sockets, which it finds through httpx's `trace` extension. `AsyncConnections` cancels the
-code inside its `interruptible()` blocks.
+connecting. These classes interrupt such waits, so that watches and listeners end promptly.
+`Connections` shuts down the connected sockets, which it finds through httpx's `trace` extension.
+`AsyncConnections` cancels the code inside its `interruptible()` blocks.
 """
 
 import socket

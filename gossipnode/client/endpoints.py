@@ -97,7 +97,7 @@ class Call(Generic[T]):
         listing can't be trusted. If the node has only reached its quota, the client must still list
         its keys, or nobody could delete them. Only `/readyz` tells the two apart.
 
-        Raises `Unavailable` for `Gossip-Stale: provisional`.
+        Raises `Unavailable` if a result that implies missing keys has `Gossip-Stale: provisional`.
         """
         mark = response.headers.get(STALE) if self.shows_absence(result) else None
         if mark == "provisional":

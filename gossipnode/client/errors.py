@@ -105,11 +105,12 @@ class Unavailable(ClientError):
 class Congested(Unavailable):
     """A message was rejected with 429 Too Many Requests, so nothing was sent.
 
-    If the node's queue of outgoing messages is full, the client retries before it raises this
-    exception. It retries on the same node, so that your messages stay in order.
+    If the node has too many outgoing messages or large requests waiting, the client retries before
+    it raises this exception. It retries on the same node, so that your messages stay in order.
 
     Attributes:
-        throttled: `True` if a rate limit rejected the request, and `False` if the queue is full.
+        throttled: `True` if a rate limit rejected the request, and `False` if the node is
+            overloaded.
         retry_after: How many seconds the node asks you to wait.
     """
 

@@ -1,8 +1,9 @@
 """Chooses the node for each request, and keeps connections separate after a fork.
 
 In this package, a node's `mark` is the value of its `Gossip-Stale` header. A node is stale if it
-sends that header, and healthy if it responds without it. The client switches from a stale node to a
-healthy one. The value `partial` is an exception, because it affects only the read that received it.
+sends that header, and healthy if it responds successfully without it. The client switches from a
+stale node to a healthy one. The value `partial` is an exception, because it affects only the read
+that received it.
 
 Tags and conditional writes always use the first URL, so the client returns to that node (failback)
 once it has been healthy for the hold-down time.
@@ -35,16 +36,16 @@ caller for `PROBE_TIMEOUT`, which is a tenth of this interval.
 PROBES: Final = 3
 """The maximum number of consecutive probes, so that many unresponsive nodes can't stall a call."""
 HOLD_DOWN: Final = 5.0
-"""How many seconds the first URL's node must be healthy before the client switches back to it. The
-time doubles if the node stays healthy for that long and then fails again.
+"""How many seconds the first URL's node must be healthy before the client switches back to it from
+another healthy node. The time doubles if the node stays healthy for that long and then fails again.
 """
 LONGEST_HOLD_DOWN: Final = 60.0
 """The upper limit, in seconds, for the doubling of `HOLD_DOWN`. If a node stays healthy for twice
 this long, the wait before switching back to it is reset to `HOLD_DOWN`.
 """
 REPLICATION: Final = 1.0
-"""How many seconds the client waits after a write before switching back to the first URL. This
-gives the write time to replicate to that URL's node.
+"""How many seconds the client waits after a write before reads switch from a healthy node back to
+the first URL. This gives the write time to replicate to that URL's node.
 """
 
 T = TypeVar("T")
@@ -61,7 +62,7 @@ class _NodeHealth:
     """What a client knows of one node."""
 
     mark: str = ""
-    """The `Gossip-Stale` header of the node's last response, or an empty string."""
+    """The `Gossip-Stale` value of the last usable response or heartbeat, or an empty string."""
     seen_at: float = -math.inf
     healthy_since: float = math.inf
     next_probe: float = -math.inf
@@ -102,7 +103,7 @@ class NodeSelector:
         return next(node for node in in_order if node not in tried)
 
     def prefer(self, node: int) -> None:
-        """Ask this node first from now on."""
+        """Make this the preferred node, which `choose()` returns first."""
         self._preferred = node
 
     def note_write(self, node: int) -> None:
@@ -110,7 +111,7 @@ class NodeSelector:
         self._preferred, self._written_at = node, self.clock()
 
     def pin(self, node: int) -> None:
-        """Send the next read to this node, even if it is stale."""
+        """Prefer this node, and don't let the next read switch nodes to avoid stale data."""
         self._preferred, self._is_pinned = node, True
 
     def take_pin(self) -> bool:
@@ -148,7 +149,7 @@ class NodeSelector:
         health.next_probe = now + max(interval, min(retry_after or 0.0, MAX_WAIT))
 
     def has_marked(self, node: int) -> bool:
-        """Whether the node's last response had a `Gossip-Stale` header."""
+        """Whether the node's last usable response or heartbeat had a `Gossip-Stale` value."""
         return bool(self._health[node].mark)
 
     def probes(self, node: int, *, listing: bool = False) -> Iterator["Probe"]:

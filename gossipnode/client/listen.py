@@ -244,7 +244,7 @@ class Subscriber(MessageReader[Message | Gap]):
         return backoff(1)
 
     def _restart(self) -> None:
-        """Reset the retries and start again at the first URL.
+        """Reset the retries, and prefer the first URL again.
 
         If the stream has connected before, the number of retries is unlimited.
         """

@@ -220,8 +220,8 @@ class Gap:
     You receive a `Gap` when the client reconnects, when messages from a member were lost on the
     way, and when a member restarts without a clean shutdown. A loss can be detected only after the
     sender is reachable again. The notice then usually arrives within 3 seconds, but can take 18
-    seconds or more. You don't receive one for a sender that started and crashed while your node was
-    cut off from it.
+    seconds or more. Some losses go undetected, for example if a sender started and crashed while
+    your node was cut off from it.
 
     Attributes:
         sender: The node ID of the member whose messages may be missing, or an empty string if they

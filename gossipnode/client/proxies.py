@@ -2,7 +2,7 @@
 
 httpx can read `HTTP_PROXY` and the related variables too, but it ignores IPv4 ranges in `NO_PROXY`
 and raises an error for IPv6 ranges. The client therefore makes the choice itself, once for each
-URL. Every form of entry that httpx supports has the same meaning here.
+URL. It accepts the same forms of entry as httpx, as well as ranges.
 """
 
 import logging

@@ -8,8 +8,8 @@ was lost, a retry could overwrite what others have written since. A write also f
 node if the node responds that it is unavailable and wrote nothing. A write with too few copies has
 been stored, so it isn't retried. Messages are treated as writes.
 
-A request that was throttled with status 429 had no effect, so even a write goes to the next node.
-Later rounds skip the throttled node until the time in its `Retry-After` header has passed.
+A request that was throttled with status 429 had no effect, so even a write can fail over. Later
+rounds skip the throttled node until the time in its `Retry-After` header has passed.
 """
 
 import logging
@@ -45,19 +45,21 @@ COPIES_TIMEOUT: Final = 5.0
 the read timeout of a write that asks for several `copies`.
 """
 FAILOVER_TIMEOUT: Final = 2.0
-"""The timeout in seconds while there are other nodes left to try. It allows for one lost packet
-when connecting.
+"""The seconds to wait for a connection, or for the response to a read, while there are nodes that
+the call hasn't tried yet. This allows for one lost packet when connecting.
 """
 RETRIES: Final = 2
-"""The default number of retries. Their delays total at most 0.3 s, so that a script fails quickly
-when its node is down.
+"""The default number of retries. Their backoff delays total at most 0.3 s, so that a script fails
+quickly when its node is down.
 """
 MAX_CONCURRENT: Final = 32
 """The maximum number of concurrent requests of an `AsyncClient`, apart from streams and health
 checks. With many more, httpx's connection pool becomes very slow.
 """
 FIRST_DELAY: Final = 0.1
-"""The longest delay before the first retry, in seconds. It doubles for each further retry."""
+"""The longest backoff before the first retry, in seconds. It doubles for each further retry, up to
+`LONGEST_DELAY`.
+"""
 LONGEST_DELAY: Final = 5.0
 """The maximum delay between retries in seconds, which is about how long a node takes to restart. A
 rate limit's `Retry-After` header can make a delay longer.
@@ -111,9 +113,10 @@ class Attempts:
     ) -> None:
         """Prepare the first round of attempts, in which each node is tried once.
 
-        `retries` is the number of rounds that may follow the first. With `only`, no other node is
-        contacted. `max_wait` is the longest `Retry-After` to wait for. Listeners, and watches
-        without a time limit, pass None because they don't give up on account of a long delay.
+        `retries` is the number of rounds that may follow the first, unless `startup` allows more.
+        With `only`, no other node is contacted. `max_wait` is the longest `Retry-After` to wait
+        for. Listeners, and watches without a time limit, pass None because they don't give up on
+        account of a long delay.
         """
         self._max_wait = max_wait
         self._throttles = Throttles(nodes.clock)
@@ -245,7 +248,8 @@ class Attempts:
     def probes_after_response(self) -> Iterator[Probe]:
         """After a read from a stale node, yield health checks for the other nodes.
 
-        If one of those nodes is healthy, `must_repeat` becomes true.
+        `must_repeat` then says whether to repeat the read on a healthy node. A call does this at
+        most once, and not at all if it was directed to a particular node.
         """
         if self._may_move and self._is_read and self.nodes.has_marked(self._node):
             self._may_move = False
@@ -260,7 +264,7 @@ class Attempts:
         return self._next is not None
 
     def _back_off(self, refusal: Congested) -> float:
-        """Return the delay before retrying on the same node, whose message queue is full.
+        """Return the delay before retrying on the same node, which is overloaded.
 
         Failing over would spread the overload, and could deliver messages out of order.
         """

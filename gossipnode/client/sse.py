@@ -1,4 +1,4 @@
-"""Parses server-sent events, and wraps a stream of messages for the caller. No I/O."""
+"""Parses server-sent events, and wraps a stream of messages for the caller."""
 
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
@@ -7,8 +7,8 @@ from typing import Any, Final, NamedTuple, Self, TypeVar, cast
 from gossipnode.client.errors import UnexpectedAnswer
 
 LONGEST: Final = 1_048_576
-"""The maximum length of a line in bytes. A value can be 128 KiB, or six times that if every byte is
-escaped.
+"""The maximum number of bytes to buffer for an unfinished line. A value can be 128 KiB, or six
+times that if every byte is escaped.
 """
 COMMENT: Final = ":"
 """The event kind used for heartbeats, which arrive as comments. In such an event, `data["mark"]` is

@@ -88,8 +88,8 @@ class Client:
       match only the subdomains.
     - `host:port` for a single port, or `*` for every URL.
 
-    **Logging.** The `gossipnode.client` logger warns when a stream reconnects, and when the node
-    had to change a value, for example by rounding a large integer.
+    **Logging.** The `gossipnode.client` logger warns about failures that make a stream reconnect,
+    and when the node had to change a value, for example by rounding a large integer.
 
     Args:
         url: The node's URL, which may include a path. For failover, pass up to 64 URLs as a list or
@@ -940,10 +940,11 @@ class Client:
             prefix: Watch only keys that start with this string. By default, all keys are watched.
             current: Yield the current values first, and then the changes.
             exact: Treat `prefix` as a complete key, and watch only that key.
-            on_synced: A function to call once, without arguments, after your loop has received all
-                of the current values, even if there are none. If you pass it, the watch doesn't
-                start on a node whose data may be incomplete, meaning that its `Gossip-Stale` header
-                is `provisional`, `behind` or `worker`.
+            on_synced: A function to call once, without arguments, after the watch has listed the
+                current values, even if there are none. With `current`, your loop has received them
+                by then. If you pass a function, the watch doesn't start on a node whose data may be
+                incomplete, meaning that its `Gossip-Stale` header is `provisional`, `behind` or
+                `worker`.
 
         Yields:
             A `Change` for each write or delete. After a delete, `change.deleted` is `True` and
@@ -981,9 +982,9 @@ class Client:
 
         Args:
             current: Yield all of the current members first, and then the changes.
-            on_synced: A function to call once, without arguments, after your loop has received all
-                of the current members. If you pass it, the watch doesn't start on a node whose data
-                may be incomplete.
+            on_synced: A function to call once, without arguments, after the watch has listed the
+                current members. With `current`, your loop has received them by then. If you pass a
+                function, the watch doesn't start on a node whose data may be incomplete.
 
         Yields:
             A `Member` with its new status and tags. A member that the node no longer lists has the
@@ -1021,7 +1022,8 @@ class Client:
             The key's `Entry`.
 
         Raises:
-            WaitTimeout: If a node responded, but the key didn't appear in time.
+            WaitTimeout: If a node responded, but the key or its newer version didn't appear in
+                time.
             Refused: If the client isn't allowed to read this key.
             Unreachable: If the client never managed to connect to a node.
             Unavailable: If the client connected, but no node accepted the request.
@@ -1055,11 +1057,11 @@ class Client:
 
         Leaving a `with` block calls this method. You can call it from any thread, for example to
         stop a watch that another thread is reading. A thread that is still opening a TCP connection
-        stops only when that attempt times out.
+        stops only when that attempt completes or times out.
 
         Loops over `watch`, `watch_members` and `listen` end without an error. A write, `send` or
         `ask` that is waiting for its response raises `AnswerLost`. A pending `wait`, a `listen`
-        that hasn't connected yet, and all later calls raise `BadRequest`.
+        that hasn't connected yet, and later calls that need a node raise `BadRequest`.
 
         Returns:
             `None`. It isn't an error to close a client twice.

@@ -16,8 +16,8 @@ DEFAULT_RETRY_AFTER: Final = 1.0
 MAX_RETRY_AFTER: Final = 86_400.0
 """The largest delay that an error reports, so that callers can safely pass it to `sleep()`."""
 MAX_CALL_WAIT: Final = 10.0
-"""The longest `Retry-After`, in seconds, that a call waits for. The call skips a node that asks for
-a longer wait, and raises an error if no other node is left.
+"""The longest `Retry-After`, in seconds, that an ordinary (non-streaming) call waits for. The call
+skips a node that asks for a longer wait, and raises an error if no other node is left.
 """
 MAX_WAIT: Final = 60.0
 """The most seconds for which streams and health checks avoid a throttled node. Without this limit,

@@ -45,8 +45,8 @@ from gossipnode.client.throttling import Throttles, retry_after
 from gossipnode.client.watch_targets import WatchTarget
 
 IDLE_TIMEOUT: Final = 40.0
-"""The seconds of silence after which a connection is closed. A node sends at least one heartbeat
-every 15 seconds.
+"""The seconds of silence after which a watch or listener with a single URL reconnects. A node sends
+at least one heartbeat every 15 seconds.
 """
 HEARTBEAT: Final = 2
 """The heartbeat interval, in seconds, that a stream requests when it needs frequent heartbeats."""
@@ -70,7 +70,7 @@ DRAINED_AFTER: Final = 0.25
 """
 DEADLINE_SLACK: Final = 0.5
 """The seconds by which the event stream's read timeout may extend past the time limit of
-`Client.wait`. It is also the shortest timeout that a connection attempt gets.
+`Client.wait`. It is also the shortest timeout for connecting to the event stream.
 """
 
 T = TypeVar("T")
@@ -297,9 +297,10 @@ class Watcher(Generic[T]):
         return min(delay, max(left, 0.0))
 
     def _skip_throttled(self, delay: float) -> float:
-        """Switch to the node whose `Retry-After` ends first, and return the seconds to wait.
+        """Choose the node for the next connection, and return the seconds to wait.
 
-        The result is at least `delay`.
+        The result is at least `delay`. Nodes that are still rate-limited after `delay` are skipped.
+        If all of them are, the one whose `Retry-After` ends first is chosen.
         """
         in_order = ((self.node + step) % self.nodes.count for step in range(self.nodes.count))
         waits = {node: max(delay, self._throttles.remaining(node)) for node in in_order}

@@ -74,14 +74,14 @@ class SeenVersions:
         self._deletes: OrderedDict[str, _Seen] = OrderedDict()
         self._unreported: dict[str, Hashable] = {}
         """The keys that already existed when the watch started, and weren't reported to the caller.
-        Each maps to the identity of the node that listed it. An event for such a key is reported
-        even if its version is already known.
+        Each maps to the identity of the node that listed it. The first event for such a key is
+        reported even if the listing had the same version.
         """
         self._node = 0
         """The node that the event stream is connected to."""
         self._source: Hashable = None
         self._disputes: dict[int, dict[str, float]] = {}
-        """For each node and key, when the node began to return an outdated version of the key."""
+        """For each node and key, when the watch first found the key outdated or missing there."""
         self._unmarked_since: dict[int, float] = {}
         self._reading_node, self._reading_began = 0, 0.0
         self._unseen: set[str] = set()
@@ -126,7 +126,7 @@ class SeenVersions:
         self._unmarked_since.setdefault(node, self._clock())
 
     def on_event(self, change: Change) -> bool:
-        """Remember the change in an event; return whether to report it."""
+        """Compare an event's change with the known version, and return whether to report it."""
         was_unreported = change.key in self._unreported
         # The watch's first listing may already include writes whose events the same node hasn't
         # delivered yet. If the listed key wasn't reported to the caller, report its event even if
@@ -171,7 +171,7 @@ class SeenVersions:
         return is_new and (had_value or (reports_new and not change.deleted))
 
     def finish_reading(self) -> list[Change]:
-        """Return a delete for each key that has vanished without leaving a tombstone."""
+        """Finish a listing, and return deletes for the missing keys that now count as lost."""
         gone: list[Change] = []
         for key in sorted(self._unseen):
             table = self._values if key in self._values else self._deletes
@@ -249,7 +249,7 @@ class WatchTarget(ABC, Generic[T]):
         self.to_read: Call[Any] | None = None
         """The request to send before processing more of the stream, if any."""
         self.is_small = True
-        """Whether the last listing of the watched keys or members fit on one page."""
+        """Whether the last listing of the watched keys or members needed only one request."""
 
     @property
     def is_disputed(self) -> bool:
@@ -347,7 +347,7 @@ class KeysTarget(WatchTarget[Change]):
 class MembersTarget(WatchTarget[Member]):
     """Watches the status and tags of each member.
 
-    An event doesn't contain the member's full record, so each event triggers a new listing.
+    An event doesn't contain the member's full record, so member events trigger a new listing.
     """
 
     def __init__(self, *, current: bool) -> None:

@@ -287,7 +287,7 @@ def test_empty_plain_text_is_stored_as_empty_string(client, port):
 
 
 @pytest.mark.parametrize("typed", ["[section]\nname = 1", '"two\nlines"', "two\nlines"])
-def test_error_for_pasted_lines_suggests_plain_text(client, port, typed):
+def test_error_for_multiline_invalid_json_suggests_plain_text_option(client, port, typed):
     [error] = messages(open_form(client, ADD).fill(key="k", value=typed).submit())
     assert "“Plain text”" in error
 

@@ -182,7 +182,9 @@ def test_files_accept_maximum_number_of_keys_and_members(operator: Operator) -> 
     assert len(found.members or ()) == MEMBERS
 
 
-def test_missing_file_directory_and_pipe_are_rejected(operator: Operator, tmp_path: Path) -> None:
+def test_cluster_keys_file_is_rejected_if_missing_or_not_regular_file(
+    operator: Operator, tmp_path: Path
+) -> None:
     operator.variables["GOSSIP_CLUSTER_KEYS_FILE"] = str(tmp_path / "none")
     assert operator.refusal().endswith("none: it cannot be read (No such file or directory)")
     os.mkfifo(tmp_path / "pipe")

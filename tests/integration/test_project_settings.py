@@ -127,7 +127,7 @@ def test_migrate_lists_nothing_at_verbosity_0(tmp_path):
     assert "Applied" not in Shop(tmp_path).manage("migrate", "-v0")
 
 
-def test_migrate_does_not_fake_existing_table_in_separate_project_database(tmp_path):
+def test_migrate_fails_if_app_table_already_exists_in_separate_project_database(tmp_path):
     shop = Shop(tmp_path, SEPARATE)
     shop.manage("migrate", "shop")
     shop.manage("migrate", "shop", "zero", "--fake")

@@ -72,7 +72,7 @@ async def test_legacy_node_does_not_forward_message_without_positive_ttl(ttl: An
         assert await forwarded(raw, other, ttl) is None
 
 
-async def test_legacy_node_echoes_message_only_if_it_arrived_on_second_socket_of_sender() -> None:
+async def test_legacy_node_forwards_back_to_sender_only_over_different_connection() -> None:
     async with Double(settings()) as peer, dialed(peer) as mapped, dialed(peer) as second:
         await mapped.join()
         sent = await second.send("gossip", gossip("k"), ttl=1, **{"from": "0xraw"})

@@ -140,7 +140,7 @@ def test_legacy_store_accepts_any_version_that_javascript_considers_positive(ver
 
 
 @pytest.mark.parametrize("version", [0, -1, "x", None, False, {}, UNDEFINED])
-def test_state_ignores_versions_that_are_not_positive(version: Any) -> None:
+def test_legacy_merge_ignores_entry_whose_version_is_not_positive_number(version: Any) -> None:
     assert not merged(State(), version)
 
 

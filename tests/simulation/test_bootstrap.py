@@ -44,7 +44,7 @@ def replaced(cluster: Cluster, name: str, /, **changes):
     ],
     ids=["key", "no key", "cluster", "id"],
 )
-def test_rejected_new_node_never_bootstraps_even_after_peer_dies(changes) -> None:
+def test_new_node_rejected_by_peer_stays_unready_after_peer_dies(changes) -> None:
     cluster = running(2, admission=rules(Admission.REQUIRE, KEY))
     new = replaced(cluster, "n001", **changes)
     cluster.run(10)

@@ -206,7 +206,7 @@ def with_silent(*running: int, at: str = endpoint("shared"), ago: int = 5_000) -
     return subject
 
 
-def test_lost_members_replaced_at_same_address_do_not_cause_minority_status() -> None:
+def test_minority_check_ignores_lost_members_whose_address_was_reused_by_newer_node() -> None:
     assert with_silent().node.stale == "minority"
     assert with_silent(WALL + 1).node.stale is None
     assert with_silent(at=endpoint("me")).node.stale is None

@@ -390,7 +390,7 @@ def test_node_in_partial_mesh_sends_no_gossip_rounds_to_suspected_peer() -> None
     assert ["round" in kinds(effects, link) for link in (1, 2)] == [False, True]
 
 
-def test_ack_about_another_member_does_not_count_as_reply_to_indirect_probe_request() -> None:
+def test_indirect_probe_ignores_ack_for_wrong_target() -> None:
     subject = helped()
     for link in OTHERS.values():
         subject.receive(link, exchange("", "ack", target="other"))

@@ -17,8 +17,8 @@ node. "Development data in a cluster" means that the data directory was created 
 the settings now describe a cluster. Reads then fail even in a process without threads.
 
 Outside tests and development, a read that can't be served raises an error instead of returning an
-empty result, because the key may have a value on another machine. Only `gossip.constance` falls
-back to defaults, and only while a management command is loading.
+empty result, because the key may have a value on another machine. While a management command is
+loading, `gossip.constance` catches that error and uses its defaults.
 
 Many imports are inside functions, because they load our models and most commands don't need them.
 """
@@ -96,7 +96,8 @@ class Lookup(registry.Fallback):
         self._laptop_has_entries = False
         """Whether the development database is known to have entries.
 
-        Once this is true, reads skip the check that the database is safe for development mode.
+        Once this is true and a node has run, reads skip the check that the database is safe for
+        development mode.
         """
         self._why_deployed = ""
         """The reason why the last check found the database unsafe for development mode, or ""."""
@@ -210,7 +211,7 @@ def _project_node() -> "RemoteNode | None":
     from gossip.rpc.server import local_address
 
     node = settings.GOSSIP
-    # Without a socket or Redis no node is running, so there is no reason to start a thread.
+    # Without a socket or Redis, there is no way to reach a node, so don't start a thread.
     return shared_node() if node.redis_url or local_address(node.data_dir) else None
 
 
@@ -272,7 +273,7 @@ def _stored_contents() -> "Contents":
 
 
 def _can_use_thread_pools() -> bool:
-    """Return True if thread pools accept work, which they don't once the main thread has ended."""
+    """Return True if this process can use thread pools, which stop when the main thread ends."""
     return can_have_threads() and threading.main_thread().is_alive()
 
 

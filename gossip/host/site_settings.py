@@ -1,8 +1,8 @@
 """Builds the settings of a node that is installed in the user's Django project (a site).
 
 The `GOSSIP` dictionary in the site's settings overrides environment variables. For `HOST` and
-`PORT`, the address that the running server listens on overrides both. `docs/reference/settings.md`
-describes each setting.
+`PORT`, the address of a `runserver` or `daphne` command overrides both.
+`docs/reference/settings.md` describes each setting.
 """
 
 import os

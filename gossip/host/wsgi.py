@@ -33,7 +33,7 @@ _log = get_logger()
 
 
 def is_wsgi(application: object) -> bool:
-    """Return True if the application takes WSGI's two arguments. `*args` counts as ASGI."""
+    """Return True if the application is synchronous and requires two positional arguments."""
     if not callable(application) or iscoroutinefunction(application):
         return False
     try:

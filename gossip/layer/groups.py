@@ -50,7 +50,7 @@ _used.set_running_or_notify_cancel()
 async def entries_group() -> str:
     """Return the name of the group whose consumers receive entry changes in `gossip_entries()`.
 
-    Raises `NoEngine` if no node is running, and `Unavailable` if the node doesn't respond.
+    Raises `NoEngine` if no node is running, and `Unavailable` if the node's ID can't be read.
     """
     return await _group(ENTRIES)
 
@@ -58,7 +58,7 @@ async def entries_group() -> str:
 async def members_group() -> str:
     """Return the name of the group whose consumers receive member changes in `gossip_members()`.
 
-    Raises `NoEngine` if no node is running, and `Unavailable` if the node doesn't respond.
+    Raises `NoEngine` if no node is running, and `Unavailable` if the node's ID can't be read.
     """
     return await _group(MEMBERS)
 
@@ -66,7 +66,7 @@ async def members_group() -> str:
 async def messages_group() -> str:
     """Return the name of the group whose consumers receive messages in `gossip_messages()`.
 
-    Raises `NoEngine` if no node is running, and `Unavailable` if the node doesn't respond.
+    Raises `NoEngine` if no node is running, and `Unavailable` if the node's ID can't be read.
     """
     return await _group(MESSAGES)
 
@@ -105,8 +105,9 @@ class Position:
         The result is true for the first message, because another may have been lost since
         `group_add`. After that, it is true in two cases.
 
-        The first case is that `number` has skipped a value. The consumer's channel was full or
-        disconnected, or the channel layer failed or took more than two seconds to accept a message.
+        The first case is that `number` has skipped a value. For example, the consumer's channel was
+        full or disconnected, or the channel layer failed or took more than two seconds to accept a
+        message.
 
         The second case is that `stream` has changed. For example, the node restarted, another
         process took it over, or the publisher fell behind by more than 4 MiB of changes or 16 MiB

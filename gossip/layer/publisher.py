@@ -37,13 +37,13 @@ from gossip.services import Subscription, WatchEnded
 from gossip.utils.log import Outage, get_logger
 
 PAUSE: Final = 0.025
-"""The minimum pause between messages, in seconds, during which changes are collected in a batch.
+"""The minimum pause between batches of changes, in seconds.
 
 Changes are batched because sending a message costs about as much as a write. There is no pause
-after a message that has reached `FULL` bytes.
+after a batch that has reached `FULL` bytes.
 """
 FULL: Final = 262_144
-"""The number of bytes of changes that fill one message. No pause follows a full message."""
+"""The size in bytes at which a batch of changes counts as full. No pause follows a full batch."""
 SEND_WITHIN: Final = 2.0
 """The number of seconds after which a send to the channel layer is abandoned."""
 HEARTBEAT_SOON: Final = 2.0
@@ -184,16 +184,16 @@ async def _forward(
     paused_until = 0.0
     while True:
         changes = await _batch(watch, min(group.due for group in groups) - monotonic())
-        # Sleep for whatever remains of the minimum pause between messages. Sleeping right after
+        # Sleep for whatever remains of the minimum pause between batches. Sleeping right after
         # each send instead would wake the process twice for a single change.
         await asyncio.sleep(paused_until - monotonic())
         full = await _fill(changes, watch)
         began = monotonic()
         for group, wants in groups.items():
             await group.send([change for change in changes if wants(change)])
-        # Pause for at least as long as the send took, up to `SEND_WITHIN`. An in-memory layer runs
-        # in the node's event loop, and with many consumers it would otherwise use most of the
-        # loop's time.
+        # Unless the batch was full, pause for at least as long as the send took, up to
+        # `SEND_WITHIN`. An in-memory layer runs in the node's event loop, and with many consumers
+        # it would otherwise use most of the loop's time.
         pause = max(PAUSE, min(monotonic() - began, SEND_WITHIN))
         paused_until = 0.0 if full else monotonic() + pause
 
@@ -207,7 +207,7 @@ async def _batch(watch: Subscription[Any], within: float) -> list[Item]:
 
 
 async def _fill(changes: list[Item], watch: Subscription[Any]) -> bool:
-    """Extend `changes` with already queued changes, and return True if the message is now full."""
+    """Extend `changes` with already queued changes, and return True if the batch is now full."""
     size = sum(change.size for change in changes)
     while size < FULL and watch.has_changes:
         batch = await watch.batch()

@@ -33,8 +33,8 @@ def back_up(directory: str) -> str:
     """Copy the node's data directory to a new directory, atomically.
 
     Returns a message for the operator, and raises `ConfigurationError` or `OSError` on failure.
-    `ConfigurationError` is also raised if the copy is missing keys or has corrupt rows. That copy
-    is kept, because its other rows are still useful.
+    `ConfigurationError` is also raised if the copy may be missing keys or has corrupt rows. That
+    copy is kept, because its other rows are still useful.
     """
     target = Path(directory)
     if target.exists():
@@ -136,7 +136,7 @@ def _copy_files(database_file: Path, data_dir: Path, target: Path) -> None:
 
 
 def _damage(copy: Path) -> str | None:
-    """Return a description of any corruption in the copied database, or None.
+    """Check the copied database's structure and entries. Describe the damage, or return None.
 
     The database may have been written by any release.
     """

@@ -23,7 +23,7 @@ class Command(migrate.Command):
     """Django's command, with one transaction around the migrations of the node."""
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Apply the node's migrations in one transaction, and those of other apps as usual."""
+        """Run `migrate`, normally with one transaction around the node's migrations."""
         alias = settings.GOSSIP.database_alias
         if alias == ALIAS:
             self._name_tables_left_behind()

@@ -1,6 +1,7 @@
 """Runs a standalone node's `manage.py`: Django's commands, with friendlier messages.
 
-If the node's tables are in the `default` database, commands differ from Django's in two ways.
+If the node's tables are in the `default` database, there are two main differences from Django's
+commands.
 
 First, a command prints the database's name on standard error when it first connects. The commands
 in `SILENT` don't.
@@ -8,7 +9,7 @@ in `SILENT` don't.
 Second, a database error is printed as one line. You get the traceback if you pass `--traceback`, or
 if you run `migrate` and your own apps have migrations.
 
-`shell`, `test` and the commands of your own apps behave as in any Django project.
+`shell`, `test` and the commands of your own apps do neither of these things.
 """
 
 import gc
@@ -37,7 +38,9 @@ the other two start a node, which checks and logs its database itself.
 """
 RUN_OWNERS_CODE: Final = {"shell", "test"}
 USER_COMMANDS: Final = {"changepassword", "createsuperuser"}
-"""Commands that need the user tables, and so check first that the database has been migrated.
+"""Commands that need the user tables.
+
+If the node's tables are in the same database, these commands first check that it has been migrated.
 
 Without the check, Django would print its advice about unapplied migrations before our error.
 """

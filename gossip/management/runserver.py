@@ -70,7 +70,7 @@ class Command(BaseCommand):
                 _restart()
 
     def handle(self, *_args: Any, addrport: str | None, noreload: bool, **_options: Any) -> None:
-        """Serve until a stop signal."""
+        """Run the node, and restart it after a code edit unless `--noreload` is given."""
         if addrport is not None and not naiveip_re.match(addrport):
             raise CommandError(f"{addrport!r} is neither a port nor address:port")
         run_node(Role.WEB, run=None if noreload else _run_until_edit, wrap=_with_request_log)

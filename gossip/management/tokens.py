@@ -7,7 +7,7 @@ from hashlib import sha256
 from typing import Final
 
 _NAME: Final = re.compile("[A-Za-z0-9_-]{1,64}")
-"""Matches the names that are valid in a TOML table header without quotes."""
+"""Matches a valid token name. These characters need no quotes in a TOML table header."""
 
 # The table starts with a line break, in case it is appended to a file without a final newline.
 _TABLE: Final = """

@@ -6,7 +6,7 @@ Start with `routers`.
 |---|---|
 | `routers` | chooses the application for each HTTP request and WebSocket |
 | `handlers` | Django's ASGI handler with our limits, for added views, the admin and the API |
-| `turns` | queues that limit how many admin and API requests use a thread at the same time |
+| `turns` | queues that limit how many admin and API requests run middleware at the same time |
 | `prefix` | serves the whole project under the path of `PUBLIC_URL` |
 """
 

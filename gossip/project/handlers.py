@@ -1,6 +1,7 @@
-"""Subclasses of Django's ASGI handler that limit body sizes and concurrent requests.
+"""Subclasses of Django's ASGI handler that limit the size of request bodies.
 
-There is one each for the project's own views, the admin, and the node's views.
+There is one each for the project's own views, the admin, and the node's views. The last two also
+limit the number of concurrent requests.
 """
 
 import asyncio
@@ -175,7 +176,7 @@ class AdminRequest(CheckedRequest):
 
 
 class AdminHandler(_QueuedHandler):
-    """Serves the admin, and blocks access from other origins because the admin shows the data."""
+    """Serves the admin, and stops other origins from embedding its pages, which show the data."""
 
     request_class = AdminRequest
 

@@ -2,9 +2,9 @@
 
 There are two ways to handle a request. The *short path* is `gossip.api.handler`, which skips
 `MIDDLEWARE`, apart from `_HEADER_MIDDLEWARE`, and doesn't start a thread. It serves the node's own
-views, as long as none of the project's settings could affect them. It also rejects remote clients
-if `GOSSIP_HTTP_ACCESS=local`. All other requests use the *long path*, which runs Django's
-middleware in one of the handlers in `gossip.project.handlers`.
+views, unless the project has settings that need the full middleware chain (see `_rules`). It also
+rejects remote clients if `GOSSIP_HTTP_ACCESS=local`. All other requests use the *long path*, which
+runs Django's middleware in one of the handlers in `gossip.project.handlers`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -60,7 +60,7 @@ waited, for example for a commit (see `Lane.outward`).
 LOGINS_AT_ONCE: Final = 4
 """How many admin logins can run at the same time. This is low because each may hash a password."""
 BODIES: Final = 8 * 1_048_576
-"""The limit on the total size of the request bodies that are being handled at once, in bytes.
+"""The number of bytes in the `UploadBudget` that concurrent request bodies share.
 
 Bodies from clients that haven't logged in count too, but authorized API writes have a separate
 limit. If this limit wouldn't fit three bodies of the maximum size, it is raised to fit them.
@@ -93,7 +93,7 @@ def http_router() -> Application:
 
 
 def _rules() -> Iterator[str]:
-    """Yield the names of settings that could reject or modify a request to the node's views."""
+    """Yield the names of settings that make the node's views need the full middleware chain."""
     if not NEUTRAL_MIDDLEWARE.issuperset(settings.MIDDLEWARE):
         yield "MIDDLEWARE"
     if has_policies():

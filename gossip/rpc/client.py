@@ -32,7 +32,7 @@ NO_WORKER: Final = (
     "no worker of this node answers at present"
     " (with Redis, only `manage.py rungossip --no-web` is one)"
 )
-"""The error message that users see when no worker can be reached."""
+"""The default error message when no worker can be reached."""
 TAKEOVER_TIMEOUT: Final = 1.0
 """Seconds that calls wait for another process to take over after the worker is lost.
 
@@ -106,7 +106,7 @@ class RpcClient:
         self.stale: str | None = None
         """Why the latest response may be stale, or None. See `NodePort.stale`."""
         self.partial = False
-        """Whether the latest `entries` listing skipped keys whose stored data is corrupt."""
+        """Whether the worker's latest `entries` listing may have skipped corrupt keys."""
         self.skew = 0
         """A lower bound on how many milliseconds the worker's clock is ahead of ours."""
 
@@ -117,7 +117,7 @@ class RpcClient:
 
     @property
     def session(self) -> object | None:
-        """An object that identifies the current RPC connection, or None if the worker is down."""
+        """An object that identifies the current RPC connection, or None while not `connected`."""
         return self._session if self._responsive.is_set() else None
 
     @property
@@ -132,11 +132,11 @@ class RpcClient:
 
     @property
     def silent_for(self) -> float:
-        """Seconds since the worker last responded, or 0 while it is connected."""
+        """Seconds for which this client has had no responding worker, or 0 while it has one."""
         return 0.0 if self.connected else monotonic() - self._last_response_at
 
     async def begin(self) -> None:
-        """Connect to the node, and keep reconnecting until `close`."""
+        """Try once to connect to the node, then reconnect in the background until `close`."""
         await self._poll()
         self._monitor_task = self._tasks.start(self._monitor())
 
@@ -237,7 +237,8 @@ class RpcClient:
         await cancel(*before)
         while True:
             await self._poll()
-            # An empty cache means that no worker has responded yet. Don't log that as an outage.
+            # An empty cache means that no worker has responded yet, or that the worker was rejected
+            # with `WrongWorker`. Don't log that as an outage.
             if self._cached and self.silent_for > RESTART_WITHIN:
                 self._log_outage()
             if self._session is None:
@@ -315,7 +316,8 @@ class RpcClient:
     def _is_deferred(self, method: Callable[..., object]) -> bool:
         """Return True if the refresh of this method's cached result should be skipped for now.
 
-        Only the member list is skipped: while it is up to date, and while the node is starting.
+        Only the member list is skipped: while `members_outdated` is false, and while the node is
+        starting.
         """
         if method is not RemotePort.members:
             return False
@@ -355,7 +357,7 @@ class RpcClient:
 
 
 class _Session:
-    """One connection to the worker, which carries all the calls of this process.
+    """One connection to the worker, which carries a client's calls but not its streams.
 
     `lost` is called when the connection closes.
     """

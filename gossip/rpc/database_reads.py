@@ -1,4 +1,4 @@
-"""Reads entries directly from the node's database, while the worker is down or under gevent."""
+"""Reads entries directly from the node's database, for example while the worker is down."""
 
 import asyncio
 import os
@@ -28,11 +28,11 @@ from gossip.utils.circumstances import NEEDS_THREADS
 T = TypeVar("T")
 
 READ_WITHIN: Final = 2.5
-"""The timeout for one database read, in seconds."""
+"""The timeout for one database read by `StoredEntries`, in seconds."""
 KEEP_OPEN: Final = 0.1
 """Seconds to keep the connection open after a read, so that a web page's reads can share it.
 
-This is short because SQLite empties its write-ahead log only when the last connection closes.
+This is short because SQLite removes its write-ahead log only when the last connection closes.
 """
 KEYS: Final = 32
 """The maximum number of keys that one `get_many` call reads, which limits it to 4 MiB of values."""
@@ -86,7 +86,7 @@ class StoredEntries:
         return self.read_now(lambda: [_get(self._alias, key) for key in keys])
 
     def read_now(self, read: Callable[[], T]) -> T:
-        """Run `read` in the reader's thread, and block until it returns."""
+        """Run `read` in the reader's thread, and wait up to `READ_WITHIN` seconds for it."""
         reading = self._submit(read)
         try:
             return reading.result(READ_WITHIN)
@@ -185,8 +185,8 @@ def _file_identity(alias: str) -> object:
 class DirectReads:
     """Implements the read methods of `NodePort` by querying the database in the caller's thread.
 
-    This is for processes that can't use a background thread. It raises `Unavailable` in the same
-    cases as `StoredEntries`.
+    This is for processes that can't use a background thread. Reads raise `Unavailable` if a row is
+    damaged, or if the database may be missing a requested key.
     """
 
     loop: Final = NO_LOOP

@@ -1,8 +1,8 @@
 """Forwards the WebSocket connections of peers from a web process to the worker.
 
 When either side of a forwarded connection closes, the other side is closed too, and the peer
-reconnects. While there is no worker, a new connection waits, because a standby takes over within
-seconds.
+reconnects. While there is no worker, a new connection waits up to `WORKER_TIMEOUT` seconds, because
+a standby may take over.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ from gossip.runtime.tasks import Tasks
 WORKER_TIMEOUT: Final = 10.0
 """Seconds that a peer's new connection waits for a worker to become available."""
 LINGER: Final = 1.0
-"""Seconds to keep forwarding after this process begins to stop.
+"""The maximum number of seconds for which `ForwardingHub.close` keeps forwarding frames.
 
 The worker often stops at the same time. Peers that miss its `leave` message would treat that as a
 crash.

@@ -2,7 +2,7 @@
 
 A method's type annotations determine how its arguments and its result are encoded.
 
-A process opens one connection for all its calls, on which requests and responses are sent in
+A client opens one connection for all its calls, on which requests and responses are sent in
 groups. It opens a separate connection for each stream, so that a slow reader delays only itself,
 and one for each peer whose frames it forwards.
 """
@@ -49,11 +49,11 @@ SETTINGS: Final = "/settings"
 """The path for comparing settings between processes. See `gossip.rpc.settings_check`."""
 PEER: Final = "/peer"
 LOCAL_PEER: Final = "/peer/local"
-"""The path for a peer that runs on the same machine as the process that forwards it."""
+"""The URL path for forwarding a peer to the worker, if it connected from a loopback address."""
 BY_TLS: Final = "/tls"
-"""The suffix for a peer's path if the peer connected over TLS."""
+"""The suffix that is added to `PEER` or `LOCAL_PEER` if the forwarded peer connected over TLS."""
 WORKER: Final = Mark.WORKER
-"""The value of `NodePort.stale` for a result that the worker didn't provide.
+"""The value of `NodePort.stale` when the worker couldn't provide a current result.
 
 For example, the result was read directly from the database, or is a cached earlier response.
 """
@@ -91,7 +91,7 @@ class RemotePort(NodePort, Protocol):
         """Return where to find the shared change counters that invalidate read caches, if any."""
 
     async def step(self, prefix: str, after: str) -> tuple[list[Entry], bool]:
-        """Return the first chunk of `NodePort.entries`, and whether damaged keys were omitted."""
+        """Return the first chunk of `NodePort.entries`, and whether corrupt keys may be missing."""
 
     def changes(self, interest: ChangeFilter, after: str | None) -> AsyncIterator[ChangeBatch]:
         """Stream the changes that match `interest`. See `NodePort.watch`."""
@@ -132,7 +132,7 @@ class RpcResponse(msgspec.Struct, frozen=True, array_like=True):
     stale: str | None = None
     """Why the result may be stale, or None. Sending it here saves the client a separate call."""
     partial: bool = False
-    """Whether an `entries` listing skipped keys whose stored data is corrupt."""
+    """Whether an `entries` listing may have skipped keys whose stored data is corrupt."""
 
 
 _ERRORS: Final[dict[str, type[GossipError]]] = {

@@ -88,7 +88,7 @@ class Command(BaseCommand):
         )
 
     def handle(self, *_args: Any, verb: str, file: str = STDIO, **options: Any) -> None:
-        """Run the subcommand. An error is printed as one line, and the exit status is then 1."""
+        """Run the subcommand. A `GossipError` or `OSError` is raised as a `CommandError`."""
         try:
             match verb:
                 case "backup":

@@ -171,7 +171,7 @@ def _plan(options: dict[str, Any]) -> StudyPlan:
 
 
 def _check_picture(path: Path | None) -> None:
-    """Raise `CommandError` if the chart can't be written, before the simulation wastes time."""
+    """Raise `CommandError` before the simulation starts if there is no write access to `path`."""
     if path is not None and not os.access(path if path.exists() else path.parent, os.W_OK):
         raise CommandError(f"{path}: cannot be written")
 

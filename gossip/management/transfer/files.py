@@ -60,7 +60,7 @@ class Damaged(NamedTuple):
 
 @contextmanager
 def plan_import(file: str, options: Options) -> Iterator[ImportPlan]:
-    """Read and validate the whole source, and yield its `ImportPlan`.
+    """Read the whole source, validate the entries to import, and yield the `ImportPlan`.
 
     Raises `GossipError` if the source is invalid, or `OSError` if it can't be read.
     """
@@ -139,8 +139,8 @@ def database_of(path: Path) -> Path | None:
 def backup_entries(file: Path, prefix: str) -> Iterator[Entry | Damaged]:
     """Yield the backup's entries and damaged keys that begin with `prefix`.
 
-    A row whose key is unreadable is reported whatever the prefix. Raises `ArchiveFault` if the
-    backup can't be read.
+    A row of the entry table whose key is unreadable is reported whatever the prefix. Raises
+    `ArchiveFault` if the backup can't be read.
     """
     try:
         with closing(sqlite3.connect(uri_to_read(file), uri=True)) as database:

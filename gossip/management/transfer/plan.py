@@ -58,7 +58,7 @@ class ImportPlan:
         self.merges = merges
         """Whether the entries keep their versions. If not, their values become new writes."""
         self.left_out = Counter[str]()
-        """Counts the items in the source that won't be written, by kind."""
+        """Counts the source's items that can't be imported, such as expired keys, by kind."""
         self.damaged_in_source = NamedKeys()
         self._damaged_at_node = NamedKeys()
         self._source = source
@@ -119,7 +119,7 @@ class ImportPlan:
                 self.left_out[_OWNED] += 1
 
     def print_dry_run(self) -> str:
-        """Print the keys that would change, and return a summary.
+        """Print the keys that would be written, and return a summary.
 
         Like `finish`, this raises `GossipError` if corrupt keys were skipped.
         """
@@ -168,6 +168,6 @@ class ImportPlan:
 
 
 def warn_of_changes(changed: Mapping[Reason, NamedKeys]) -> None:
-    """Print a warning that lists the keys whose values a node can't store exactly."""
+    """Print a warning that names keys whose values a node can't store exactly."""
     for reason, keys in changed.items():
         sys.stderr.write(f"gossipnode: warning: {_LOSSES[reason]}: {keys}\n")

@@ -24,7 +24,8 @@ def prepare() -> None:
     """Set `PORT` and `HOST` to Daphne's address. Call this before the settings are loaded.
 
     Raises:
-        SystemExit: `PORT` or `HOST` contradicts the address, or this Daphne version is unsupported.
+        SystemExit: The configuration is invalid, for example because `PORT` contradicts the
+            address, or this Daphne version is unsupported.
     """
     try:
         server_internals.check(server_internals.DAPHNE)

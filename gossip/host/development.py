@@ -66,7 +66,7 @@ def start() -> registry.NodeHandle:
 
 
 def refuse_if_forked() -> None:
-    """Raise `Unavailable` if this process has inherited a connection to the node's SQLite file."""
+    """Raise `Unavailable` if this process may have inherited the node's SQLite connection."""
     connection = connections[settings.GOSSIP.database_alias]
     if connection.settings_dict["OPTIONS"].get("factory") is sqlite.Connection:
         inherited = sqlite.is_inherited(connection.settings_dict["NAME"])

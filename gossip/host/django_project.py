@@ -87,7 +87,7 @@ class OwnDatabase:
 
 
 def _refuse_unsupported(*, using: str, **_: Any) -> None:
-    """Stop `migrate` on an unsupported database.
+    """Stop `migrate --database gossip` if that database is neither SQLite nor PostgreSQL.
 
     System check E006 reports the same problem, but `call_command` and `--skip-checks` skip the
     system checks.

@@ -43,15 +43,15 @@ class Election(Protocol):
 
     @property
     def last_epoch(self) -> int:
-        """The latest epoch (the count of engine starts) that the node's processes have seen.
+        """The epoch (the count of engine starts) that Redis had when this process won.
 
-        A new worker needs a greater epoch, because those processes ignore outdated workers. Without
-        Redis, the election doesn't track epochs, so this is 0.
+        A new worker needs a greater epoch, because the node's other processes ignore outdated
+        workers. Without Redis, the election doesn't track epochs, so this is 0.
         """
 
     @property
     def has_successor(self) -> bool:
-        """Whether a standby will take over the node as soon as this process stops."""
+        """Whether a standby is known to be waiting to take over when this process stops."""
 
     @property
     def why_lost(self) -> str:
@@ -65,7 +65,7 @@ class Election(Protocol):
         """
 
     async def wait_won(self) -> None:
-        """Retry until this process becomes the worker.
+        """Wait until this process becomes the worker.
 
         Raises `ConfigurationError` if this process turns out to be misconfigured.
         """

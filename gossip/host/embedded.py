@@ -1,8 +1,8 @@
 """Implements `gossip.embed` for ASGI, which runs a node inside a site's own server processes.
 
 The site keeps its server, and receives its requests, WebSockets and lifespan events unchanged. The
-node starts before the site's startup code and stops after its shutdown code, so both can use the
-node.
+site's startup code waits up to `START_TIMEOUT` seconds for the node, and the node stops after the
+site's shutdown code, so that both can use the node.
 """
 
 import asyncio
@@ -153,7 +153,7 @@ class EmbeddedApplication:
                 _drain_before_the_server_stops(settings.GOSSIP.drain_time / 1000)
             yield
         finally:
-            # The server may be replacing only this process, so call `recycle`, which waits for
+            # The server may be replacing only this process, so call `recycle`, which may wait for
             # another process to copy the node's run-time tags. Just stop under Daphne (where
             # `ending` is given), since it runs a single process. Also just stop if the node is
             # draining, since that follows a stop signal.

@@ -35,13 +35,13 @@ class Role(Enum):
     WEB = auto()
     """The `daphne` or `runserver` command of a standalone node.
 
-    Like `rungossip`, it is the only process on its port. People often run `rungossip` for the same
-    node at the same time.
+    It is normally the only process on its port. People often run `rungossip` for the same node at
+    the same time.
     """
     SIBLING = auto()
     """A process of a server such as uvicorn, which may run several processes on one port."""
     IN_SITE = auto()
-    """A process of a site's own server, whose behavior the node must not change."""
+    """A process of a site's own server, which keeps serving the site if the node fails."""
     WORKER = auto()
     """`rungossip --no-web`, which has no port."""
     DEVELOPMENT = auto()
@@ -93,7 +93,7 @@ class Launch(NamedTuple):
         return defaults | typed
 
     def settle(self, environ: MutableMapping[str, str]) -> None:
-        """Make `PORT` and `HOST` agree with the address of a standalone `daphne` or `runserver`.
+        """Set or check `PORT` and `HOST`, from the address of a standalone `daphne` or `runserver`.
 
         Call this before the settings are loaded. If `PORT` isn't set, this normally also points
         the server at the data directory that other `manage.py` commands use. With `daphne -p`,
@@ -177,6 +177,6 @@ def _parse_runserver(arguments: Sequence[str]) -> tuple[dict[str, str], dict[str
 
 
 def _normalized(host: str) -> str:
-    """Normalize a host so that equivalent spellings compare equal. A port is returned unchanged."""
+    """Normalize a host or port for comparison. For example, `localhost` becomes `127.0.0.1`."""
     bare = host.strip().strip("[]").lower()
     return "127.0.0.1" if bare == "localhost" else bare

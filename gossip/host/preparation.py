@@ -123,7 +123,7 @@ def _make_first_user(settings: NodeSettings) -> None:
 
 
 def _keep_files_private(settings: NodeSettings) -> None:
-    """Make the node's files accessible only to their owner.
+    """Make the node's key file and other sensitive files accessible only to their owner.
 
     Files from an earlier release or a restored backup may have wider permissions.
     """

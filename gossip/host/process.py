@@ -26,9 +26,9 @@ EXIT_GRACE: Final = 0.5
 This is short because the whole shutdown must fit into 5 seconds.
 """
 SOCKETS: Final = 3_000
-"""The maximum number of accepted sockets, both HTTP and WebSocket.
+"""The maximum number of HTTP and WebSocket connections to a server from `gossip.host.servers`.
 
-This allows a third each for peers, watchers and other clients.
+This leaves room for about 1,000 each of peers, watchers and other clients.
 """
 BACKLOG: Final = 512
 """How many incoming connections the kernel may queue.
@@ -51,10 +51,11 @@ _log = get_logger()
 
 
 def on_stop(stop: Callable[[signal.Signals], None]) -> Callable[[], None]:
-    """Call `stop` once, in the running event loop, on SIGTERM, SIGINT or SIGHUP.
+    """Call `stop` once, in the running event loop, on a stop signal.
 
-    After the first signal, SIGINT kills the process. SIGTERM and SIGHUP are ignored, because tools
-    that stop a process group may send them twice.
+    The stop signals are SIGTERM, SIGINT and, if it still has its default handler, SIGHUP. After the
+    first signal, SIGINT kills the process. The others are ignored, because tools that stop a
+    process group may send them twice.
 
     Returns a function that restores the previous signal handlers. Outside the main thread, no
     handlers are installed, so `stop` is never called.
@@ -164,7 +165,7 @@ def _listeners(address: Sequence[Any]) -> dict[int, int | None]:
 
 
 def _listens_at(descriptor: int) -> object:
-    """Return the address of a listening socket, or None for any other descriptor."""
+    """Return the address of a non-blocking listening socket, or None for any other descriptor."""
     try:
         # Skip blocking descriptors. Event loops don't use them, and wrapping one in a socket object
         # could make it non-blocking.
@@ -183,7 +184,7 @@ def _listens_at(descriptor: int) -> object:
 
 
 def _is_at(name: object, address: Sequence[Any]) -> bool:
-    """Return True if a socket whose `getsockname()` is `name` accepts connections to `address`."""
+    """Return True if a socket whose `getsockname()` is `name` appears to listen on `address`."""
     host, port = address
     if isinstance(name, tuple):
         # Compare only the port, because the socket may listen on all interfaces.
@@ -231,9 +232,9 @@ def force_exit_soon(code: int) -> None:
 
 
 def freeze() -> None:
-    """Exclude all existing objects from garbage collection, since they live as long as the process.
+    """Exclude all existing objects from garbage collection, since most live as long as the process.
 
-    Call this after the node has loaded its data. Imports and data create at least 150,000 objects.
+    Call this at the end of startup. A node's imports and data create at least 150,000 objects.
     Under load, each full collection of them would block the event loop and delay every request.
     """
     # Collect first, or the garbage left over from startup would never be freed.

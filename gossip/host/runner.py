@@ -40,10 +40,10 @@ Startup has these steps:
    and development nodes don't. Publish changes on the channel layer (`gossip.layer`). If the layer
    is shared, the worker publishes. If it is in memory, each process that runs jobs does.
 
-A stop can interrupt any step, and undoes the steps in reverse order, except that the port is closed
+A stop can interrupt startup, and undoes the steps in reverse order, except that the port is closed
 last. After a stop signal, a process that is serving requests first continues for
 `GOSSIP_DRAIN_TIME`. If the server is *recycling* the process, that is, replacing it with a new one,
-the process first waits until another one holds the tags that were set at run time (see
+the process may first wait for another one to copy the tags that were set at run time (see
 `gossip.runtime.shared_tags`).
 
 If the engine fails, a standalone process or `rungossip` exits, and a node in a site's own server
@@ -85,9 +85,15 @@ from gossip.utils.log import get_logger
 from gossip.utils.stderr import unblocked
 
 STOP_WITHIN: Final = 4.5
-"""Seconds allowed for stopping, after the drain time. The process must exit within 5 seconds."""
+"""Seconds allowed for stopping the node, once draining and the project's jobs have ended.
+
+The aim is for the process to exit within 5 seconds.
+"""
 MIN_BACKOFF: Final = 1.0
-"""Seconds before a failed embedded node restarts. The delay doubles after each failed start."""
+"""Seconds before a failed node restarts in a site's own server.
+
+The delay doubles after each failed start, up to `MAX_BACKOFF`.
+"""
 MAX_BACKOFF: Final = 60.0
 REDIAL_WITHIN: Final = 2.0
 """Seconds that a stopping embedded node waits for a connection on which to send `leave`.
@@ -140,14 +146,17 @@ class Runner:
         self._recycled = False
         self._server_stopping = False
         self.signalled = False
-        """Whether a signal such as SIGTERM has asked this node to stop."""
+        """Whether `stop(drain=True)` was called, as `run_command` does on a stop signal."""
         self.tagged = asyncio.Event()
         """Set once this process has a copy of node tags that the application set at run time."""
         self.started = asyncio.Event()
         """Set once this process is ready for requests, or an embedded node has failed to start."""
 
     def stop(self, *, drain: bool = False) -> None:
-        """Make `run` return. With `drain`, first keep serving for `GOSSIP_DRAIN_TIME`."""
+        """Make `run` return.
+
+        With `drain`, a process that is serving HTTP first continues for `GOSSIP_DRAIN_TIME`.
+        """
         self.signalled |= drain
         self.note_stop_signal()
         # Don't drain a worker without a port, because no load balancer sends it requests.
@@ -158,7 +167,7 @@ class Runner:
     def recycle(self) -> None:
         """Stop a process that the server is replacing, for example after `max_requests`.
 
-        Unlike `stop`, this makes `run` wait, for up to `REPLACED_WITHIN` seconds, until another
+        Without Redis, this makes `run` wait, for up to `REPLACED_WITHIN` seconds, until another
         process holds the tags that were set at run time.
         """
         # With Redis, don't wait for another process to copy the node's run-time tags. The
@@ -418,7 +427,7 @@ class Runner:
 async def run_command(runner: Runner) -> int:
     """Run the node until a stop signal arrives, and return the exit code for the process.
 
-    If the exit code isn't 0, the reason is written to standard error as one line.
+    If the node fails, this returns 1, and the reason is written to standard error as one line.
     """
     process.on_stop(lambda _: runner.stop(drain=True))
     try:

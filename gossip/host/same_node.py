@@ -29,7 +29,7 @@ def check_same_node(node: NodeSettings, role: Role, taken: DirectoryTaken | None
         taken: The error from trying to lock the directory, or None if we now hold the lock.
 
     Raises:
-        ConfigurationError: The lock is held by a process of another node.
+        ConfigurationError: This process can't share a node with the holder of the lock.
         PortServed: The lock is held by our node's web server, which also has our port.
     """
     advice = _port_advice(node, role)
@@ -50,7 +50,10 @@ def check_same_node(node: NodeSettings, role: Role, taken: DirectoryTaken | None
 
 
 def _port_advice(node: NodeSettings, role: Role) -> str | None:
-    """Return advice if this server announces a local port other than the one that it listens on."""
+    """Return advice if this server announces a local port other than the one that it listens on.
+
+    This applies only to a standalone node under `rungossip`, `daphne` or `runserver`.
+    """
     url = node.gossip_public_url
     if role not in {Role.SERVER, Role.WEB} or node.embedded or url is None:
         return None
@@ -64,7 +67,7 @@ def _port_advice(node: NodeSettings, role: Role) -> str | None:
 
 
 def _is_ours(node: NodeSettings, role: Role, holder: LockHolder) -> bool:
-    """Return True if the holder of the lock is a process of our own node."""
+    """Return True if this process may share a node with the holder of the lock."""
     if holder.shared:
         # A shared lock means that the holder uses Redis. This process has no `GOSSIP_REDIS_URL`, so
         # treat the holder as a different node.
@@ -105,7 +108,7 @@ def _is_web_and_rungossip(node: NodeSettings, role: Role, holder: LockHolder) ->
 
 
 def _compare_urls(node: NodeSettings, role: Role, holder: LockHolder) -> None:
-    """Warn if `rungossip` and the node's web server would announce different URLs."""
+    """Warn if `rungossip` and the node's web server have conflicting URL settings."""
     is_web = role is Role.WEB
     ours, theirs = (node.public_url, node.gossip_public_url), (holder.url, holder.endpoint)
     defaults = _default_urls(node.port), _default_urls(holder.port)

@@ -14,7 +14,7 @@ _EVERYWHERE = "0.0.0.0"  # noqa: S104  # callers must authenticate with a secret
 def worker_hosts(settings: NodeSettings) -> tuple[str, str]:
     """Return the host that the worker listens on, and the host that it announces.
 
-    By default, both are the local address that this machine uses to reach Redis, since the other
+    Normally, both are the local address that this machine uses to reach Redis, since the other
     processes should be able to reach that address too. This function blocks, and can raise
     `ConfigurationError`.
     """

@@ -6,7 +6,7 @@ lease alone doesn't prevent a former worker from writing: the database's epoch i
 A standby polls the lease. When it may acquire a free lease depends on why the lease is free:
 
 - The lease was released, or expired when expected: immediately.
-- Redis lost the lease by restarting with no data or old data: two terms after noticing.
+- The lease disappeared early, for example because Redis lost its data: two terms after noticing.
 - The lease was missing when Redis came back from an outage: two terms after noticing.
 
 In the last two cases, the active worker is probably healthy, and the delay gives it time to
@@ -147,7 +147,7 @@ class Lease:
         self.stood_by = False
         """Whether this worker has been a standby, that is, has seen another one renew the lease."""
         self.has_standby = False
-        """Whether a standby was polling at the time of the last renewal."""
+        """Whether a standby had polled during the lease term before our last renewal."""
         self.last_epoch = 0
         """The greatest epoch stored in Redis when the lease was acquired.
 
@@ -256,7 +256,9 @@ def _key(prefix: str, name: str) -> str:
 
 
 async def worker_address(redis: Redis, prefix: str) -> bytes | None:
-    """Return the active worker's encoded address, or None if it wasn't renewed in the last term.
+    """Return the encoded address that a worker last published, or None if Redis has none.
+
+    The address expires one lease term after its last renewal, so that worker may have stopped.
 
     Raises `RedisUnavailable`.
     """
@@ -266,7 +268,7 @@ async def worker_address(redis: Redis, prefix: str) -> bytes | None:
 
 
 async def is_vacant(redis: Redis, prefix: str) -> bool:
-    """Return True if the lease has expired or was lost, as opposed to being held or released.
+    """Return True if the lease is missing from Redis, as opposed to being held or released.
 
     Raises `RedisUnavailable`.
     """

@@ -138,7 +138,7 @@ class LeaseElection:
         self._won()
 
     async def _check_store(self) -> bool:
-        """Return True if we certainly use the same database as the active worker, False if unsure.
+        """Return True if our database matches the active worker's, or False if we can't tell yet.
 
         Raises `ConfigurationError` if the databases differ, because a takeover would lose writes.
         """
@@ -179,8 +179,8 @@ class LeaseElection:
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:
         """Serve other processes on a TCP port that is published in Redis, and on a Unix socket.
 
-        The Unix socket is in the data directory. Processes on this machine use it while Redis is
-        unavailable, or if they don't have the Redis URL.
+        The Unix socket is in the data directory. Processes on this machine use it if they don't
+        have the Redis URL, and as a fallback when they can't find the worker's TCP address.
         """
         settings = self._settings
         _log.info("taking_over", epoch=epoch)
@@ -232,7 +232,7 @@ class LeaseElection:
             await remote.close()
 
     async def resign(self) -> None:
-        """Release the lease, so that a standby can acquire it immediately."""
+        """Try to release the lease, so that a standby can acquire it immediately."""
         await cancel(*self._keeping)
         with suppress(RedisUnavailable, TimeoutError):
             async with asyncio.timeout(RELEASE_TIMEOUT):
@@ -261,7 +261,10 @@ class StandbyMonitor:
 
     @property
     def since(self) -> int | None:
-        """When a standby was found, as Unix time in milliseconds, or None if there is none now."""
+        """When a standby was found, as Unix time in milliseconds.
+
+        This is None until one is found, and once it counts as lost (see `STANDBY_TIMEOUT_TERMS`).
+        """
         now = self._wall()
         if self._lease.has_standby:
             self._seen = now

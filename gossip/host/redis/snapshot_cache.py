@@ -29,7 +29,7 @@ KEY: Final = "view"
 LIFETIME: Final = 86_400
 """Seconds until a cached snapshot expires, so that it disappears after its node is gone."""
 POLL_INTERVAL: Final = 1.0
-"""Seconds between checks for changes. All changes in one interval cause a single cache write."""
+"""The minimum seconds between checks for changes. Each check causes at most one cache write."""
 LOCAL_POLL_INTERVAL: Final = 9.0
 """Seconds between checks for changes if the cache is in memory, and so has no other readers."""
 REFRESH: Final = 10.0
@@ -46,7 +46,7 @@ shorter than `POLL_INTERVAL` or longer than `REFRESH`.
 async def publish_snapshots(
     settings: NodeSettings, engine: Engine, in_doubt: Callable[[], bool] = lambda: False
 ) -> AsyncIterator[None]:
-    """Keep an up-to-date snapshot of this engine in the cache during the block.
+    """Cache snapshots of this engine during the block, except in a site without Redis.
 
     `in_doubt` returns True if another worker may have taken over. Nothing is written then, so that
     the other worker's snapshot isn't overwritten.

@@ -48,7 +48,7 @@ def describe(settings: NodeSettings, node_id: str, incarnation: int) -> Store:
 
 
 def is_nearby(theirs: Store) -> bool:
-    """Return True if the worker shares our host and file system, so its paths are valid here."""
+    """Return True if the worker appears to share our host and file system."""
     return theirs.host == socket.gethostname() and local_address(Path(theirs.data_dir)) is not None
 
 
@@ -86,7 +86,7 @@ def advice(settings: NodeSettings) -> str:
 
 
 class WorkerCheck:
-    """Keeps a web process or a shell from using a worker that has another database.
+    """Decides whether a web process or a shell may use a worker, by comparing their databases.
 
     The result is stored in `node.refusal`. If this process can't read its own database, it trusts
     the worker for the time being, and `retry_unchecked` repeats the comparison until it succeeds.

@@ -101,7 +101,10 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
 
 
 def _with_backlog(endpoint: str) -> str:
-    """Add `BACKLOG` to a TCP endpoint. Twisted's default of 50 delays bursts of connections."""
+    """Add `BACKLOG` to a `tcp:port=` endpoint that doesn't set a backlog.
+
+    Twisted's default of 50 delays bursts of connections.
+    """
     unset = endpoint.startswith("tcp:port=") and "backlog=" not in endpoint
     return f"{endpoint}:backlog={BACKLOG}" if unset else endpoint
 

@@ -42,7 +42,7 @@ READS: Final = 8 * 1_048_576
 LONGEST_READ: Final = 262_144
 """The maximum number of bytes in one read, which is the same as asyncio's."""
 MAX_BLOCKED: Final = 128
-"""How many responses may be waiting for slow clients to read them.
+"""How many responses may be waiting for slow clients to read them, excluding event streams.
 
 This limits memory use, because each waiting response holds on to the data that it is sending.
 """
@@ -51,10 +51,10 @@ REQUEST_TIMEOUT: Final = 30.0
 PROGRESS: Final = 65_536
 """`REQUEST_TIMEOUT` restarts each time this many bytes of a request body have arrived.
 
-An upload as slow as 20 kbit/s therefore doesn't time out.
+An upload as slow as 20 kbit/s therefore doesn't time out, unless the response has already begun.
 """
 CLOSE_TIMEOUT: Final = 2.0
-"""Seconds that a client has to read our remaining output before the socket is dropped."""
+"""Seconds before we drop a socket after closing its WebSocket or rejecting it with 414 or 431."""
 HEAD_LIMIT: Final = 16_384
 """The maximum total size in bytes of a request's URL and headers."""
 HEADERS_LIMIT: Final = 500
@@ -410,7 +410,7 @@ class WebSocketProtocol(BudgetedReads, WebSocketsSansIOProtocol, asyncio.Buffere
         super().connection_made(transport)
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Process the received bytes, but drop an unauthenticated peer that sends too much.
+        """Process the received bytes, but drop a peer that exceeds the limit of `UnprovenInput`.
 
         Also drop a peer that sends pings without reading, because our pongs would pile up.
         """

@@ -38,7 +38,7 @@ Each builds a response in memory. If a response is dropped because its client do
 memory is only freed a few iterations later.
 """
 IDLE_TIMEOUT: Final = 620
-"""Seconds that an idle keep-alive connection stays open.
+"""Seconds that an idle keep-alive connection stays open, unless the server needs the room.
 
 This is longer than the 600 seconds for which proxies may keep a connection, because a request that
 arrives while we close the connection is lost.

@@ -19,7 +19,7 @@ class Problem(StrEnum):
     BEHIND = "behind"
     """The node couldn't finish downloading the data, and serves only the keys that it has."""
     BOOTSTRAP = "bootstrap"
-    """The node can't join any of its bootstrap peers, and isn't connected to any other node."""
+    """The node has failed to join a bootstrap peer, and isn't connected to any other node."""
     CATCHING_UP = "catching-up"
     """The node is downloading the cluster's data, or looking for a peer that has the data."""
     CERTIFICATE = "certificate"

@@ -124,7 +124,8 @@ class Study(msgspec.Struct, kw_only=True):
     suspected: int = 0
     """The number of times that any node suspected a member that was running."""
     removed: int = 0
-    """The number of times that any node marked a running member as lost."""
+    """The number of times that any node marked a running member as lost. The final wait, in
+    `_until_gone`, isn't counted."""
     gone: list[float] = []
     """The seconds from a node being killed until a peer marked it as lost, for each such pair."""
 

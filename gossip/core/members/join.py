@@ -82,8 +82,8 @@ class JoinHandler:
             link.sync("data").root = _UNKNOWN_ROOT
             self._accept(link, signed)
             # We need the peer's root hashes, but those in its `join` weren't signed. The peer
-            # resends them only if they differ from ours, so start an anti-entropy pull, whose first
-            # response includes them.
+            # may not resend them before its next gossip round, so start an anti-entropy pull, whose
+            # first response includes them.
             for anti_entropy in self._data, self._members:
                 anti_entropy.pull_from(link, lambda _complete: None)
 

@@ -45,7 +45,7 @@ class Host:
 
     @property
     def up(self) -> bool:
-        """Whether a process runs here that was not asked to stop."""
+        """Whether this host's node process is running. False once the process is asked to stop."""
         return self.process is not None and self.process.alive and not self.process.stopping
 
     @property

@@ -129,7 +129,10 @@ class Attempts:
         self._count = nodes.count if only is None else 1
         self._node = self._rounds = 0
         self._errors: dict[int, ClientError] = {}
-        """The error of each node to skip during the current pass over the nodes."""
+        """Maps the index of each node that failed to the error that it failed with.
+
+        These nodes are skipped for the rest of the current round of attempts.
+        """
         self._startup = startup
         self._may_move = only is None
         self._next: int | None = None

@@ -113,7 +113,7 @@ async def test_a_sender_is_warned_of_a_rounded_integer(client: httpx.AsyncClient
         ('{"\\n\x7f€":1,"\\n\x7f€":9007199254740993}', ["rounded", "repeated_name"]),
     ],
 )
-async def test_sending_query_returns_json_value_warnings_in_response_header(
+async def test_query_response_header_warns_about_rounded_integers_and_duplicate_json_keys(
     client: httpx.AsyncClient, value: str, reasons: list[str]
 ) -> None:
     body = f'{{"topic":"t","wait":0.01,"value":{value}}}'

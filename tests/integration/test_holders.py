@@ -21,7 +21,11 @@ SETTINGS = {
 }
 
 
-def test_keys_command_lists_member_names_and_long_absent_members(tmp_path: Path) -> None:
+def test_keys_command_lists_both_active_and_departed_members(tmp_path: Path) -> None:
+    """Each line ends with the member's name.
+
+    A member that shut down and was later removed from the member list is shown as "absent".
+    """
     key = new_key()
     cluster = Cluster(tmp_path, 2, settings=SETTINGS)
     give(cluster, write_key(key))

@@ -232,7 +232,9 @@ GOSSIP = {{"NODE_ID": {node_id!r}}}
 
 
 @pytest.mark.full
-def test_development_data_warning_includes_postgres_database_name(site, postgres_server):
+def test_warning_about_using_development_database_in_production_names_postgres_database(
+    site, postgres_server
+):
     name = postgres_server.new_database()
     site.add({"settings.py": on_server(postgres_server.url(name))})
     assert site.python("-m", "django", "migrate", "--database", "gossip")[0] == 0

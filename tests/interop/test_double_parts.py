@@ -174,7 +174,7 @@ def test_state_stores_entry_without_value_as_undefined() -> None:
     assert state.entries["k"].as_gossip() == {"key": "k", "version": 2}
 
 
-def test_state_drops_unknown_entry_fields() -> None:
+def test_fake_legacy_node_ignores_unknown_fields_when_merging_entry() -> None:
     state = State()
     entry = {"key": "k", "value": None, "version": 1, "timestamp": 7}
     assert state.merge(entry | {"deleted": True, "origin": "x"}, 1, 2)

@@ -80,7 +80,7 @@ def test_stopping_all_nodes_together_logs_no_handover_warning(size: int) -> None
     assert not cluster.notices(NoticeKind.NOT_HANDED_OVER)
 
 
-def test_node_that_forgot_its_members_temporarily_refuses_writes_that_need_all_members() -> None:
+def test_write_requiring_all_members_is_temporarily_refused_after_member_list_reset() -> None:
     """The node becomes ready first, and accepts `copies="all"` only later."""
     subject = Subject(started=False)
     subject.handle(Started(incarnation=subject.wall, sync_status=SyncStatus(forgot_members=True)))

@@ -429,8 +429,9 @@ class MemberTable(MemberList):
         if member.responsive:
             return
         if held is None or not member.record.native:
-            # There is no row to gossip, so remove the member only here. Each node keeps its own
-            # list of legacy nodes.
+            # Remove the member from this node's list without telling our peers. Either we have no
+            # membership entry to send them, or the member is a legacy TypeScript node. Each node
+            # keeps its own list of legacy nodes.
             self.drop(member)
             return
         row = self.verdicts.forgotten(held)

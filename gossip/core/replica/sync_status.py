@@ -31,7 +31,11 @@ class SyncStatus(msgspec.Struct, frozen=True, kw_only=True):
     startup.
     """
     inherited: int | None = None
-    """The size in bytes of the data left by a release without a quota, or None until measured."""
+    """How many bytes of data the node had when upgraded from a release with no storage quota.
+
+    The default quota is raised, if necessary, to fit that data. This is 0 for a new database, and
+    None for an upgraded database until the node measures the data at startup.
+    """
     shortfall: bool = False
     """Whether the node is missing entries from peers because they didn't fit in the quota."""
     forgot_members: bool = False

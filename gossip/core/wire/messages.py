@@ -347,8 +347,10 @@ class MissingList(Exchange, frozen=True, tag="missing"):
     """
 
     missed: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
-    """The requested members that the responding node knew before its own restart, but for which it
-    hasn't received a membership entry since.
+    """The IDs from the `MissingRequest` of members that the responding node is also looking for.
+
+    The responding node remembers these members from before its own restart. It hasn't received
+    their membership entries since that restart.
     """
     unknown: Annotated[tuple[NodeId, ...], Meta(max_length=MOST_MISSED)] = ()
     """The requested members that the responding node doesn't know at all."""

@@ -66,8 +66,9 @@ async def compare(theirs: Store, alias: str, stored: StoredEntries) -> Match:
     except Unavailable:
         return Match.UNKNOWN
     with suppress(OSError):
-        # If the worker is on this machine, check that both paths lead to the same SQLite file. A
-        # copy made while the worker was running would pass the incarnation check below.
+        # If the worker is on this machine, check that our SQLite path and the worker's path lead
+        # to the same file. Comparing node IDs and incarnations, as we do below, isn't enough: a
+        # copy of the running worker's database has the same ID and incarnation as the original.
         if nearby and not await in_thread(lambda: Path(name).samefile(theirs.database)):
             return Match.OTHER
     # Our database may have a greater incarnation than the worker published. That happens during a
@@ -135,8 +136,9 @@ class WorkerCheck:
     def _record(self, theirs: Store, match: Match) -> None:
         """Record whether we share the worker's database, and log advice if there is a problem."""
         self._theirs, self._match, self._node.refusal = theirs, match, ""
-        # There is nothing to report if both use the same database. In a shell or a job, also accept
-        # an unused or unreadable database, because such a process can use the worker without one.
+        # Accept the worker without a warning if it uses the same database as this process.
+        # A shell or a background job needs no database to call the worker. It therefore also
+        # accepts the worker when its own database is unreadable or has never been used by a node.
         if match is Match.SAME or (match is not Match.OTHER and not registry.has_own_node()):
             return
         if match is Match.UNKNOWN:

@@ -141,7 +141,8 @@ def linked() -> Subject:
     return subject
 
 
-def test_deletes_of_unknown_keys_do_not_reduce_room_for_values_on_legacy_node() -> None:
+def test_tombstones_of_keys_that_never_existed_do_not_block_sending_values_to_legacy_node() -> None:
+    """These tombstones have a separate allowance, so values can use all of `legacy_state_bytes`."""
     subject = linked()
     assert len(passed_on(subject, *tombstones(100))) == 4
     assert len(passed_on(subject, *keys(19))) == 19

@@ -318,7 +318,7 @@ def test_connected_member_stays_active_when_report_of_its_death_expires() -> Non
     assert subject.statuses()["x"] == "active"
 
 
-def test_old_membership_entry_still_expires_after_legacy_node_takes_over_its_id() -> None:
+def test_membership_entry_of_dead_node_expires_even_if_legacy_node_reuses_node_id() -> None:
     subject = listening()
     deliver_rows(subject, death("x"))
     subject.legacy(2, "x")

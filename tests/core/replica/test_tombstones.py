@@ -73,7 +73,8 @@ def test_tombstone_with_low_version_and_recent_timestamp_is_kept() -> None:
     assert "young" in held(subject)
 
 
-def test_root_hash_omits_discarded_tombstones_and_reports_highest_discarded_version() -> None:
+def test_join_response_excludes_discarded_tombstones_from_root_hash() -> None:
+    """The response's `floor` field is the version of the newest discarded tombstone."""
     subject = holding(*map(deleted, range(13)))
     subject.wait(2.0)
     [answer] = [
@@ -341,7 +342,8 @@ def test_value_signed_by_key_owner_is_accepted_despite_discarded_unsigned_tombst
     assert commits(subject.begin_batch(Entry(key, 1, b"1"))[1])
 
 
-def test_warning_about_possibly_resurrected_keys_omits_known_recent_and_expired_keys() -> None:
+def test_old_unknown_keys_from_peer_are_logged_as_possibly_resurrected() -> None:
+    """The warning omits keys that this node already has, recent writes and expired values."""
     subject = after_dropping()
     subject.hold(Entry("held", 1, b"1"))
     quiet = Entry("held", 2, b"2"), Entry("young", WALL, b"1"), Entry("expired", 1, b"1", 2)

@@ -157,5 +157,4 @@ def test_running_cluster_enables_and_rotates_keys_and_expels_member(tmp_path: Pa
             change(staying, second, third)
             wait_together(staying)
             assert suspected(staying) == {expelled.client.node_id()}
-        for client in traffic.clients:
-            eventually(lambda: client.data() == traffic.expected)  # noqa: B023
+        traffic.wait_replicated(traffic.clients)

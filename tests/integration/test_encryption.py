@@ -173,6 +173,6 @@ def test_cluster_key_rotates_during_and_after_rolling_upgrade(
             change_key(cluster, NEW_KEY, KEY)
         assert [client.stats()["linksClosed"] for client in cluster.clients] == closed
         assert len(traffic.expected) > len(traffic.deleted) > 0
+        traffic.wait_replicated(cluster.clients)
         for client in cluster.clients:
-            eventually(lambda: client.data() == traffic.expected)  # noqa: B023
             assert (encryption(client), unencrypted(client)) == (["keys", "keys"], False)

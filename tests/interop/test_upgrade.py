@@ -99,5 +99,4 @@ def test_rolling_upgrade_and_rollback_lose_no_writes_or_deletes(
         turn(nodes[-1], None)
     assert [client.node_id() for client in clients] == ids
     assert len(traffic.expected) > len(traffic.deleted) > 0 < len(traffic.expiring)
-    for client in clients:
-        eventually(lambda: client.data() == traffic.expected)  # noqa: B023
+    traffic.wait_replicated(clients)

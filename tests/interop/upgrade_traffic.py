@@ -1,6 +1,5 @@
 """Writes and deletes that continue while the nodes of a cluster are upgraded."""
 
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -20,12 +19,10 @@ class UpgradeTraffic(Traffic):
         self.quickly_deleted: set[str] = set()
         """The keys that were deleted immediately. No node may have them in the end."""
         self._upgraded: set[Client] = set()
-        self._lock = threading.Lock()
 
     @contextmanager
     def replacing(self, client: Client, *, upgraded: bool = True) -> Iterator[None]:
         """Send no requests to this node while the block replaces its code."""
-        # Wait for the current request, because its outcome would be unknown if the node stopped.
         with self._lock:
             self.clients = [each for each in self.clients if each is not client]
             self._upgraded.discard(client)
@@ -36,13 +33,12 @@ class UpgradeTraffic(Traffic):
                 self._upgraded.add(client)
 
     def _write(self, number: int, client: Client) -> None:
-        with self._lock:
-            super()._write(number, client)
-            others = [each for each in self.clients if each in self._upgraded - {client}]
-            key = f"brief/{number:05}"
-            if others and number % 3 == 0 and client.post(key, number).status == 201:
-                self.expected[key] = number
-                # The response is 404 if the key hasn't arrived, but the delete still takes effect.
-                if self._random.choice(others).delete(key).status in {200, 404}:
-                    del self.expected[key]
-                    self.quickly_deleted.add(key)
+        super()._write(number, client)
+        others = [each for each in self.clients if each in self._upgraded - {client}]
+        key = f"brief/{number:05}"
+        if others and number % 3 == 0 and client.post(key, number).status == 201:
+            self.expected[key] = number
+            # The response is 404 if the key hasn't arrived, but the delete still takes effect.
+            if self._random.choice(others).delete(key).status in {200, 404}:
+                del self.expected[key]
+                self.quickly_deleted.add(key)

@@ -36,7 +36,8 @@ def test_lost_write_is_reported_even_if_key_was_due_to_be_deleted(nodes):
         eventually(lambda: len(traffic.expected) >= 10)
         traffic.clients = [second.client]
         lost = sorted(first.client.data("key/"))
-        # Keys are deleted in order, so the lost keys have all been due once a newer key is deleted.
+        # Wait until a newer key has been deleted. `Traffic` deletes keys from oldest to newest, so
+        # by then it has had its chance to remove the lost keys from `expected` by mistake.
         eventually(lambda: max(traffic.deleted.copy(), default="") > lost[-1])
     with pytest.raises(AssertionError) as failure:
         traffic.wait_replicated([second.client], within=0)

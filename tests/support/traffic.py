@@ -33,8 +33,9 @@ class Traffic:
     def clients(self) -> list[Client]:
         """The clients of running nodes. Replace this list, never change it in place.
 
-        Assigning a new list waits for any request in progress. Do that before you stop a node,
-        because there is no way to tell whether an interrupted write took effect.
+        Before you stop a node, assign a list without its client. The assignment waits for any
+        request in progress, because there is no way to tell whether an interrupted write took
+        effect.
         """
         return self._clients
 

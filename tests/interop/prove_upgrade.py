@@ -75,8 +75,8 @@ def prove(seed: int, at: str) -> Run:
                 nodes.nodes[max(0, place - 2)].wait_ready(PATIENCE)
             nodes.wait_whole()
             traffic, dials = _upgrade(nodes, random.Random(seed))
+            traffic.wait_replicated(nodes.clients, within=PATIENCE)
             for client in nodes.clients:
-                eventually(lambda: client.data() == traffic.expected, within=PATIENCE)  # noqa: B023
                 if size <= Limits().full_mesh:
                     eventually(lambda: client.stats()["links"] == size - 1, within=PATIENCE)  # noqa: B023
         finally:

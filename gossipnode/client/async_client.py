@@ -11,6 +11,7 @@ import httpx
 
 from gossipnode.client import batches, endpoints, messages
 from gossipnode.client.address import options
+from gossipnode.client.arguments import as_float, checked_timeout
 from gossipnode.client.connections import AsyncConnections
 from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
@@ -29,7 +30,6 @@ from gossipnode.client.models import (
 from gossipnode.client.responses import require_caught_up
 from gossipnode.client.retry import (
     FAILURES,
-    MAX_CONCURRENT,
     RETRIES,
     TIMEOUT,
     Attempts,
@@ -45,8 +45,8 @@ T = TypeVar("T")
 class AsyncClient:
     """An asyncio client for the HTTP API of a node, or of several nodes with failover.
 
-    The client doesn't need Django settings. You can share it between the tasks of one event loop.
-    After a fork, the child process opens its own connections. Use the client in an `async with`
+    The client doesn't need Django settings. You can share it between tasks. Each event loop, and
+    the child process after a fork, opens its own connections. Use the client in an `async with`
     block, or await `close` when you have finished. It sends up to 32 requests at a time, and
     further calls wait for their turn. Open streams, exports and the client's own health checks
     don't count towards that limit.
@@ -117,8 +117,8 @@ class AsyncClient:
             node that hasn't started yet.
 
     Raises:
-        BadRequest: If a URL, the token or the proxy configuration is invalid. The client doesn't
-            connect until you call a method.
+        BadRequest: If a URL, the token, the timeout or the proxy configuration is invalid. The
+            client doesn't connect until you call a method.
 
     Examples:
         >>> from gossipnode.client import AsyncClient
@@ -141,9 +141,7 @@ class AsyncClient:
         tls: ssl.SSLContext | None = None,
         startup_timeout: float = 0.0,
     ) -> None:
-        # Importing asyncio at the top would slow down scripts that only use `Client`.
-        import asyncio
-
+        timeout = checked_timeout(timeout)
         nodes = options(url, token, timeout, tls)
         self._connections = PerProcess(lambda: AsyncConnections(nodes))
         self._nodes = NodeSelector(len(nodes))
@@ -151,7 +149,6 @@ class AsyncClient:
         self._timeout = timeout
         self._retries = retries
         self._startup_timeout = startup_timeout
-        self._semaphore = PerProcess(lambda: asyncio.Semaphore(MAX_CONCURRENT))
 
     async def get(self, key: str) -> Entry | None:
         """Return a key's value together with its version and expiry time.
@@ -909,7 +906,7 @@ class AsyncClient:
         """
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
         await self._probe(attempts.probes())
-        async with self._semaphore.get():
+        async with self._connections.get().pool().semaphore:
             return await AsyncStream.open(
                 self._read_messages(QueryStream(topic, value, to, wait, attempts))
             )
@@ -1067,6 +1064,7 @@ class AsyncClient:
             ...     print("No change")
             No change
         """
+        version = as_float("newer_than", newer_than)
         keys = KeysTarget(key, current=True, exact=True)
         watcher = self._watcher(keys, within=within)
         async with (
@@ -1075,7 +1073,7 @@ class AsyncClient:
         ):
             while True:
                 entry = (await anext(changes)).entry
-                if entry is not None and entry.version > newer_than:
+                if entry is not None and entry.version > version:
                     return entry
 
     async def close(self) -> None:
@@ -1121,7 +1119,7 @@ class AsyncClient:
             try:
                 # Choose the node after acquiring the semaphore, because a node may fail during the
                 # wait.
-                async with self._semaphore.get():
+                async with self._connections.get().pool().semaphore:
                     node = attempts.begin()
                     response = await connections.send(
                         node, **call.request(), timeout=attempts.timeout

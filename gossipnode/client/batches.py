@@ -1,10 +1,12 @@
 """Requests with many keys: batches, deletes by prefix, and exports. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from pathlib import PurePath
 from typing import Any, Final, NamedTuple, TypeVar
 
 import httpx
 
+from gossipnode.client.arguments import json_number, query_text
 from gossipnode.client.endpoints import (
     FIRST,
     Call,
@@ -129,10 +131,10 @@ def check(keys: Sequence[bytes]) -> Call[Checked | None]:
 
 
 def checked_prefix(prefix: str) -> str:
-    """Return the prefix unchanged, or raise `BadRequest` if it is empty."""
-    if not prefix:
+    """Return the prefix as text, or raise `BadRequest` if it is empty."""
+    if not (prefix and (text := query_text("prefix", prefix))):
         raise BadRequest("the prefix is empty: that would delete every key")
-    return prefix
+    return text
 
 
 class PrefixDeletion:
@@ -148,6 +150,7 @@ class PrefixDeletion:
         """The deletes that `call` contains. The list is empty if `call` only lists keys."""
         self._copies = copies
         self._dry_run = dry_run
+        self._prefix: object = prefix
         self._listed: list[Write] = []
         self._next_page: Call[KeyPage] | None = page(checked_prefix(prefix))
         self.call: Call[Any] | None = self._next_page
@@ -155,6 +158,8 @@ class PrefixDeletion:
 
     def take(self, result: KeyPage | list[Change]) -> None:
         """Process the result of `call`, and set `call` to the next request."""
+        if isinstance(result, KeyPage) and isinstance(self._prefix, PurePath):
+            _check_inside(self._prefix, result)
         if not isinstance(result, KeyPage):
             self.count += sum(bool(change.version) for change in result)
             del self._listed[: len(result)]
@@ -177,6 +182,7 @@ class Export:
     def __init__(self, prefix: str, *, partial: bool = False) -> None:
         self.has_begun = False
         """Whether the caller has received a line. After that, the export can't fail over."""
+        prefix = query_text("prefix", prefix)
         self._query = {"prefix": prefix} | ({"partial": "true"} if partial else {})
         self._rest = self._last = b""
 
@@ -217,6 +223,19 @@ class Export:
             raise Unavailable("the export ends before its last line")
 
 
+def _check_inside(path: PurePath, listed: KeyPage) -> None:
+    """Raise `BadRequest` if a listed key is outside the folder that `path` names.
+
+    A path drops its trailing slash, so `Path("config/")` would also delete the key `configs`.
+    """
+    for entry in listed.entries():
+        if not f"{entry.key}/".startswith(f"{path}/"):
+            raise BadRequest(
+                f"The prefix {path!r} also matches {entry.key!r}, because a path has no trailing"
+                f" slash. Pass a string instead, such as '{path}/'."
+            )
+
+
 def _measure(item: Write | bytes) -> tuple[str | None, int]:
     """Return the item's key, if it is a `Write`, and its encoded size including the comma."""
     if isinstance(item, bytes):
@@ -233,7 +252,8 @@ def _write_text(write: Write) -> bytes:
     else:
         raise BadRequest(f"{write.key!r}: a delete has no value", key=write.key)
     try:
-        options = {"ttl": write.ttl, "ifVersion": required_version(write.only_if, write.if_version)}
+        version = json_number("if_version", required_version(write.only_if, write.if_version))
+        options = {"ttl": json_number("ttl", write.ttl), "ifVersion": version}
         return json_text(
             payload | {name: each for name, each in options.items() if each is not None}
         )

@@ -11,12 +11,14 @@ import time
 import weakref
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import httpx
 
 from gossipnode.client.address import clients
 from gossipnode.client.errors import BadRequest
+from gossipnode.client.retry import AWAITS_TUNNEL, MAX_CONCURRENT
 
 if TYPE_CHECKING:
     import asyncio
@@ -24,6 +26,8 @@ if TYPE_CHECKING:
 SLEEP_SLICE: Final = 0.1
 """The seconds between two checks of whether the client was closed while a thread sleeps. Waiting
 for a `threading.Event` would avoid the checks, but Ctrl-C can't interrupt that on Windows."""
+_BEFORE_SENDING: Final = "gossipnode.before_sending"
+"""A request extension with a function to call before the request's first byte is sent."""
 
 
 class _Closable:
@@ -77,6 +81,7 @@ class Connections(_Closable):
 
         def trace(event: str, info: dict[str, Any]) -> None:
             nonlocal current
+            _note_sending(request, event, info)
             if event.endswith(".start_tls.started") and current is not None:
                 # Duplicate the socket so that `close()` can interrupt the TLS handshake, which
                 # takes over the original descriptor. If duplicating fails, the handshake runs until
@@ -100,6 +105,13 @@ class Connections(_Closable):
             _shut_down(connection)
 
 
+def _note_sending(request: httpx.Request, event: str, info: dict[str, Any]) -> None:
+    if event.endswith(".send_request_headers.started"):
+        request.extensions[AWAITS_TUNNEL] = is_tunnel = info["request"].method == b"CONNECT"
+        if not is_tunnel and (callback := request.extensions.pop(_BEFORE_SENDING, None)):
+            callback()
+
+
 def _shut_down(connection: socket.socket) -> None:
     # Call the base class's method. `SSLSocket.shutdown()` would also discard the TLS state, which
     # another thread may be using.
@@ -107,18 +119,51 @@ def _shut_down(connection: socket.socket) -> None:
         socket.socket.shutdown(connection, socket.SHUT_RDWR)
 
 
+class _Pool(NamedTuple):
+    clients: list[httpx.AsyncClient]
+    semaphore: "asyncio.Semaphore"
+
+
 class AsyncConnections(_Closable):
     """The httpx clients of an `AsyncClient`, one for each node."""
 
     def __init__(self, nodes: Sequence[dict[str, Any]]) -> None:
-        self._clients = clients(httpx.AsyncClient, nodes, _close_after_failed_handshake)
+        self._make = partial(clients, httpx.AsyncClient, nodes, _close_after_failed_handshake)
+        # Create the first clients now, so that unusable proxy settings are reported early.
+        self._unused = [self._make()]
+        self._pools: dict[asyncio.AbstractEventLoop, _Pool] = {}
         self._scopes: set[asyncio.Timeout] = set()
+
+    def pool(self) -> "_Pool":
+        """Return the pool of the running loop. Sockets and semaphores work only in one loop."""
+        import asyncio
+
+        loop = asyncio.get_running_loop()
+        if loop not in self._pools:
+            # A closed loop can't close its sockets, so leave them to the garbage collector.
+            for other in self._pools.copy():
+                if other.is_closed():
+                    self._pools.pop(other, None)
+            try:
+                made = self._unused.pop()
+            except IndexError:
+                made = self._make()
+            self._pools[loop] = _Pool(made, asyncio.Semaphore(MAX_CONCURRENT))
+        return self._pools[loop]
 
     async def send(self, node: int, *, stream: bool = False, **request: Any) -> httpx.Response:
         """Send a request to a node. Raises `BadRequest` if the client has been closed."""
-        self.check_open()
-        http = self._clients[node]
-        return await http.send(http.build_request(**request), stream=stream)
+        http = self.pool().clients[node]
+        async with self.interruptible() as scope:
+
+            def before_sending() -> None:
+                # From here on, closing must be reported as a lost response.
+                self.check_open()
+                self._scopes.discard(scope)
+
+            built = http.build_request(**request)
+            built.extensions[_BEFORE_SENDING] = before_sending
+            return await http.send(built, stream=stream)
 
     async def sleep(self, seconds: float) -> None:
         """Wait before a retry. Raises `BadRequest` as soon as the client is closed."""
@@ -129,7 +174,7 @@ class AsyncConnections(_Closable):
             await asyncio.sleep(seconds)
 
     @asynccontextmanager
-    async def interruptible(self) -> AsyncIterator[None]:
+    async def interruptible(self) -> AsyncIterator["asyncio.Timeout"]:
         """Cancel the block, and raise `BadRequest`, when the client is closed."""
         import asyncio
 
@@ -138,7 +183,7 @@ class AsyncConnections(_Closable):
             async with asyncio.timeout(None) as scope:
                 self._scopes.add(scope)
                 try:
-                    yield
+                    yield scope
                 finally:
                     self._scopes.discard(scope)
         except TimeoutError:
@@ -150,7 +195,7 @@ class AsyncConnections(_Closable):
         self.is_closed = True
         while self._scopes:
             self._scopes.pop().reschedule(0)
-        for http in self._clients:
+        for http in self.pool().clients:
             await http.aclose()
 
 
@@ -159,6 +204,7 @@ async def _close_after_failed_handshake(request: httpx.Request) -> None:
     opened: list[Any] = []
 
     async def trace(event: str, info: dict[str, Any]) -> None:
+        _note_sending(request, event, info)
         if event.endswith(".connect_tcp.complete"):
             opened.append(info["return_value"])
         elif event.endswith(".start_tls.failed") and opened:

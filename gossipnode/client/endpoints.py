@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 import httpx
 
+from gossipnode.client.arguments import checked_text, json_number, query_text
 from gossipnode.client.errors import (
     BadRequest,
     KeyMissing,
@@ -150,7 +151,12 @@ def set_value(
         payload = fields(response)
         return Entry(key, value, payload["version"], payload.get("expiresAt"))
 
-    wanted = {"key": key, "value": value, "ttl": ttl, "ifVersion": if_version}
+    wanted = {
+        "key": checked_text("key", key),
+        "value": value,
+        "ttl": json_number("ttl", ttl),
+        "ifVersion": json_number("if_version", if_version),
+    }
     given = {name: each for name, each in wanted.items() if each is not None or name == "value"}
     # Use POST rather than PUT, because a proxy may resend a slow PUT to another process.
     body = json_text(given | copies_option(copies))
@@ -181,6 +187,7 @@ def page(
         next_page = None if is_last else page(prefix, changes[-1].key, limit, partial=partial)
         return KeyPage(changes, next_page, response.headers.get(STALE, ""))
 
+    prefix = query_text("prefix", prefix)
     query: dict[str, str | float] = {"prefix": prefix, "after": after, "limit": limit}
     return Call(read, "GET", "gossip/state", query, shows_absence=lambda _: not partial)
 
@@ -202,10 +209,16 @@ def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[li
 
     `status` can be `"all"`. Each tag is written as `NAME` or `NAME=VALUE`.
     """
-    if isinstance(tag, Mapping):
-        # Reject a mapping, because iterating over it would use the tag names and drop the values.
-        raise BadRequest('tag is "name=value" or a list of such texts, not a mapping')
-    wanted = [tag] if isinstance(tag, str) else list(tag or ())
+    # Reject a mapping, because iterating over it would use the tag names and drop the values.
+    if isinstance(tag, Mapping) or not isinstance(tag or (), Iterable):
+        kind = "mapping" if isinstance(tag, Mapping) else type(tag).__name__
+        raise BadRequest(
+            f'tag must be a string such as "name=value", or a list of such strings, not a {kind}.'
+        )
+    # Look for a string method instead of the type, so that a lazy string or bytes isn't split into
+    # one filter for each character.
+    given = [tag] if hasattr(tag, "partition") else tag or ()
+    wanted = [query_text("tag", each) for each in given]
 
     def read(response: httpx.Response) -> list[Member]:
         peers = fields(response)["peers"]
@@ -216,6 +229,7 @@ def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[li
 
     if status is None or status is DEFAULT_STATUS:
         status = "active" if wanted else "all"
+    status = query_text("status", status)
     return Call(read, "GET", "gossip/peers", {"status": status, "tag": wanted})
 
 
@@ -267,7 +281,7 @@ def forget(node_id: str) -> Call[None]:
             raise MemberMissing(response.json()["message"])
         fields(response)
 
-    if not node_id:
+    if not checked_text("node_id", node_id):
         raise BadRequest("the id of the member is empty")
     return Call(read, "DELETE", f"gossip/peers/{_segment(node_id)}")
 
@@ -295,7 +309,7 @@ def _tagged(response: httpx.Response) -> None:
 
 
 def _tag_path(name: str) -> str:
-    if not name:
+    if not checked_text("name", name):
         raise BadRequest("the name of the tag is empty")
     return f"gossip/tags/{_segment(name)}"
 
@@ -325,8 +339,8 @@ def _member(payload: Mapping[str, Any]) -> Member:
 
 
 def checked_key(key: str) -> str:
-    """Return the key unchanged, or raise `BadRequest` if it is empty or invalid Unicode."""
-    if not key:
+    """Return the key unchanged, or raise `BadRequest` unless it is a valid, non-empty string."""
+    if not checked_text("key", key):
         raise BadRequest("the key is empty")
     try:
         key.encode()
@@ -360,7 +374,9 @@ def copies_option(copies: Copies | None) -> dict[str, Copies]:
     """
     if copies is None:
         return {}
-    if copies == "all" or (type(copies) is int and copies >= 1):
+    if copies == "all":
+        return {"copies": "all"}
+    if type(copies) is int and copies >= 1:
         return {"copies": copies}
     raise BadRequest(f"copies must be a whole number from 1, or 'all', not {copies!r}")
 

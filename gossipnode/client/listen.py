@@ -24,12 +24,13 @@ from typing import Any, Final, Generic, TypeVar
 import httpx
 
 from gossipnode.client import messages
+from gossipnode.client.arguments import query_text
 from gossipnode.client.endpoints import FIRST
-from gossipnode.client.errors import AnswerLost, Unavailable, UnexpectedAnswer
+from gossipnode.client.errors import AnswerLost, BadRequest, Unavailable, UnexpectedAnswer
 from gossipnode.client.failover import NodeSelector, Probe
 from gossipnode.client.models import Gap, Message
 from gossipnode.client.retry import Attempts, Startup, backoff, to_client_error
-from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
+from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent, known_form
 from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, log_move
 
 WAIT: Final = 5.0
@@ -111,7 +112,7 @@ class Subscriber(MessageReader[Message | Gap]):
         super().__init__(
             Attempts(nodes, retries, timeout, is_read=True, startup=startup, max_wait=None)
         )
-        self._prefix = prefix
+        self._prefix = query_text("prefix", prefix)
         self._urls = urls
         self._retries = retries
         self._timeout = timeout
@@ -174,21 +175,24 @@ class Subscriber(MessageReader[Message | Gap]):
         return self._must_move
 
     def _items(self, received: bytes) -> Iterator[Message | Gap | None]:
-        for event in self._events.read(received):
-            if event.kind == COMMENT:
-                self.nodes.note(self._node, event.data["mark"])
-            elif event.kind == "hello":
-                yield from self._on_hello(event.data)
-            elif not self._is_connected:
-                raise UnexpectedAnswer(f"{self._urls[self._node]} sends events without a greeting")
-            elif event.kind == "message":
-                message = _message(event, self._urls[self._node], self._offset())
-                if self._advance(message.sender, event.data.get("position")):
-                    yield message
-            elif event.kind == "gap":
-                yield Gap(event.data.get("from") or "")
-            elif event.kind == "end":
-                raise Unavailable(_reason(event))
+        with known_form():
+            for event in self._events.read(received):
+                if event.kind == COMMENT:
+                    self.nodes.note(self._node, event.data["mark"])
+                elif event.kind == "hello":
+                    yield from self._on_hello(event.data)
+                elif not self._is_connected:
+                    raise UnexpectedAnswer(
+                        f"{self._urls[self._node]} sends events without a greeting"
+                    )
+                elif event.kind == "message":
+                    message = _message(event, self._urls[self._node], self._offset())
+                    if self._advance(message.sender, event.data.get("position")):
+                        yield message
+                elif event.kind == "gap":
+                    yield Gap(event.data.get("from") or "")
+                elif event.kind == "end":
+                    raise Unavailable(_reason(event))
 
     def _on_hello(self, hello: dict[str, Any]) -> list[Message | Gap | None]:
         self._offsets = None
@@ -262,9 +266,15 @@ class QueryStream(MessageReader[Message]):
     ends_on_close = False
 
     def __init__(
-        self, topic: str, value: object, to: str | None, wait: float, attempts: Attempts
+        self, topic: str, value: object, to: str | None, wait: float | None, attempts: Attempts
     ) -> None:
         super().__init__(attempts)
+        if wait is None:
+            # The node would send a plain message, and respond without a stream of replies.
+            raise BadRequest(
+                "wait must be a number of seconds, but it is None."
+                " To send a message without waiting for replies, use send()."
+            )
         self._call = messages.send(topic, value, to, wait)
 
     def request(self) -> dict[str, Any]:
@@ -279,13 +289,14 @@ class QueryStream(MessageReader[Message]):
             self._is_open = True
             self._attempts.succeed()
             yield None
-        for event in self._events.read(received):
-            if event.kind == "reply":
-                yield _message(event)
-            elif event.kind == "end":
-                if event.data.get("reason") != "over":
-                    raise Unavailable(_reason(event))
-                self.is_over = True
+        with known_form():
+            for event in self._events.read(received):
+                if event.kind == "reply":
+                    yield _message(event)
+                elif event.kind == "end":
+                    if event.data.get("reason") != "over":
+                        raise Unavailable(_reason(event))
+                    self.is_over = True
 
     def retry_delay(self, error: Exception | None) -> float:
         if self._is_open or error is None:

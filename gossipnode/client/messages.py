@@ -1,11 +1,12 @@
 """The requests that send messages, and how to read their responses. No I/O."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
 import httpx
 
+from gossipnode.client.arguments import checked_text, json_number
 from gossipnode.client.endpoints import Call, json_text
 from gossipnode.client.errors import BadRequest, Congested, MemberMissing, Unavailable
 from gossipnode.client.models import Message
@@ -17,12 +18,16 @@ PATH: Final = "gossip/messages"
 
 def send(topic: str, value: object, to: str | None, wait: float | None = None) -> Call[None]:
     """Build the request for one message. With `wait`, it is a query whose response is a stream."""
-    body = _message(topic, value, to) | ({} if wait is None else {"wait": wait})
+    body = _message(topic, value, to) | (
+        {} if wait is None else {"wait": json_number("wait", wait)}
+    )
     return Call(_sent, "POST", PATH, body=json_text(body))
 
 
 def send_many(pairs: Sequence[tuple[str, object]], to: str | None) -> Call[None]:
     """Build the request for several messages, which the node accepts or rejects together."""
+    for pair in pairs:
+        _check_pair(pair)
     body = {"messages": [_message(topic, value, to) for topic, value in pairs]}
     return Call(_sent, "POST", PATH, body=json_text(body))
 
@@ -47,12 +52,21 @@ def check_events(response: httpx.Response) -> None:
     log_query_warnings(response)
 
 
+def _check_pair(pair: object) -> None:
+    # These types can be unpacked too, but the result wouldn't be a topic and its value.
+    if isinstance(pair, str | Mapping | set | frozenset):
+        raise BadRequest(
+            f"Each item of pairs must be a (topic, value) tuple, but one is {pair!r:.80}."
+        )
+
+
 def _message(topic: str, value: object, to: str | None) -> dict[str, object]:
     # Reject an empty ID, so that an unset variable in a script can't turn a private message into a
     # broadcast.
     if to == "":
         raise BadRequest("the id of the member is empty")
-    return {"topic": topic, "value": value} | ({} if to is None else {"to": to})
+    recipient = {} if to is None else {"to": checked_text("to", to)}
+    return {"topic": checked_text("topic", topic), "value": value, **recipient}
 
 
 def _sent(response: httpx.Response) -> None:

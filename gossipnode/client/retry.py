@@ -19,6 +19,7 @@ from typing import Any, Final, Self
 
 import httpx
 
+from gossipnode.client.arguments import allows_retry, as_float
 from gossipnode.client.endpoints import Call
 from gossipnode.client.errors import (
     AnswerLost,
@@ -44,6 +45,10 @@ COPIES_TIMEOUT: Final = 5.0
 """The seconds that a node waits for other nodes to confirm a write. The client adds this time to
 the read timeout of a write that asks for several `copies`.
 """
+GRACE: Final = 1.0
+"""The seconds added to the read timeout of a write. The node itself gives up after `TIMEOUT`
+seconds, and its response needs time to arrive.
+"""
 FAILOVER_TIMEOUT: Final = 2.0
 """The seconds to wait for a connection, or for the response to a read, while there are nodes that
 the call hasn't tried yet. This allows for one lost packet when connecting.
@@ -67,6 +72,8 @@ rate limit's `Retry-After` header can make a delay longer.
 STARTUP_DELAY: Final = 0.5
 """The seconds to pause before trying all URLs again, while waiting for a node to start."""
 
+AWAITS_TUNNEL: Final = "gossipnode.awaits_tunnel"
+"""A request extension that is true while only the proxy's `CONNECT` has been sent."""
 FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
 """The exceptions that a request can raise. The last two mean that the key can't be put in a URL."""
 _NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
@@ -78,9 +85,9 @@ class Startup:
     """Lets a stream keep waiting for a node to start after the usual retries are used up."""
 
     def __init__(self, seconds: float, clock: Callable[[], float]) -> None:
-        self._seconds = seconds
+        self._seconds = as_float("startup_timeout", seconds)
         self._clock = clock
-        self._end = clock() + seconds
+        self._end = clock() + self._seconds
         self._has_warned = False
 
     def retry_delay(self, error: ClientError) -> float:
@@ -124,6 +131,8 @@ class Attempts:
         self._retries = retries
         self._timeout = timeout
         self._read_timeout = timeout + COPIES_TIMEOUT if waits_for_copies else timeout
+        if not is_read and self._read_timeout == TIMEOUT:
+            self._read_timeout += GRACE
         self._is_read = is_read
         self._only = only
         self._count = nodes.count if only is None else 1
@@ -212,7 +221,7 @@ class Attempts:
         may_repeat = self._is_read or any(
             isinstance(each, Unreachable) or retry_after(each) is not None for each in errors
         )
-        if self._rounds == self._retries or not may_repeat:
+        if not (may_repeat and allows_retry(self._retries, self._rounds)):
             if self._startup is None:
                 raise combine_errors(errors)
             return self._startup.retry_delay(combine_errors(errors))
@@ -271,7 +280,7 @@ class Attempts:
 
         Failing over would spread the overload, and could deliver messages out of order.
         """
-        if self._rounds == self._retries:
+        if not allows_retry(self._retries, self._rounds):
             raise refusal
         self._rounds += 1
         self._only, self._count, self._errors = self._node, 1, {}
@@ -319,7 +328,7 @@ def _translate(error: Exception, *, is_read: bool) -> ClientError:
     if not isinstance(error, httpx.HTTPError):
         return BadRequest(f"this cannot be sent: {error}")
     match error:
-        case _ if isinstance(error, _NEVER_SENT):
+        case _ if isinstance(error, _NEVER_SENT) or _awaited_tunnel(error):
             return Unreachable(f"cannot reach {_where(error)}: {_cause(error)}")
         case httpx.LocalProtocolError() | httpx.UnsupportedProtocol():
             return BadRequest(f"this cannot be sent: {_cause(error)}")
@@ -330,6 +339,14 @@ def _translate(error: Exception, *, is_read: bool) -> ClientError:
             return AnswerLost(f"{lost}: {lost_response_hint(error.request)}")
         case _:
             return UnexpectedAnswer(f"{_where(error)} sends no answer of a node: {_cause(error)}")
+
+
+def _awaited_tunnel(error: httpx.HTTPError) -> bool:
+    """Whether the proxy failed before it had opened a tunnel, so that nothing reached the node."""
+    is_network = isinstance(error, httpx.TimeoutException | httpx.NetworkError)
+    return (is_network or isinstance(error, httpx.RemoteProtocolError)) and bool(
+        error.request.extensions.get(AWAITS_TUNNEL)
+    )
 
 
 def _where(error: httpx.HTTPError) -> str:

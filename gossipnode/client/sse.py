@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
+from contextlib import contextmanager
 from typing import Any, Final, NamedTuple, Self, TypeVar, cast
 
 from gossipnode.client.errors import UnexpectedAnswer
@@ -24,6 +25,15 @@ class ServerSentEvent(NamedTuple):
     kind: str
     data: dict[str, Any]
     id: str | None
+
+
+@contextmanager
+def known_form() -> Iterator[None]:
+    """Raise `UnexpectedAnswer` if the block reads a field that is missing or of the wrong type."""
+    try:
+        yield
+    except (AttributeError, KeyError, TypeError) as error:
+        raise UnexpectedAnswer("the node sends an event in a form that is not known") from error
 
 
 class EventReader:

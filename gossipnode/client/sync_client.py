@@ -11,6 +11,7 @@ import httpx
 
 from gossipnode.client import batches, endpoints, messages
 from gossipnode.client.address import options
+from gossipnode.client.arguments import as_float, checked_timeout
 from gossipnode.client.connections import Connections
 from gossipnode.client.errors import ClientError
 from gossipnode.client.failover import INHERITED, NodeSelector, PerProcess, Probe
@@ -108,8 +109,8 @@ class Client:
             node that hasn't started yet.
 
     Raises:
-        BadRequest: If a URL, the token or the proxy configuration is invalid. The client doesn't
-            connect until you call a method.
+        BadRequest: If a URL, the token, the timeout or the proxy configuration is invalid. The
+            client doesn't connect until you call a method.
 
     Examples:
         >>> from gossipnode.client import Client
@@ -131,6 +132,7 @@ class Client:
         tls: ssl.SSLContext | None = None,
         startup_timeout: float = 0.0,
     ) -> None:
+        timeout = checked_timeout(timeout)
         nodes = options(url, token, timeout, tls)
         self._connections = PerProcess(lambda: Connections(nodes))
         self._nodes = NodeSelector(len(nodes))
@@ -1044,12 +1046,13 @@ class Client:
             ...     print("No change")
             No change
         """
+        version = as_float("newer_than", newer_than)
         keys = KeysTarget(key, current=True, exact=True)
         watcher = self._watcher(keys, within=within)
         with closing(self._read_changes(watcher)) as changes:
             while True:
                 entry = next(changes).entry
-                if entry is not None and entry.version > newer_than:
+                if entry is not None and entry.version > version:
                     return entry
 
     def close(self) -> None:

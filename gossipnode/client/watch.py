@@ -27,6 +27,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import httpx
 
+from gossipnode.client.arguments import allows_retry, as_float
 from gossipnode.client.endpoints import Call
 from gossipnode.client.errors import ClientError, Unavailable, UnexpectedAnswer, WaitTimeout
 from gossipnode.client.failover import NodeSelector, Probe
@@ -40,7 +41,7 @@ from gossipnode.client.retry import (
     is_transient,
     to_client_error,
 )
-from gossipnode.client.sse import COMMENT, EventReader
+from gossipnode.client.sse import COMMENT, EventReader, known_form
 from gossipnode.client.throttling import Throttles, retry_after
 from gossipnode.client.watch_targets import WatchTarget
 
@@ -137,7 +138,7 @@ class Watcher(Generic[T]):
         self._retries = retries
         self._on_synced = on_synced
         self._clock = nodes.clock
-        self._end = math.inf if within is None else self._clock() + within
+        self._end = math.inf if within is None else self._clock() + as_float("within", within)
         self._startup = Startup(startup_timeout, self._clock)
         self._throttles = Throttles(self._clock)
         self._events = EventReader()
@@ -188,8 +189,10 @@ class Watcher(Generic[T]):
         The request doesn't fail over by itself. If it fails, `retry_delay()` decides whether the
         whole watch switches nodes.
         """
-        retries = 0 if self._has_others else self._retries
+        # With a time limit, `retry_delay()` does the retrying, because it knows the time left.
+        retries = 0 if self._has_others or self._end < math.inf else self._retries
         timeout = min(timeout, SHORT_IDLE_TIMEOUT) if self._has_others else timeout
+        timeout = min(timeout, max(self._left(), 0.0) + DEADLINE_SLACK)
         # If the watch has a time limit, don't let `Attempts` wait for a `Retry-After` delay. Our
         # own `retry_delay()` handles that delay, and cuts it short at the time limit.
         max_wait = None if self._end == math.inf else 0.0
@@ -201,25 +204,27 @@ class Watcher(Generic[T]):
         """Yield the changes in these bytes of the stream."""
         self._backlog.end_waiting()
         is_silent = True
-        for event in self._events.read(received):
-            self._last_id = event.id or self._last_id
-            if event.kind == COMMENT:
-                self.nodes.note(self.node, event.data["mark"])
-                if event.data["mark"]:
-                    self._target.distrust(self.node)
-            elif event.kind == "hello":
-                self._on_hello(event.data)
-                # With several URLs, treat `hello` as a heartbeat. Older releases don't send
-                # frequent heartbeats, so an idle watch keeps reconnecting and sees only `hello`.
-                is_silent = self._has_others
-            elif event.kind == "end" and event.data["reason"] == "lost":
-                # The node's event history may be incomplete, so don't resume from it. List the keys
-                # again instead.
-                is_silent = self._complete = False
-            else:
-                is_silent = False
-                if (change := self._target.on_event(event)) is not None:
-                    yield change
+        with known_form():
+            for event in self._events.read(received):
+                self._last_id = event.id or self._last_id
+                if event.kind == COMMENT:
+                    self.nodes.note(self.node, event.data["mark"])
+                    if event.data["mark"]:
+                        self._target.distrust(self.node)
+                elif event.kind == "hello":
+                    self._on_hello(event.data)
+                    # With several URLs, treat `hello` as a heartbeat. Older releases don't send
+                    # frequent heartbeats, so an idle watch keeps reconnecting and sees only
+                    # `hello`.
+                    is_silent = self._has_others
+                elif event.kind == "end" and event.data["reason"] == "lost":
+                    # The node's event history may be incomplete, so don't resume from it. List the
+                    # keys again instead.
+                    is_silent = self._complete = False
+                else:
+                    is_silent = False
+                    if (change := self._target.on_event(event)) is not None:
+                        yield change
         if self._has_hello and self._complete:
             self._plan_reading(is_silent=is_silent)
 
@@ -336,7 +341,7 @@ class Watcher(Generic[T]):
             _log.warning("%s; trying %s", error, "the next node" if self._has_others else "again")
         if into_round:
             return 0.0
-        if self._keeps_trying or rounds <= self._retries:
+        if self._keeps_trying or allows_retry(self._retries, rounds - 1):
             return backoff(rounds)
         return self._startup.retry_delay(combine_errors(self._errors))
 

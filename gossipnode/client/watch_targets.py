@@ -32,6 +32,7 @@ from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
+from gossipnode.client.arguments import query_text
 from gossipnode.client.endpoints import (
     PAGE,
     Call,
@@ -295,6 +296,7 @@ class KeysTarget(WatchTarget[Change]):
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """With `current`, the existing values are reported first."""
+        prefix = query_text("key" if exact else "prefix", prefix)
         query = {"types": "data_set,data_deleted", "prefix": prefix}
         # Send `prefix` even for an exact key, because older releases ignore the `key` parameter.
         super().__init__(prefix, query | {"key": checked_key(prefix)} if exact else query)

@@ -3,7 +3,11 @@
 import pytest
 
 from gossipnode.client import UnexpectedAnswer
+from gossipnode.client.failover import NodeSelector
+from gossipnode.client.listen import Subscriber
 from gossipnode.client.sse import COMMENT, LONGEST, EventReader, ServerSentEvent
+from gossipnode.client.watch import Watcher
+from gossipnode.client.watch_targets import KeysTarget
 
 STREAM = (
     b'retry: 3000\n:\n\nid: a-1\nevent: hello\ndata: {"resumed":false}\n\n: worker\n\n'
@@ -29,3 +33,28 @@ def test_events_are_parsed_from_chunks_of_any_size(size: int) -> None:
 def test_invalid_or_oversized_event_raises(sent: bytes) -> None:
     with pytest.raises(UnexpectedAnswer):
         list(EventReader().read(sent))
+
+
+HELLO = b'event: hello\ndata: {"resumed":false}\n\n'
+
+
+@pytest.mark.parametrize(
+    "sent",
+    [
+        b"event: hello\ndata: {}\n\n",
+        HELLO + b"event: end\ndata: {}\n\n",
+        HELLO + b'event: data_set\ndata: {"version":1}\n\n',
+        HELLO + b'event: data_set\ndata: {"key":"k"}\n\n',
+        HELLO + b"event: data_set\ndata: []\n\n",
+    ],
+)
+def test_watch_raises_unexpected_answer_for_event_that_lacks_a_field(sent: bytes) -> None:
+    watcher = Watcher(KeysTarget("", current=True, exact=False), NodeSelector(1), retries=0)
+    with pytest.raises(UnexpectedAnswer):
+        list(watcher.receive(sent))
+
+
+@pytest.mark.parametrize("data", [b'{"now":null}', b"7"])
+def test_listener_raises_unexpected_answer_for_malformed_greeting(data: bytes) -> None:
+    with pytest.raises(UnexpectedAnswer):
+        list(Subscriber("", ["url"], 0, 1).receive(b"event: hello\ndata: %b\n\n" % data))

@@ -5,7 +5,8 @@ The backend writes strings in constance's own encoding, which preserves types su
 can also read plain JSON values.
 """
 
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable, Mapping
+from copy import deepcopy
 from typing import Any, Final
 
 from asgiref.sync import sync_to_async
@@ -18,6 +19,7 @@ from django.utils.functional import Promise
 
 from gossip import services
 from gossip.cache import GossipCache
+from gossip.services.validation import checked_iterable
 from gossip.utils.circumstances import command_is_loading, site_is_preparing
 from gossip.utils.log import get_logger
 
@@ -58,22 +60,21 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         """The last undecodable value of each setting, kept so that it is logged only once."""
 
     def mget(self, keys: Iterable[str]) -> dict[str, Any]:
-        """Return the stored values of these settings, omitting missing, null and invalid ones."""
-        names = {PREFIX + key: key for key in keys}
-        try:
-            found = _cache().get_many(names)
-        except (services.NoEngine, services.Unavailable) as error:
-            # Use the defaults while a management command is loading. Otherwise, a read at import
-            # time would break the very commands that start the node.
-            loading = command_is_loading()
-            if not (loading or site_is_preparing()):
-                raise
-            _log.warning("constance_default", keys=",".join(names.values()), detail=str(error))
-            if loading:
-                return {}
-            raise _for_the_sites_guard(error) from error
-        values = {names[name]: self._decoded(names[name], data) for name, data in found.items()}
-        return {key: value for key, value in values.items() if value is not None}
+        """Return the values of these settings.
+
+        A setting whose value is missing, null or invalid is omitted, and constance then uses its
+        default. If that default is mutable, the result contains a copy of it instead. Otherwise,
+        one request could modify the object in `CONSTANCE_CONFIG` that later requests receive.
+        """
+        names = {PREFIX + key: key for key in checked_iterable(keys)}
+        stored = _read(names)
+        values = {}
+        for name, key in names.items():
+            if (value := self._decoded(key, stored.get(name))) is not None:
+                values[key] = value
+            elif _is_mutable(default := _default(key)):
+                values[key] = deepcopy(default)
+        return values
 
     def get(self, key: str) -> Any:
         """Return the value of a setting, or its default."""
@@ -82,16 +83,30 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         return self.mget([key]).get(key, _default(key))
 
     def set(self, key: str, value: Any) -> None:
-        """Write the value of a setting, and send `config_updated` in this process."""
+        """Write the value of a setting, and send `config_updated` in this process.
+
+        Raises:
+            EntryFault: The value is too large, or constance wouldn't be able to decode it.
+            TypeError: Constance can't encode the value's type.
+        """
         old = self.get(key)
         # Don't overwrite None with None. If a setting's default is None, constance tries to write
         # that default on every read.
         if old is None and value is None:
             return
-        # Store a tuple as a list. constance encodes a tuple without the `_ENCODED` prefix, by which
-        # reads recognize an encoded value. A tuple would be read back as a list anyway.
-        text = codecs.dumps(list(value) if isinstance(value, tuple) else value)
-        _cache().set(PREFIX + key, text, None)
+        name = PREFIX + key
+        try:
+            _cache().set(name, _encoded(name, value), None)
+        except services.EntryFault as fault:
+            if fault.reason != "value-size":
+                raise
+            # Name the setting, because constance's admin saves all settings in one request.
+            raise services.EntryFault(
+                fault.reason,
+                f"The value for {name} wasn't saved, because it is larger than"
+                f" {services.LIMITS.value // 1024} KiB when encoded. Shorten it, or store it in a"
+                " file or a model instead.",
+            ) from None
         signals.config_updated.send(config, key=key, old_value=old, new_value=value)
 
     async def amget(self, keys: Iterable[str]) -> dict[str, Any]:
@@ -121,6 +136,45 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
             return None
 
 
+def _read(names: Mapping[str, str]) -> dict[str, Any]:
+    """Return the stored data by cache key. `names` maps each cache key to its setting's name."""
+    try:
+        return _cache().get_many(names)
+    except (services.NoEngine, services.Unavailable) as error:
+        # Use the defaults while a management command is loading. Otherwise, a read at import time
+        # would break the very commands that start the node.
+        loading = command_is_loading()
+        if not (loading or site_is_preparing()):
+            raise
+        _log.warning("constance_default", keys=",".join(names.values()), detail=str(error))
+        if loading:
+            return {}
+        raise _for_the_sites_guard(error) from error
+
+
+def _encoded(name: str, value: object) -> str:
+    """Return a value in constance's encoding, or raise `EntryFault` if it can't be read back."""
+    # Store a tuple as a list. constance encodes a tuple without the `_ENCODED` prefix, by which
+    # reads recognize an encoded value. A tuple would be read back as a list anyway.
+    plain = list(value) if isinstance(value, tuple) else value
+    # Don't escape non-ASCII characters, because each escape uses seven bytes of the size limit.
+    # Lone surrogates are the exception, since UTF-8 can't encode them. Python's escape for a
+    # surrogate is also valid in JSON.
+    text: str = codecs.dumps(plain, ensure_ascii=False).encode(errors="backslashreplace").decode()
+    # constance encodes some values that it can't decode. Storing one would silently reset the
+    # setting to its default.
+    try:
+        codecs.loads(text)
+    except (ValueError, OverflowError) as error:
+        raise services.EntryFault(
+            "value-json",
+            f"The value for {name} wasn't saved, because constance wouldn't be able to read it"
+            f" back: {error!r:.200}. If it contains a dictionary with the key '__type__' or"
+            " '__value__', rename that key.",
+        ) from error
+    return text
+
+
 def _for_the_sites_guard(error: services.GossipError) -> OperationalError:
     missing = isinstance(error, services.NoEngine)
     guarded = NoEngineWhilePreparing() if missing else UnavailableWhilePreparing()
@@ -129,7 +183,14 @@ def _for_the_sites_guard(error: services.GossipError) -> OperationalError:
 
 
 def _default(key: str) -> Any:
-    return settings.CONSTANCE_CONFIG[key][0]  # type: ignore[misc]  # a setting of the site
+    """Return a setting's default, or None if the site doesn't define the setting."""
+    defined = settings.CONSTANCE_CONFIG  # type: ignore[misc]  # a setting of the site
+    return defined[key][0] if key in defined else None
+
+
+def _is_mutable(default: object) -> bool:
+    # By convention, mutable types aren't hashable. A tuple can contain mutable items.
+    return isinstance(default, tuple) or not isinstance(default, Hashable)
 
 
 def _cache() -> BaseCache:

@@ -1,8 +1,10 @@
 """The django-constance backend, with the settings that the manual shows."""
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from enum import Enum
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +14,8 @@ from constance import settings as constance_settings
 from constance.base import Config
 from django.core.cache import caches
 from django.core.checks import run_checks
+from django.db.models import TextChoices
+from django.utils.safestring import mark_safe
 from pytest_django import Settings
 from structlog.testing import capture_logs
 
@@ -73,6 +77,90 @@ def test_reading_unset_setting_does_not_store_default(config: Any) -> None:
     for key, (default, _) in VALUES.items():
         assert getattr(config, key) == default
     assert list(services.entries()) == []
+
+
+@dataclass
+class Mailing:
+    recipients: list
+
+
+@pytest.mark.parametrize(
+    "read",
+    [lambda config: config.STEPS, lambda _: utils.get_values()["STEPS"]],
+    ids=["attribute", "get_values"],
+)
+@pytest.mark.parametrize(
+    ("wrap", "unwrap"),
+    [
+        (lambda items: items, lambda value: value),
+        (lambda items: {"to": items}, lambda value: value["to"]),
+        (lambda items: (items,), lambda value: value[0]),
+        (Mailing, lambda value: value.recipients),
+    ],
+    ids=["list", "dict", "tuple", "dataclass"],
+)
+def test_modifying_returned_default_does_not_affect_later_reads(
+    config, settings, read, wrap, unwrap
+):
+    settings.CONSTANCE_CONFIG["STEPS"] = (wrap(["sales"]), "")
+    unwrap(read(config)).append("customer")
+    assert config.STEPS == utils.get_values()["STEPS"] == wrap(["sales"])
+    assert list(services.entries()) == []
+
+
+def test_modifying_returned_plain_json_does_not_affect_later_reads(config):
+    services.set("constance/STEPS", ["sales"])
+    config.STEPS.append("customer")
+    assert config.STEPS == ["sales"]
+
+
+@pytest.mark.parametrize("text", ["я" * 60_000, "😀" * 30_000], ids=["russian", "emoji"])
+def test_long_non_ascii_text_is_saved(config, text):
+    config.TITLE = text
+    assert text == config.TITLE
+
+
+def test_oversized_value_raises_error_naming_setting_and_keeps_old_value(config):
+    config.TITLE = "Sale"
+    with pytest.raises(services.EntryFault, match=r"constance/TITLE .* 128 KiB") as raised:
+        config.TITLE = "я" * 70_000
+    assert (raised.value.reason, config.TITLE) == ("value-size", "Sale")
+
+
+@pytest.mark.parametrize("value", [{"__type__": "step"}, [{"__value__": 1}], timedelta.max])
+def test_value_that_constance_cannot_decode_is_rejected_and_keeps_old_value(config, value):
+    config.STEPS = [1]
+    with pytest.raises(services.EntryFault, match=r"constance/STEPS .* read it back"):
+        config.STEPS = value
+    assert config.STEPS == [1]
+
+
+async def test_amget_reads_setting_that_was_removed_from_configuration(config, settings):
+    await config.aset("PRICE", Decimal(2))
+    del settings.CONSTANCE_CONFIG["PRICE"]
+    assert await config.amget(["PRICE", "UNKNOWN"]) == {"PRICE": Decimal(2)}
+
+
+async def test_amget_rejects_single_name_instead_of_list(config):
+    with pytest.raises(services.EntryFault) as raised:
+        await config.amget("PRICE")
+    assert raised.value.reason == "key"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        mark_safe("TITLE"),
+        Enum("Name", {"FIRST": "TITLE"}, type=str).FIRST,
+        TextChoices("Name", {"FIRST": "TITLE"}).FIRST,
+    ],
+    ids=["SafeString", "Enum", "TextChoices"],
+)
+async def test_string_subclass_works_as_name_and_value(config, text):
+    await config.aset(text, text)
+    assert await config.amget([text]) == {"TITLE": "TITLE"}
+    assert type(await config.TITLE) is str
+    assert await services.aget("constance/TITLE") is not None
 
 
 async def test_async_api_reads_writes_and_sends_config_updated_signal(config: Any) -> None:

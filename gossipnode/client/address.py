@@ -3,7 +3,7 @@
 import os
 import re
 import ssl
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
 import httpx
@@ -23,16 +23,13 @@ MAX_URLS: Final = 64
 C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
 
-def clients(
-    kind: type[C], nodes: Sequence[dict[str, Any]], on_request: Callable[[httpx.Request], object]
-) -> list[C]:
+def clients(kind: type[C], nodes: Sequence[dict[str, Any]]) -> list[C]:
     """Create an httpx client for each node, from the result of `options()`.
 
-    Each client calls `on_request` before it sends a request. Raises `BadRequest` if the proxy
-    settings can't be used.
+    Raises `BadRequest` if the proxy settings can't be used.
     """
     try:
-        return [kind(**given, event_hooks={"request": [on_request]}) for given in nodes]
+        return [kind(**given) for given in nodes]
     except (ImportError, ValueError, httpx.InvalidURL) as error:
         # Everything except the proxy settings has been validated already. For example, a SOCKS
         # proxy fails here if its optional package isn't installed.

@@ -45,9 +45,12 @@ T = TypeVar("T")
 class AsyncClient:
     """An asyncio client for the HTTP API of a node, or of several nodes with failover.
 
-    The client doesn't need Django settings. You can share it between tasks. Each event loop, and
-    the child process after a fork, opens its own connections. Use the client in an `async with`
-    block, or await `close` when you have finished. It sends up to 32 requests at a time, and
+    The client doesn't need Django settings. Use it in an `async with` block, or await `close` when
+    you have finished.
+
+    You can share the client between tasks and between event loops, and continue to use it after a
+    fork. Each event loop opens its own connections, which are closed when `asyncio.run` or
+    `async_to_sync` ends that loop. In each loop, the client sends up to 32 requests at a time, and
     further calls wait for their turn. Open streams, exports and the client's own health checks
     don't count towards that limit.
 
@@ -107,7 +110,9 @@ class AsyncClient:
         token: An API token. Defaults to the `GOSSIP_TOKEN` environment variable.
         timeout: How many seconds a request can go without progress before it fails. A write that
             passes `copies` to wait for other nodes gets 5 more seconds. If you rely on the node's
-            `GOSSIP_COPIES` setting instead, keep the timeout above 5 seconds.
+            `GOSSIP_COPIES` setting instead, keep the timeout above 5 seconds. With the default
+            timeout, a write gets one more second, so that it receives the node's own error if the
+            node gives up after 10 seconds.
         retries: How many times to retry a failed request. Writes are retried only if the client
             couldn't connect or the response was 429. Seven retries take 6 to 11 seconds, which is
             longer than most restarts of a node.
@@ -906,7 +911,7 @@ class AsyncClient:
         """
         attempts = Attempts(self._nodes, self._retries, self._timeout, is_read=False)
         await self._probe(attempts.probes())
-        async with self._connections.get().pool().semaphore:
+        async with await self._connections.get().semaphore():
             return await AsyncStream.open(
                 self._read_messages(QueryStream(topic, value, to, wait, attempts))
             )
@@ -1079,12 +1084,12 @@ class AsyncClient:
     async def close(self) -> None:
         """Close the client's connections in this process, and end its watches and listeners.
 
-        Leaving an `async with` block calls this method. You can call it from any task of the
-        client's event loop, for example to stop a watch that another task is reading.
+        Leaving an `async with` block calls this method. You can call it from any task or event
+        loop, for example to stop a watch that another task is reading.
 
         Loops over `watch`, `watch_members` and `listen` end without an error. A write, `send` or
-        `ask` that is waiting for its response raises `AnswerLost`. A pending `wait`, a `listen`
-        that hasn't connected yet, and later calls that need a node raise `BadRequest`.
+        `ask` that is waiting for its response raises `AnswerLost`. A pending `wait`, a call that
+        hasn't connected yet, and later calls that need a node raise `BadRequest`.
 
         Returns:
             `None`. It isn't an error to close a client twice.
@@ -1119,7 +1124,7 @@ class AsyncClient:
             try:
                 # Choose the node after acquiring the semaphore, because a node may fail during the
                 # wait.
-                async with self._connections.get().pool().semaphore:
+                async with await connections.semaphore():
                     node = attempts.begin()
                     response = await connections.send(
                         node, **call.request(), timeout=attempts.timeout

@@ -4,15 +4,18 @@ Closing an httpx client doesn't wake a thread that is waiting for a socket, or a
 connecting. These classes interrupt such waits, so that watches and listeners end promptly.
 `Connections` shuts down the connected sockets, which it finds through httpx's `trace` extension.
 `AsyncConnections` cancels the code inside its `interruptible()` blocks.
+
+An asyncio socket works only in the event loop that opened it, so `AsyncConnections` keeps a
+separate pool for each loop.
 """
 
+import os
 import socket
 import time
 import weakref
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final
 
 import httpx
 
@@ -26,8 +29,8 @@ if TYPE_CHECKING:
 SLEEP_SLICE: Final = 0.1
 """The seconds between two checks of whether the client was closed while a thread sleeps. Waiting
 for a `threading.Event` would avoid the checks, but Ctrl-C can't interrupt that on Windows."""
-_BEFORE_SENDING: Final = "gossipnode.before_sending"
-"""A request extension with a function to call before the request's first byte is sent."""
+_SENDING: Final = ".send_request_headers.started"
+"""The end of the name of the trace event that precedes the first byte of a request."""
 
 
 class _Closable:
@@ -43,7 +46,7 @@ class Connections(_Closable):
     """The httpx clients of a `Client`, one for each node."""
 
     def __init__(self, nodes: Sequence[dict[str, Any]]) -> None:
-        self._clients = clients(httpx.Client, nodes, self._trace_request)
+        self._clients = clients(httpx.Client, nodes)
         # Unlike a `WeakSet`, a plain set can be copied while other threads change it.
         self._sockets: set[weakref.ref[socket.socket]] = set()
 
@@ -51,8 +54,10 @@ class Connections(_Closable):
         """Send a request to a node. Raises `BadRequest` if the client has been closed."""
         self.check_open()
         http = self._clients[node]
+        built = http.build_request(**request)
+        self._trace_request(built)
         try:
-            return http.send(http.build_request(**request), stream=stream)
+            return http.send(built, stream=stream)
         except RuntimeError:
             # Another thread may have closed the client since the check above.
             self.check_open()
@@ -81,8 +86,9 @@ class Connections(_Closable):
 
         def trace(event: str, info: dict[str, Any]) -> None:
             nonlocal current
-            _note_sending(request, event, info)
-            if event.endswith(".start_tls.started") and current is not None:
+            if event.endswith(_SENDING):
+                _note_tunnel(request, info)
+            elif event.endswith(".start_tls.started") and current is not None:
                 # Duplicate the socket so that `close()` can interrupt the TLS handshake, which
                 # takes over the original descriptor. If duplicating fails, the handshake runs until
                 # its timeout.
@@ -105,11 +111,9 @@ class Connections(_Closable):
             _shut_down(connection)
 
 
-def _note_sending(request: httpx.Request, event: str, info: dict[str, Any]) -> None:
-    if event.endswith(".send_request_headers.started"):
-        request.extensions[AWAITS_TUNNEL] = is_tunnel = info["request"].method == b"CONNECT"
-        if not is_tunnel and (callback := request.extensions.pop(_BEFORE_SENDING, None)):
-            callback()
+def _note_tunnel(request: httpx.Request, info: dict[str, Any]) -> None:
+    """Record whether httpx is about to send `request` itself, or a `CONNECT` on its behalf."""
+    request.extensions[AWAITS_TUNNEL] = info["request"].method == b"CONNECT"
 
 
 def _shut_down(connection: socket.socket) -> None:
@@ -119,51 +123,90 @@ def _shut_down(connection: socket.socket) -> None:
         socket.socket.shutdown(connection, socket.SHUT_RDWR)
 
 
-class _Pool(NamedTuple):
-    clients: list[httpx.AsyncClient]
-    semaphore: "asyncio.Semaphore"
+class _Pool:
+    """The part of an `AsyncClient` that belongs to one event loop."""
+
+    def __init__(
+        self, nodes: Sequence[dict[str, Any]], pools: "dict[asyncio.AbstractEventLoop, _Pool]"
+    ) -> None:
+        import asyncio
+
+        self.clients = clients(httpx.AsyncClient, nodes)
+        self.semaphore = asyncio.Semaphore(MAX_CONCURRENT)
+        self.scopes: set[asyncio.Timeout] = set()
+        self.lifetime = self._close_with_loop(pools)
+        self._closing: asyncio.Task[None] | None = None
+
+    def close(self) -> "asyncio.Task[None]":
+        """Interrupt the scopes, and return the task that closes the connections."""
+        import asyncio
+
+        while self.scopes:
+            self.scopes.pop().reschedule(0)
+        # `asyncio.run()` cancels all tasks before it ends the loop, so the task may need a restart.
+        if self._closing is None or self._closing.cancelled():
+            self._closing = asyncio.create_task(self._close_clients())
+        return self._closing
+
+    async def _close_clients(self) -> None:
+        for http in self.clients:
+            await http.aclose()
+
+    async def _close_with_loop(
+        self, pools: "dict[asyncio.AbstractEventLoop, _Pool]"
+    ) -> AsyncGenerator[None, None]:
+        """Add this pool to `pools`, and remove and close it when its event loop shuts down.
+
+        asyncio has no callback for the end of a loop. However, `asyncio.run()` closes all
+        unfinished async generators while the loop can still close sockets.
+        """
+        import asyncio
+
+        loop, pid = asyncio.get_running_loop(), os.getpid()
+        pools[loop] = self
+        try:
+            yield
+        finally:
+            pools.pop(loop, None)
+            # A forked child must not shut down the sockets that it shares with its parent.
+            if os.getpid() == pid:
+                await self.close()
 
 
 class AsyncConnections(_Closable):
-    """The httpx clients of an `AsyncClient`, one for each node."""
+    """The httpx clients of an `AsyncClient`, one for each node and event loop."""
 
     def __init__(self, nodes: Sequence[dict[str, Any]]) -> None:
-        self._make = partial(clients, httpx.AsyncClient, nodes, _close_after_failed_handshake)
-        # Create the first clients now, so that unusable proxy settings are reported early.
-        self._unused = [self._make()]
+        # Report unusable proxy settings now, rather than at the first request.
+        clients(httpx.AsyncClient, nodes)
+        self._nodes = nodes
         self._pools: dict[asyncio.AbstractEventLoop, _Pool] = {}
-        self._scopes: set[asyncio.Timeout] = set()
-
-    def pool(self) -> "_Pool":
-        """Return the pool of the running loop. Sockets and semaphores work only in one loop."""
-        import asyncio
-
-        loop = asyncio.get_running_loop()
-        if loop not in self._pools:
-            # A closed loop can't close its sockets, so leave them to the garbage collector.
-            for other in self._pools.copy():
-                if other.is_closed():
-                    self._pools.pop(other, None)
-            try:
-                made = self._unused.pop()
-            except IndexError:
-                made = self._make()
-            self._pools[loop] = _Pool(made, asyncio.Semaphore(MAX_CONCURRENT))
-        return self._pools[loop]
+        # If the caller drops the client without closing it, close the pools properly. Otherwise
+        # the garbage collector would close their sockets, and asyncio would then close the same
+        # descriptors again when it finalizes each `lifetime` generator.
+        weakref.finalize(self, _close_soon, self._pools, os.getpid()).atexit = False
 
     async def send(self, node: int, *, stream: bool = False, **request: Any) -> httpx.Response:
-        """Send a request to a node. Raises `BadRequest` if the client has been closed."""
-        http = self.pool().clients[node]
+        """Send a request to a node.
+
+        Raises `BadRequest` if the client is closed before the request has been sent.
+        """
+        pool = await self._pool()
+        built = pool.clients[node].build_request(**request)
         async with self.interruptible() as scope:
 
             def before_sending() -> None:
-                # From here on, closing must be reported as a lost response.
                 self.check_open()
-                self._scopes.discard(scope)
+                # From now on the node may receive the request. If the client is closed, let the
+                # request fail with its connection, so that a write raises `AnswerLost`.
+                pool.scopes.discard(scope)
 
-            built = http.build_request(**request)
-            built.extensions[_BEFORE_SENDING] = before_sending
-            return await http.send(built, stream=stream)
+            _trace_async_request(built, before_sending)
+            return await pool.clients[node].send(built, stream=stream)
+
+    async def semaphore(self) -> "asyncio.Semaphore":
+        """Return the semaphore that limits the concurrent requests in the running event loop."""
+        return (await self._pool()).semaphore
 
     async def sleep(self, seconds: float) -> None:
         """Wait before a retry. Raises `BadRequest` as soon as the client is closed."""
@@ -178,34 +221,73 @@ class AsyncConnections(_Closable):
         """Cancel the block, and raise `BadRequest`, when the client is closed."""
         import asyncio
 
-        self.check_open()
+        scopes = (await self._pool()).scopes
         try:
             async with asyncio.timeout(None) as scope:
-                self._scopes.add(scope)
+                scopes.add(scope)
                 try:
+                    # Another thread may have closed the client before the pool existed.
+                    self.check_open()
                     yield scope
                 finally:
-                    self._scopes.discard(scope)
+                    scopes.discard(scope)
         except TimeoutError:
             self.check_open()
             raise
 
     async def close(self) -> None:
-        """Close all connections, and interrupt the `interruptible()` blocks."""
+        """Close all connections, and interrupt the `interruptible()` blocks.
+
+        This waits only for the running event loop. Other loops do the same when they next run.
+        """
+        import asyncio
+
         self.is_closed = True
-        while self._scopes:
-            self._scopes.pop().reschedule(0)
-        for http in self.pool().clients:
-            await http.aclose()
+        _close_soon(self._pools, os.getpid())
+        loop = asyncio.get_running_loop()
+        if pool := self._pools.get(loop):
+            await pool.close()
+            if loop in self._pools:
+                await pool.lifetime.aclose()
+
+    async def _pool(self) -> _Pool:
+        """Return the running event loop's pool. Raises `BadRequest` if the client is closed."""
+        import asyncio
+
+        self.check_open()
+        loop = asyncio.get_running_loop()
+        if loop not in self._pools:
+            # A loop that was closed without `shutdown_asyncgens()` has left its pool behind. Only
+            # the garbage collector can close those sockets now.
+            for other in self._pools.copy():
+                if other.is_closed():
+                    self._pools.pop(other, None)
+            await anext(_Pool(self._nodes, self._pools).lifetime)
+        return self._pools[loop]
 
 
-async def _close_after_failed_handshake(request: httpx.Request) -> None:
-    """Close the request's connection if its TLS handshake is cancelled, which httpx doesn't do."""
+def _close_soon(pools: "dict[asyncio.AbstractEventLoop, _Pool]", pid: int) -> None:
+    """Ask each pool's event loop to close that pool, if this is the process that owns them."""
+    if os.getpid() == pid:
+        for loop, pool in pools.copy().items():
+            # This raises `RuntimeError` if the loop has been closed.
+            with suppress(RuntimeError):
+                loop.call_soon_threadsafe(pool.close)
+
+
+def _trace_async_request(request: httpx.Request, before_sending: Callable[[], None]) -> None:
+    """Call `before_sending` once the request has a connection, before its first byte is sent.
+
+    Also close the connection if its TLS handshake is cancelled, which httpx doesn't do.
+    """
     opened: list[Any] = []
 
     async def trace(event: str, info: dict[str, Any]) -> None:
-        _note_sending(request, event, info)
-        if event.endswith(".connect_tcp.complete"):
+        if event.endswith(_SENDING):
+            _note_tunnel(request, info)
+            if not request.extensions[AWAITS_TUNNEL]:
+                before_sending()
+        elif event.endswith(".connect_tcp.complete"):
             opened.append(info["return_value"])
         elif event.endswith(".start_tls.failed") and opened:
             await opened.pop().aclose()

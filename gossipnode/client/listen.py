@@ -30,7 +30,7 @@ from gossipnode.client.errors import AnswerLost, BadRequest, Unavailable, Unexpe
 from gossipnode.client.failover import NodeSelector, Probe
 from gossipnode.client.models import Gap, Message
 from gossipnode.client.retry import Attempts, Startup, backoff, to_client_error
-from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent, known_form
+from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent, expected_fields
 from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, log_move
 
 WAIT: Final = 5.0
@@ -175,7 +175,7 @@ class Subscriber(MessageReader[Message | Gap]):
         return self._must_move
 
     def _items(self, received: bytes) -> Iterator[Message | Gap | None]:
-        with known_form():
+        with expected_fields():
             for event in self._events.read(received):
                 if event.kind == COMMENT:
                     self.nodes.note(self._node, event.data["mark"])
@@ -289,7 +289,7 @@ class QueryStream(MessageReader[Message]):
             self._is_open = True
             self._attempts.succeed()
             yield None
-        with known_form():
+        with expected_fields():
             for event in self._events.read(received):
                 if event.kind == "reply":
                     yield _message(event)
@@ -310,18 +310,9 @@ class QueryStream(MessageReader[Message]):
 def _message(event: ServerSentEvent, via: str = "", offset: float | None = None) -> Message:
     """Parse a message. `offset` is how many seconds the local clock is ahead of the node's."""
     payload = event.data
-    try:
-        to, reply, due = (
-            payload.get("to") or "",
-            payload.get("reply") or "",
-            payload.get("deadline"),
-        )
-        deadline = None if due is None or offset is None else due / 1000 + offset
-        return Message(
-            payload["from"], payload["topic"], payload["value"], to, reply, via, deadline
-        )
-    except (AttributeError, KeyError, TypeError) as error:
-        raise UnexpectedAnswer("the node sends a message in a form that is not known") from error
+    to, reply, due = payload.get("to") or "", payload.get("reply") or "", payload.get("deadline")
+    deadline = None if due is None or offset is None else due / 1000 + offset
+    return Message(payload["from"], payload["topic"], payload["value"], to, reply, via, deadline)
 
 
 def _reason(end: ServerSentEvent) -> str:

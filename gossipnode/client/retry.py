@@ -46,8 +46,8 @@ COPIES_TIMEOUT: Final = 5.0
 the read timeout of a write that asks for several `copies`.
 """
 GRACE: Final = 1.0
-"""The seconds added to the read timeout of a write. The node itself gives up after `TIMEOUT`
-seconds, and its response needs time to arrive.
+"""The seconds added to a write's read timeout if that timeout is `TIMEOUT`. The node gives up on a
+frozen worker after the same time, and its 503 response, which explains why, needs time to arrive.
 """
 FAILOVER_TIMEOUT: Final = 2.0
 """The seconds to wait for a connection, or for the response to a read, while there are nodes that
@@ -58,8 +58,8 @@ RETRIES: Final = 2
 quickly when its node is down.
 """
 MAX_CONCURRENT: Final = 32
-"""The maximum number of concurrent requests of an `AsyncClient`, apart from streams and health
-checks. With many more, httpx's connection pool becomes very slow.
+"""The maximum number of concurrent requests of an `AsyncClient` in one event loop, apart from
+streams and health checks. With many more, httpx's connection pool becomes very slow.
 """
 FIRST_DELAY: Final = 0.1
 """The longest backoff before the first retry, in seconds. It doubles for each further retry, up to
@@ -73,7 +73,9 @@ STARTUP_DELAY: Final = 0.5
 """The seconds to pause before trying all URLs again, while waiting for a node to start."""
 
 AWAITS_TUNNEL: Final = "gossipnode.awaits_tunnel"
-"""A request extension that is true while only the proxy's `CONNECT` has been sent."""
+"""The name of a request extension. It is true if the client has sent a `CONNECT` request to a
+proxy, but hasn't yet sent the request itself through the tunnel.
+"""
 FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
 """The exceptions that a request can raise. The last two mean that the key can't be put in a URL."""
 _NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
@@ -327,9 +329,13 @@ def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
 def _translate(error: Exception, *, is_read: bool) -> ClientError:
     if not isinstance(error, httpx.HTTPError):
         return BadRequest(f"this cannot be sent: {error}")
+    awaits_tunnel = isinstance(error, httpx.TransportError) and error.request.extensions.get(
+        AWAITS_TUNNEL
+    )
     match error:
-        case _ if isinstance(error, _NEVER_SENT) or _awaited_tunnel(error):
-            return Unreachable(f"cannot reach {_where(error)}: {_cause(error)}")
+        case _ if isinstance(error, _NEVER_SENT) or awaits_tunnel:
+            path = " through the proxy" if awaits_tunnel else ""
+            return Unreachable(f"cannot reach {_where(error)}{path}: {_cause(error)}")
         case httpx.LocalProtocolError() | httpx.UnsupportedProtocol():
             return BadRequest(f"this cannot be sent: {_cause(error)}")
         case httpx.TransportError():
@@ -339,14 +345,6 @@ def _translate(error: Exception, *, is_read: bool) -> ClientError:
             return AnswerLost(f"{lost}: {lost_response_hint(error.request)}")
         case _:
             return UnexpectedAnswer(f"{_where(error)} sends no answer of a node: {_cause(error)}")
-
-
-def _awaited_tunnel(error: httpx.HTTPError) -> bool:
-    """Whether the proxy failed before it had opened a tunnel, so that nothing reached the node."""
-    is_network = isinstance(error, httpx.TimeoutException | httpx.NetworkError)
-    return (is_network or isinstance(error, httpx.RemoteProtocolError)) and bool(
-        error.request.extensions.get(AWAITS_TUNNEL)
-    )
 
 
 def _where(error: httpx.HTTPError) -> str:

@@ -1,5 +1,6 @@
 """Parses server-sent events, and wraps a stream of messages for the caller."""
 
+import codecs
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 from contextlib import contextmanager
@@ -8,12 +9,16 @@ from typing import Any, Final, NamedTuple, Self, TypeVar, cast
 from gossipnode.client.errors import UnexpectedAnswer
 
 LONGEST: Final = 1_048_576
-"""The maximum number of bytes to buffer for an unfinished line. A value can be 128 KiB, or six
-times that if every byte is escaped.
+"""The maximum number of bytes to buffer for an unfinished line or event. A value can be 128 KiB,
+or six times that if every byte is escaped.
 """
 COMMENT: Final = ":"
 """The event kind used for heartbeats, which arrive as comments. In such an event, `data["mark"]` is
 the node's current `Gossip-Stale` value, or an empty string.
+"""
+_HEARTBEATS: Final = frozenset({b"", b"worker", b"provisional", b"behind", b"minority", b"partial"})
+"""The comments that a node sends as heartbeats. Any other comment comes from a gateway, and says
+nothing about the node.
 """
 
 T = TypeVar("T")
@@ -28,47 +33,74 @@ class ServerSentEvent(NamedTuple):
 
 
 @contextmanager
-def known_form() -> Iterator[None]:
-    """Raise `UnexpectedAnswer` if the block reads a field that is missing or of the wrong type."""
+def expected_fields() -> Iterator[None]:
+    """Raise `UnexpectedAnswer` if the block reads an event's field that is missing or invalid."""
     try:
         yield
-    except (AttributeError, KeyError, TypeError) as error:
-        raise UnexpectedAnswer("the node sends an event in a form that is not known") from error
+    except (AttributeError, KeyError, TypeError, ValueError) as error:
+        raise UnexpectedAnswer(
+            f"The server sent an event with a missing or invalid field ({error!r})."
+            " Check that the URL belongs to a node, and that no proxy changes its responses."
+        ) from error
 
 
 class EventReader:
-    """Parses the events in the bytes of one connection."""
+    """Parses the events in the bytes of one connection, in the format of the HTML standard."""
 
     def __init__(self) -> None:
         self._rest = b""
+        self._is_first_line = True
+        self._follows_cr = False
         self._fields: dict[bytes, bytes] = {}
+        self._data = bytearray()
+        self._heartbeat: bytes | None = None
 
     def read(self, received: bytes) -> Iterator[ServerSentEvent]:
         """Yield the events that these bytes complete. Raises `UnexpectedAnswer`."""
-        *lines, self._rest = (self._rest + received).split(b"\n")
-        if len(self._rest) > LONGEST:
-            raise UnexpectedAnswer("the node sends an event without an end")
-        for line in lines:
-            if text := line.removesuffix(b"\r"):
-                # In server-sent events, a comment line starts with a colon, so its `name` is empty.
-                name, _, value = text.partition(b":")
-                self._fields[name] = value.removeprefix(b" ")
+        for line in self._lines(received):
+            if line:
+                self._add(line)
             elif event := self._finished():
                 yield event
+        if max(len(self._rest), len(self._data)) > LONGEST:
+            raise UnexpectedAnswer("the node sends an event without an end")
+
+    def _lines(self, received: bytes) -> list[bytes]:
+        """Return the lines that these bytes complete. A line ends with CR, LF or CRLF."""
+        if not received:
+            return []
+        # If a CRLF is split between two chunks, the CR has already ended the line.
+        text = self._rest + (received.removeprefix(b"\n") if self._follows_cr else received)
+        self._follows_cr = received.endswith(b"\r")
+        lines = text.splitlines()
+        self._rest = lines.pop() if text and not text.endswith((b"\r", b"\n")) else b""
+        if lines and self._is_first_line:
+            self._is_first_line = False
+            lines[0] = lines[0].removeprefix(codecs.BOM_UTF8)
+        return lines
+
+    def _add(self, line: bytes) -> None:
+        name, _, value = line.partition(b":")
+        value = value.removeprefix(b" ")
+        if name == b"data":
+            self._data += value + b"\n"
+        elif name == b"event" or (name == b"id" and b"\0" not in value):
+            self._fields[name] = value
+        elif not name and value.strip() in _HEARTBEATS:
+            # A comment line starts with a colon, so its name is empty.
+            self._heartbeat = value.strip()
 
     def _finished(self) -> ServerSentEvent | None:
-        found, self._fields = self._fields, {}
-        if b"data" not in found:
-            if b"" not in found:
+        found, data, heartbeat = self._fields, self._data, self._heartbeat
+        self._fields, self._data, self._heartbeat = {}, bytearray(), None
+        if not data:
+            if heartbeat is None:
                 return None
-            return ServerSentEvent(
-                COMMENT, {"mark": found[b""].strip().decode(errors="replace")}, None
-            )
-        event_id = found.get(b"id")
+            return ServerSentEvent(COMMENT, {"mark": heartbeat.decode()}, None)
         try:
-            data = json.loads(found[b"data"])
-            kind = found.get(b"event", b"message").decode()
-            return ServerSentEvent(kind, data, None if event_id is None else event_id.decode())
+            kind = found.get(b"event", b"").decode() or "message"
+            event_id = found[b"id"].decode() if b"id" in found else None
+            return ServerSentEvent(kind, json.loads(data), event_id)
         except ValueError as error:
             raise UnexpectedAnswer("the node sends an event that cannot be read") from error
 

@@ -99,7 +99,9 @@ class Client:
         token: An API token. Defaults to the `GOSSIP_TOKEN` environment variable.
         timeout: How many seconds a request can go without progress before it fails. A write that
             passes `copies` to wait for other nodes gets 5 more seconds. If you rely on the node's
-            `GOSSIP_COPIES` setting instead, keep the timeout above 5 seconds.
+            `GOSSIP_COPIES` setting instead, keep the timeout above 5 seconds. With the default
+            timeout, a write gets one more second, so that it receives the node's own error if the
+            node gives up after 10 seconds.
         retries: How many times to retry a failed request. Writes are retried only if the client
             couldn't connect or the response was 429. Seven retries take 6 to 11 seconds, which is
             longer than most restarts of a node.

@@ -41,7 +41,7 @@ from gossipnode.client.retry import (
     is_transient,
     to_client_error,
 )
-from gossipnode.client.sse import COMMENT, EventReader, known_form
+from gossipnode.client.sse import COMMENT, EventReader, expected_fields
 from gossipnode.client.throttling import Throttles, retry_after
 from gossipnode.client.watch_targets import WatchTarget
 
@@ -70,8 +70,8 @@ DRAINED_AFTER: Final = 0.25
 """After the client has waited this many seconds for data, the stream is assumed to have no backlog.
 """
 DEADLINE_SLACK: Final = 0.5
-"""The seconds by which the event stream's read timeout may extend past the time limit of
-`Client.wait`. It is also the shortest timeout for connecting to the event stream.
+"""The seconds by which the timeout of the event stream or of a listing may extend past the time
+limit of `Client.wait`. It is also the shortest timeout for these requests.
 """
 
 T = TypeVar("T")
@@ -189,7 +189,7 @@ class Watcher(Generic[T]):
         The request doesn't fail over by itself. If it fails, `retry_delay()` decides whether the
         whole watch switches nodes.
         """
-        # With a time limit, `retry_delay()` does the retrying, because it knows the time left.
+        # If the watch has a time limit, leave retries to `retry_delay()`, which observes it.
         retries = 0 if self._has_others or self._end < math.inf else self._retries
         timeout = min(timeout, SHORT_IDLE_TIMEOUT) if self._has_others else timeout
         timeout = min(timeout, max(self._left(), 0.0) + DEADLINE_SLACK)
@@ -204,7 +204,7 @@ class Watcher(Generic[T]):
         """Yield the changes in these bytes of the stream."""
         self._backlog.end_waiting()
         is_silent = True
-        with known_form():
+        with expected_fields():
             for event in self._events.read(received):
                 self._last_id = event.id or self._last_id
                 if event.kind == COMMENT:

@@ -29,6 +29,8 @@ class Server(ThreadingHTTPServer):
         self.requests: list[Request] = []
         self.stopping = threading.Event()
         self.is_frozen = False
+        self.frozen_path = ""
+        self.delay = 0.0
         self.refusals = 0
         self.retry_after = ""
         self.throttled_path = ""
@@ -46,7 +48,8 @@ class Handler(BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         token = self.headers.get("Authorization")
         server.requests.append(Request(time.monotonic(), self.command, self.path, token))
-        if server.is_frozen:
+        server.stopping.wait(server.delay)
+        if server.is_frozen and server.frozen_path in self.path:
             server.stopping.wait()
         elif server.refusals and server.throttled_path in self.path:
             server.refusals -= 1
@@ -59,7 +62,7 @@ class Handler(BaseHTTPRequestHandler):
             body = {"success": True, "data": 1, "state": {"data": {"k": ENTRY}}, **ENTRY}
             self.reply(200, json.dumps(body).encode(), {"ETag": '"1-a"'})
 
-    do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = respond  # noqa: N815
+    do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = do_CONNECT = respond  # noqa: N815
 
     def reply(self, status: int, body: bytes, headers: dict[str, str]) -> None:
         with suppress(OSError):

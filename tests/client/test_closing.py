@@ -165,6 +165,29 @@ async def test_close_ends_watch_during_tls_handshake(kind):
             (await received).close()
 
 
+@pytest.mark.parametrize("is_proxied", [False, True], ids=["direct", "tunnel"])
+async def test_close_ends_write_during_tls_handshake(kind, is_proxied, monkeypatch):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        address = f"127.0.0.1:{silent.getsockname()[1]}"
+        monkeypatch.setenv("https_proxy", f"http://{address}")
+        monkeypatch.setenv("no_proxy", "none.test")
+        client = kind("https://node.test" if is_proxied else f"https://{address}")
+
+        def receive_client_hello():
+            connection, _ = silent.accept()
+            if connection.recv(65536).startswith(b"CONNECT"):
+                connection.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+                connection.recv(1)
+            return connection
+
+        received = asyncio.create_task(asyncio.to_thread(receive_client_hello))
+        try:
+            error = await outcome_of_closing(client, lambda: client.set("k", 1), received.done)
+        finally:
+            (await received).close()
+    assert repr(error) == "BadRequest('the client is closed')"
+
+
 async def test_close_ends_watch_waiting_for_retry_after(kind, server, retry_is_pending):
     server.throttle(1, "50")
     client = kind(server.url)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from gossip.core.health import Mark
 from gossipnode.client import UnexpectedAnswer
 from gossipnode.client.failover import NodeSelector
 from gossipnode.client.listen import Subscriber
@@ -33,6 +34,37 @@ def test_events_are_parsed_from_chunks_of_any_size(size: int) -> None:
 def test_invalid_or_oversized_event_raises(sent: bytes) -> None:
     with pytest.raises(UnexpectedAnswer):
         list(EventReader().read(sent))
+
+
+@pytest.mark.parametrize("size", [1, 2, 1000])
+@pytest.mark.parametrize(
+    "sent",
+    [
+        b'event: message\ndata: {"a":\ndata\ndata:1}\n\n',
+        b'event: message\rdata: {"a":1}\r\r',
+        b'data: {"a":\r\ndata: 1}\r\n\n',
+        b'\xef\xbb\xbfdata: {"a":1}\n\n',
+        b'event: other\n\nevent:\nid: a\0b\nunknown: 1\ndata: {"a":1}\n\n',
+        b': keep-alive\n\ndata: {"a":1}\n: ping\n\n',
+    ],
+    ids=["data lines", "CR", "CRLF", "byte order mark", "ignored fields", "gateway comments"],
+)
+def test_parser_follows_html_standard(sent: bytes, size: int) -> None:
+    reader = EventReader()
+    chunks = [sent[start : start + size] for start in range(0, len(sent), size)]
+    events = [event for chunk in chunks for event in reader.read(chunk)]
+    assert events == [ServerSentEvent("message", {"a": 1}, None)]
+
+
+@pytest.mark.parametrize("mark", Mark)
+def test_heartbeat_carries_every_stale_value_of_node(mark: Mark) -> None:
+    events = EventReader().read(f": {mark}\n: keep-alive\n\n".encode())
+    assert list(events) == [ServerSentEvent(COMMENT, {"mark": mark}, None)]
+
+
+def test_endless_data_lines_raise() -> None:
+    with pytest.raises(UnexpectedAnswer):
+        list(EventReader().read(b"data: %b\n" % (b"1" * 1024) * 1025))
 
 
 HELLO = b'event: hello\ndata: {"resumed":false}\n\n'

@@ -21,7 +21,13 @@ from gossip.cache.encoding import encode
 from gossip.core.events import Copies, KeyWrite
 from gossip.services import dispatch
 from gossip.services.batches import batched
-from gossip.services.validation import checked_copies, lifetime
+from gossip.services.validation import (
+    checked_copies,
+    checked_iterable,
+    checked_seconds,
+    lifetime,
+    plain_string,
+)
 
 T = TypeVar("T")
 Write: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
@@ -58,11 +64,11 @@ class GossipCache(BaseCache):
         return default if entry is None else entry.data
 
     def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
-        names = {key: self._key(key, version) for key in keys}
+        names = {key: self._key(key, version) for key in checked_iterable(keys)}
         return _values(names, services.get_many(names.values()))
 
     async def aget_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
-        names = {key: self._key(key, version) for key in keys}
+        names = {key: self._key(key, version) for key in checked_iterable(keys)}
         return _values(names, await services.aget_many(names.values()))
 
     def set(
@@ -131,11 +137,11 @@ class GossipCache(BaseCache):
         return []
 
     def delete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        for batch in self._deletes([self._key(key, version) for key in keys]):
+        for batch in self._deletes([self._key(key, version) for key in checked_iterable(keys)]):
             _wait("adelete_many", batch)
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        for batch in self._deletes([self._key(key, version) for key in keys]):
+        for batch in self._deletes([self._key(key, version) for key in checked_iterable(keys)]):
             await _run(batch)
 
     def clear(self) -> None:
@@ -157,12 +163,13 @@ class GossipCache(BaseCache):
     def _key(self, key: Any, version: int | None) -> str:
         name: str = self.make_key(key, version)
         self.validate_key(name)
-        return name
+        return plain_string(name)
 
     def _millis(self, timeout: Any) -> int | None:
         seconds = self.default_timeout if timeout is DEFAULT_TIMEOUT else timeout
         if seconds is None:
             return None
+        seconds = checked_seconds("timeout", seconds)
         return writes.EXPIRED if seconds <= 0 else lifetime(min(seconds, services.LONGEST_TTL))
 
     def _checked(

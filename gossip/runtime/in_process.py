@@ -252,6 +252,7 @@ class InProcessPort:
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
         self._check_writable()
+        _check_encodable((name, value, lifetime))
         await self._driver.tag(TagRequested(name, value, lifetime))
 
     async def forget(self, node_id: str) -> None:
@@ -289,6 +290,7 @@ class InProcessPort:
     async def _write(
         self, writes: Sequence[KeyWrite | Entry], copies: Copies | None
     ) -> Written[tuple[Entry, ...]]:
+        _check_encodable(writes)
         writers = self._driver.writers
         if self._node.starting and (copies or writers.copies) != 1:
             await self._wait_for_first_dials()
@@ -311,6 +313,7 @@ class InProcessPort:
     async def send(self, messages: list[Outgoing]) -> None:
         if self._offline_dir:
             raise SendRefused("offline", f"this is what {self._offline_dir} holds, to be read")
+        _check_encodable(messages)
         await self._wait_for_first_dials()
         await self._driver.senders.send(messages)
 
@@ -320,6 +323,16 @@ class InProcessPort:
     @property
     def listener_counts(self) -> WatchCounts:
         return self._driver.listeners.counts
+
+
+def _check_encodable(request: object) -> None:
+    """Raise an exception in the caller if a request contains an object that can't be encoded.
+
+    `gossip.services` converts its arguments to plain types, so this catches only what it missed.
+    The same exception inside the driver would stop the node, because the core's state might be
+    half changed by then.
+    """
+    msgspec.msgpack.encode(request)
 
 
 def _is_live(entry: Entry | None) -> bool:

@@ -22,7 +22,9 @@ from gossip.services.validation import (
     checked_copies,
     checked_key,
     checked_string,
+    coerced_string,
     lifetime,
+    plain_string,
     value_text,
 )
 
@@ -421,13 +423,13 @@ def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
     size = 0
     for write in _checked_count(writes):
         # Check the type first, because the lookup and the error message below need a string.
-        checked_string("key", write.key)
+        key = checked_string("key", write.key)
         try:
-            if write.key in checked:
+            if key in checked:
                 raise EntryFault("batch", "a batch may name a key only once")  # noqa: TRY301
-            checked[write.key] = one = _checked_write(write)
+            checked[key] = one = _checked_write(write)
         except EntryFault as fault:
-            raise _with_key(write.key, fault) from None
+            raise _with_key(key, fault) from None
         size = _add_size(size, one)
     return list(checked.values())
 
@@ -450,11 +452,16 @@ def _checked_entries(entries: Iterable[Entry | bytes | msgspec.Raw]) -> list[Ent
     size = 0
     for given in _checked_count(entries):
         # The caller may have constructed the `Entry`, so validate it like a line of an export.
-        entry = _decoded(encode_entry(given) if isinstance(given, Entry) else bytes(given))
+        entry = _decoded(_encoded(given) if isinstance(given, Entry) else bytes(given))
         size = _add_size(size, entry)
         if entry.supersedes(greatest.get(entry.key)):
             greatest[entry.key] = entry
     return list(greatest.values())
+
+
+def _encoded(entry: Entry) -> bytes:
+    key, origin = coerced_string("key", entry.key), plain_string(entry.origin)
+    return encode_entry(msgspec.structs.replace(entry, key=key, origin=origin))
 
 
 def _decoded(line: bytes) -> Entry:

@@ -1,9 +1,15 @@
 """The members and tags of the cluster, and the health, metrics and history of this node."""
 
+import math
+import operator
+import sys
 from collections.abc import Iterable, Mapping
-from typing import Final
+from decimal import Decimal
+from numbers import Real
+from typing import Any, Final, SupportsIndex, cast
 
 import msgspec
+from django.utils.functional import Promise
 
 from gossip.core.errors import EntryFault, WriteUnanswered
 from gossip.core.health import Mark as Mark  # noqa: PLC0414  # for the interfaces
@@ -27,7 +33,7 @@ from gossip.services.dispatch import (
     wait,
     write,
 )
-from gossip.services.validation import lifetime
+from gossip.services.validation import checked_limit, coerced_string, lifetime, plain_string
 
 _STATUSES: Final = (*Status, "all", "absent")
 _LISTED: Final = tuple(status for status in Status if status is not Status.LOST)
@@ -119,7 +125,7 @@ async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
         >>> await services.atags()
         {'role': 'signer'}
     """
-    checked = checked_name(name), checked_value(value), lifetime(ttl)
+    checked = checked_name(plain_string(name)), checked_value(plain_string(value)), lifetime(ttl)
     port = serving_port()
     await write(port, port.tag(*checked))
 
@@ -185,7 +191,7 @@ async def auntag(name: str) -> None:
         {}
     """
     port = serving_port()
-    await write(port, port.tag(checked_name(name), None, None))
+    await write(port, port.tag(checked_name(plain_string(name)), None, None))
 
 
 def untag(name: str) -> None:
@@ -298,13 +304,17 @@ async def amembers(
         ...     print(member.node_id, member.record.api_endpoint)
         node-2 http://localhost:3002
     """
+    status = plain_string(status)
     if status and status not in _STATUSES:
         choices = ", ".join(_STATUSES)
         raise EntryFault("status", f"`status` must be one of {choices}, not {status!r:.80}")
     if isinstance(tag, Mapping):
         # Iterating over a mapping would use only its keys and silently ignore the values.
         raise EntryFault("tag", '`tag` is "name=value" or a list of such texts, not a mapping')
-    wanted = tuple(map(_parse_tag_filter, [tag] if isinstance(tag, str) else tag or ()))
+    # Treat anything but a collection as one filter, so that a wrong type raises `EntryFault`.
+    is_one = isinstance(tag, str | Promise) or not isinstance(tag or (), Iterable)
+    texts: Any = [tag] if is_one else tag or ()
+    wanted = tuple(map(_parse_tag_filter, texts))
     port = serving_port()
     return await read(port, _members(port, status or ("active" if wanted else None), wanted))
 
@@ -409,6 +419,7 @@ async def aforget(node_id: str) -> None:
         ...     print("Removed", member.node_id)
         Removed node-4
     """
+    node_id = coerced_string("node_id", node_id, reason="member")
     port = serving_port()
     await write(port, _forget(port, node_id))
 
@@ -583,8 +594,8 @@ async def ahistory(
         >>> records = await services.ahistory("peer_removed", limit=10)
         >>> failed = [record.subject for record in records]
     """
-    if limit is not None and limit < 0:
-        raise EntryFault("limit", f"`limit` must not be negative, and is {limit}")
+    kind = coerced_string("kind", "" if kind in (None, "") else kind)
+    before, limit = _checked_before(before), checked_limit(limit)
     port = serving_port()
     return await read(port, port.history(kind, before, limit))
 
@@ -753,9 +764,22 @@ async def _members(
     return sorted([*others, *wanted.select([me])], key=lambda view: view.record.node_id)
 
 
+def _checked_before(before: object) -> int | None:
+    """Return the `before` argument of `history` as an integer that the worker can receive."""
+    if before is None:
+        return None
+    number: Any = operator.index(before) if isinstance(before, SupportsIndex) else before
+    if not isinstance(number, Real | Decimal) or number != number:  # noqa: PLR0124  # NaN
+        raise EntryFault(
+            "before",
+            f"`before` must be the `number` of a record, which is an integer, not {before!r:.80}.",
+        )
+    return math.ceil(min(max(cast("float", number), 0), sys.maxsize))
+
+
 def _parse_tag_filter(text: str) -> tuple[str, str | None]:
     """Split `name=value` into its parts. For a bare `name`, the value is None and matches any."""
-    name, equals, value = checked_value(text).partition("=")
+    name, equals, value = checked_value(plain_string(text)).partition("=")
     return checked_name(name), value if equals else None
 
 

@@ -24,7 +24,9 @@ from gossip.services.dispatch import (
 from gossip.services.validation import (
     checked_condition,
     checked_copies,
+    checked_iterable,
     checked_key,
+    checked_limit,
     checked_string,
     lifetime,
     value_text,
@@ -873,9 +875,7 @@ def _text(key: object) -> str:
 
 
 def _texts(keys: Iterable[str]) -> list[str]:
-    if isinstance(keys, str):
-        raise EntryFault("key", "expected several keys, not one text")
-    return list(dict.fromkeys(map(_text, keys)))
+    return list(dict.fromkeys(map(_text, checked_iterable(keys))))
 
 
 async def _get_all(port: NodePort, keys: list[str]) -> dict[str, Entry]:
@@ -939,11 +939,9 @@ async def _delete_existing(
 
 
 def _checked_listing(wanted: Listing) -> Listing:
-    checked_string("prefix", wanted.prefix)
-    checked_string("key", wanted.after)
-    if wanted.limit is not None and wanted.limit < 0:
-        raise EntryFault("limit", f"a limit is at least 0, not {wanted.limit}")
-    return wanted
+    prefix = checked_string("prefix", wanted.prefix)
+    after = checked_string("after", wanted.after, reason="key")
+    return wanted._replace(prefix=prefix, after=after, limit=checked_limit(wanted.limit))
 
 
 async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:

@@ -22,7 +22,13 @@ from gossip.runtime.watch import Subscription, WatchEnded
 from gossip.runtime.watchers import WatchCounts
 from gossip.services import dispatch
 from gossip.services.dispatch import read, serving_port, wait, write
-from gossip.services.validation import LIMITS, checked_topic, value_text
+from gossip.services.validation import (
+    LIMITS,
+    checked_seconds,
+    checked_string,
+    checked_topic,
+    value_text,
+)
 from gossip.services.watching import opened
 
 T = TypeVar("T", bound=Message | Gap)
@@ -291,6 +297,7 @@ def checked_message(
 
     For a query, `replies` is the topic on which the replies are expected.
     """
+    to = None if to is None else checked_string("to", to)
     # Reject `to=""`. The core would send the message to all members, but the caller meant one.
     if to is not None and not (0 < len(to) <= LIMITS.key and _is_unicode(to)):
         raise EntryFault("to", "the addressee is no node id")
@@ -383,7 +390,7 @@ def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message 
     """
     topics = _topics(prefix)
     if wait is not None:
-        _check_wait(wait)
+        wait = _checked_wait(wait)
     return dispatch.wait("alisten", lambda: _blocking(_subscribe(topics), wait))
 
 
@@ -431,6 +438,7 @@ def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0)
         ...         print(reply.sender, reply.data)
         node-2 12
     """
+    wait = _checked_wait(wait)
     return Query(_query(topic, value, to, wait), wait)
 
 
@@ -482,6 +490,7 @@ def ask(
         ...         print(reply.sender, reply.data)
         node-2 12
     """
+    wait = _checked_wait(wait)
     query = _query(topic, value, to, wait)
     return dispatch.wait("aask", lambda: _blocking(_send_query(query), wait), WriteUnanswered)
 
@@ -649,23 +658,27 @@ def _outgoing(message: Any, to: str | None) -> Outgoing:
 
 
 def _topics(prefix: str, *, internal: bool = False) -> Topics:
-    return Topics(_checked_listenable(prefix) if prefix else "", internal)
+    # Only None and "" mean "no prefix". If every false value did, a caller who passed a number such
+    # as a user ID would receive all topics when that number is 0.
+    return Topics("" if prefix in (None, "") else _checked_listenable(prefix), bool(internal))
 
 
 def _checked_listenable(topic: str) -> str:
     """Return the topic or prefix, or raise `EntryFault` if it is reserved for replies."""
-    if checked_topic(topic).startswith(REPLIES):
+    topic = checked_topic(topic)
+    if topic.startswith(REPLIES):
         raise EntryFault("topic", f"topics under {REPLIES} are for replies: no listener gets them")
     return topic
 
 
-def _check_wait(wait: float) -> None:
+def _checked_wait(wait: float) -> float:
+    wait = checked_seconds("wait", wait)
     if not 0 < wait <= LONGEST_WAIT:
         raise EntryFault("wait", f"a wait is more than 0 and at most {LONGEST_WAIT} seconds")
+    return wait
 
 
 def _query(topic: str, value: object, to: str | None, wait: float) -> user_messages.Outgoing:
-    _check_wait(wait)
     query = checked_message(_checked_listenable(topic), value, to, REPLIES + secrets.token_hex(8))
     return replace(query, timeout=ceil(wait * 1000))
 

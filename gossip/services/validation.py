@@ -2,19 +2,30 @@
 
 import inspect
 import math
+import operator
 import reprlib
+import sys
 import warnings
+from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
-from typing import Any, cast
+from datetime import timedelta
+from decimal import Decimal
+from enum import Enum
+from numbers import Real
+from typing import Any, SupportsIndex, TypeVar, cast
+from uuid import UUID
 
 import msgspec
+from django.utils.functional import Promise
 
 from gossip.core.errors import EntryFault
 from gossip.core.events import Copies
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import losses, normalise
-from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present
+from gossip.core.replica.conditions import Absent, All, AtVersion, Condition, OneOf, Present, Simple
 from gossip.core.replica.entries import MAX_VERSION
+
+T = TypeVar("T")
 
 LIMITS = Limits()
 """The size limits that the node enforces, such as `LIMITS.key` and `LIMITS.value` in bytes."""
@@ -61,19 +72,61 @@ def checked_topic(topic: str) -> str:
     return _checked_name("topic", topic)
 
 
-def checked_string(what: str, given: object) -> str:
-    """Return `given` if it is a string, and otherwise raise `EntryFault`.
+def plain_string(given: T) -> T:
+    """Convert an instance of a `str` subclass to a plain string. Return other objects unchanged.
 
-    `what` names the argument, such as `"key"`, and becomes the exception's `reason`.
+    The node can't encode a subclass such as Django's `SafeString`. Don't use `str()` for this,
+    because it returns a `SafeString` unchanged, and the name of a `(str, Enum)` member.
     """
     if not isinstance(given, str):
-        raise EntryFault(what, f"a {what} is text, not {type(given).__name__}")
-    return given
+        return given
+    # A `SimpleLazyObject` also passes `isinstance`. Slicing it returns the string that it wraps.
+    return cast("T", str.__str__(given if issubclass(type(given), str) else given[:]))
+
+
+def checked_string(argument: str, given: object, reason: str = "") -> str:
+    """Return `given` as a plain string, or raise `EntryFault` if it isn't a string.
+
+    `argument` is the name to show in the message. It is also the exception's `reason`, unless you
+    pass another one.
+    """
+    if type(given) is str:
+        return given
+    if not isinstance(given, str):
+        raise EntryFault(
+            reason or argument,
+            f"`{argument}` must be a string, not {type(given).__name__}. Convert it first, for"
+            " example with str().",
+        )
+    return plain_string(given)
+
+
+def coerced_string(argument: str, given: object, reason: str = "") -> str:
+    """Like `checked_string`, but also convert a lazy string, a `UUID` or an enum of strings.
+
+    Use this only for arguments that have accepted those types in an earlier release.
+    """
+    if isinstance(given, Enum):
+        given = given.value
+    if isinstance(given, Promise | UUID):
+        given = str(given)
+    return checked_string(argument, given, reason)
+
+
+def checked_iterable(keys: Iterable[T]) -> Iterable[T]:
+    """Return `keys`, or raise `EntryFault` for a string, whose characters would be used as keys."""
+    # Allow a string of one character, because iterating over it gives the intended key.
+    if isinstance(keys, bytes | bytearray | str | Promise) and len(str(keys)) > 1:
+        raise EntryFault(
+            "key", "`keys` must contain several keys, but it is a single string. Put it in a list."
+        )
+    return keys
 
 
 def _checked_name(what: str, name: str) -> str:
+    name = checked_string(what, name)
     try:
-        size = len(checked_string(what, name).encode())
+        size = len(name.encode())
     except UnicodeEncodeError:
         raise EntryFault(what, f"the {what} is not valid Unicode") from None
     if not 1 <= size <= LIMITS.key:
@@ -99,11 +152,44 @@ def value_text(value: object) -> bytes:
     return text
 
 
+def checked_seconds(argument: str, given: object) -> float:
+    """Return a number of seconds, or raise `EntryFault` with `argument` as its reason."""
+    if isinstance(given, int):
+        # Don't convert an integer, because it may be too large for a float.
+        return given
+    if isinstance(given, Real | Decimal):
+        return float(given)
+    convert = "its total_seconds() method" if isinstance(given, timedelta) else "float()"
+    raise EntryFault(
+        argument,
+        f"`{argument}` must be a number of seconds, not {type(given).__name__}. Convert it first,"
+        f" for example with {convert}.",
+    )
+
+
+def checked_limit(limit: object) -> int | None:
+    """Return a listing's `limit` as a plain integer, or raise `EntryFault`."""
+    if limit is None:
+        return None
+    if not isinstance(limit, SupportsIndex):
+        raise EntryFault(
+            "limit",
+            f"`limit` must be an integer, not {type(limit).__name__}. Convert it first, for example"
+            " with int().",
+        )
+    if (count := operator.index(limit)) < 0:
+        raise EntryFault(
+            "limit", f"`limit` must not be negative, but it is {count}. For no limit, pass None."
+        )
+    # A larger number can't be sent to the worker, and no listing is that long.
+    return min(count, sys.maxsize)
+
+
 def lifetime(ttl: float | None) -> int | None:
     """Convert a `ttl` in seconds to milliseconds, at least one."""
     if ttl is None:
         return None
-    if not 0 < ttl <= LONGEST_TTL:
+    if not 0 < checked_seconds("ttl", ttl) <= LONGEST_TTL:
         raise EntryFault("ttl", f"a ttl is more than 0 and at most {LONGEST_TTL:,} seconds")
     return max(1, round(ttl * 1000))
 
@@ -143,7 +229,16 @@ def checked_condition(
             "`only_if` is Absent(), Present(), AtVersion(integer) or OneOf(set of tags), or"
             f" All(tuple of these) for several; not {reprlib.repr(only_if)}",
         )
-    return cast("Condition", only_if)
+    return All(tuple(map(_copy, parts))) if isinstance(only_if, All) else _copy(*parts)
+
+
+def _copy(condition: Simple) -> Simple:
+    """Copy a valid condition, so that the node can encode it and the caller can't change it."""
+    if isinstance(condition, AtVersion):
+        return AtVersion(condition.version)
+    if isinstance(condition, OneOf):
+        return OneOf(frozenset(map(plain_string, condition.tags)))
+    return Absent() if isinstance(condition, Absent) else Present()
 
 
 def _version_condition(if_version: object, *, if_absent: bool) -> Condition:
@@ -175,7 +270,15 @@ def _warn_caller(message: str) -> None:
 def _json(value: object) -> bytes:
     _refuse_non_json(value, LIMITS.depth)
     try:
-        return msgspec.json.encode(value)
+        # msgspec calls the hook for subclasses of `str`. The hook raises `TypeError` for anything
+        # else that passed the check above, such as a `SimpleLazyObject` or a subclass of `int`.
+        return msgspec.json.encode(value, enc_hook=str.__str__)
+    except TypeError:
+        raise EntryFault(
+            "value-json",
+            "The value contains a lazy object or a subclass of a number type, which can't be stored"
+            " as JSON. Convert it first, for example with str() or float().",
+        ) from None
     except UnicodeEncodeError:
         raise EntryFault("value-json", "a text of the value is not valid Unicode") from None
     except OverflowError:

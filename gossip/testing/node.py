@@ -4,6 +4,7 @@ import os
 import secrets
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -16,7 +17,7 @@ from gossip.core.user_messages.items import REPLIES
 from gossip.runtime import registry
 from gossip.runtime.listeners import Message
 from gossip.runtime.timers import instant
-from gossip.services.validation import checked_topic, value_text
+from gossip.services.validation import checked_topic, coerced_string, plain_string, value_text
 from gossip.testing.isolation import ISOLATION, ScopedEngine
 from gossip.testing.loop import BackgroundLoop
 from gossip.testing.messages import Responder
@@ -58,6 +59,10 @@ class MemoryNode:
             ...     print([member.node_id for member in services.members(tag="role=till")])
             ['till-1']
         """
+        node_id = coerced_string("node_id", node_id, reason="member")
+        if "tags" in record:
+            text = partial(coerced_string, "tag")
+            record["tags"] = {text(name): text(value) for name, value in record["tags"].items()}
         listed = self._scoped.state().members
         known = listed[node_id].record if node_id in listed else PeerRecord(node_id=node_id)
         view = MemberView(
@@ -104,6 +109,7 @@ class MemoryNode:
             ...     print(next(messages).data)
             {'id': 7}
         """
+        sender = coerced_string("sender", sender, reason="member")
         reply = REPLIES + secrets.token_hex(8) if query else ""
         message = user_messages.DeliveredMessage(
             sender, checked_topic(topic), value_text(value), "", reply
@@ -126,6 +132,7 @@ class MemoryNode:
             ...     print(next(messages))
             Gap(sender='till-1')
         """
+        sender = coerced_string("sender", sender, reason="member")
         self._background.run(self._engine.deliver(user_messages.DeliveryGap(sender)))
 
     def answer(self, node_id: str, topic: str, answer: Responder) -> None:
@@ -151,9 +158,10 @@ class MemoryNode:
             ...         print(next(replies).data)
             42
         """
+        node_id = coerced_string("node_id", node_id, reason="member")
         self._ensure_member(node_id)
         recorder = self._engine.recorder
-        recorder.responders = {**recorder.responders, (node_id, topic): answer}
+        recorder.responders = {**recorder.responders, (node_id, plain_string(topic)): answer}
 
     def _ensure_member(self, node_id: str) -> None:
         if node_id != NODE_ID and node_id not in self._scoped.state().members:

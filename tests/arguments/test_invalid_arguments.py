@@ -4,9 +4,13 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
+from django.utils.safestring import SafeString
 
 from gossip import services
-from gossip.services import Absent, All, AtVersion, EntryFault, OneOf, Present, Write
+from gossip.cache import GossipCache
+from gossip.core.events import KeyWrite
+from gossip.core.user_messages import Outgoing
+from gossip.services import Absent, All, AtVersion, EntryFault, OneOf, Present, Write, dispatch
 
 ANY: Any = None
 CONDITIONS: list[Any] = [
@@ -41,7 +45,7 @@ def test_non_string_key_raises_entry_fault_instead_of_reporting_missing_key(
     node: None, key: Any
 ) -> None:
     for call in services.get, services.delete, lambda it: services.get_many([it]):
-        with pytest.raises(EntryFault, match="a key is text"):
+        with pytest.raises(EntryFault, match="`key` must be a string"):
             call(key)
 
 
@@ -70,7 +74,7 @@ ASYNC_CALLS: dict[str, Callable[[Any], Awaitable[object]]] = {
 def test_non_string_key_prefix_or_topic_raises_entry_fault(node: None, call: str) -> None:
     written = services.set("7", 1)
     for given in NON_STRINGS:
-        with pytest.raises(EntryFault, match=f"is text, not {type(given).__name__}"):
+        with pytest.raises(EntryFault, match=f"must be a string, not {type(given).__name__}"):
             SYNC_CALLS[call](given)
     assert services.get("7") == written
 
@@ -81,7 +85,7 @@ async def test_non_string_key_or_prefix_raises_entry_fault_in_async_call(
 ) -> None:
     written = await services.aset("7", 1)
     for given in NON_STRINGS:
-        with pytest.raises(EntryFault, match=f"is text, not {type(given).__name__}"):
+        with pytest.raises(EntryFault, match=f"must be a string, not {type(given).__name__}"):
             await ASYNC_CALLS[call](given)
     assert await services.aget("7") == written
 
@@ -94,3 +98,55 @@ def test_get_many_rejects_single_string_argument(node: None) -> None:
 def test_entries_rejects_negative_limit(node: None) -> None:
     with pytest.raises(EntryFault, match="limit"):
         services.entries(limit=-1)
+
+
+@pytest.mark.parametrize(
+    "request_of",
+    [
+        lambda port, text: port.write(text, b"1"),
+        lambda port, text: port.batch([KeyWrite(text, b"1")]),
+        lambda port, text: port.tag(text, "value", None),
+        lambda port, text: port.send([Outgoing(text, b"1", "", "")]),
+    ],
+    ids=["write", "batch", "tag", "send"],
+)
+def test_unencodable_request_is_rejected_before_reaching_driver(node, request_of):
+    with pytest.raises(TypeError, match="SafeString"):
+        dispatch.wait("", lambda: request_of(dispatch.serving_port(), SafeString("a")))
+    assert (list(services.entries()), services.tags(), node.sent) == ([], {}, [])
+    assert services.set("a", 1).data == 1
+
+
+@pytest.mark.parametrize("method", ["get_many", "delete_many"])
+def test_cache_rejects_string_instead_of_using_its_characters_as_keys(node, method):
+    cache = GossipCache("", {})
+    cache.set("a", 1)
+    with pytest.raises(EntryFault, match="several keys"):
+        getattr(cache, method)("abc")
+    assert cache.get("a") == 1
+
+
+async def test_non_boolean_internal_flag_does_not_block_later_subscribers(node):
+    async with services.watch(internal=float("nan")), services.alisten(internal=float("nan")):
+        pass
+    async with services.watch(), services.alisten():
+        assert services.watch_counts().watching == services.listener_counts().watching == 1
+
+
+@pytest.mark.parametrize(
+    "given", [{"kinds": "data_set"}, {"kinds": ["typo"]}, {"after": 7}], ids=str
+)
+async def test_watch_rejects_invalid_filter(node, given):
+    with pytest.raises(EntryFault, match=next(iter(given))):
+        await services.watch(**given).__aenter__()
+
+
+def test_listen_does_not_treat_zero_as_empty_prefix(node):
+    with pytest.raises(EntryFault, match="must be a string"):
+        services.listen(0)
+
+
+def test_memory_node_rejects_member_with_non_string_id(node):
+    with pytest.raises(EntryFault, match="`node_id` must be a string"):
+        node.set_member(7)
+    assert services.members("all") == []

@@ -1,0 +1,51 @@
+"""Every public function follows the rules for arguments.
+
+- A bad argument fails only its own call, and is never reported as a failure of the node.
+- A subclass of `str` has the same effect as its text.
+- A common mistake works, or raises our own exception, which names the argument.
+"""
+
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from tests.support.ports import free_ports
+from tests.support.process import ROOT, NodeProcess
+
+
+@pytest.mark.parametrize(
+    ("layout", "fewest_calls"),
+    [("inside", 5000), pytest.param("beside", 3000, marks=pytest.mark.full), ("memory", 200)],
+)
+def test_generated_arguments_affect_only_their_own_call(tmp_path, layout, fewest_calls):
+    port, peer_port = free_ports(2)
+    peer_settings = {"NODE_ID": "peer", "GOSSIP_TAGS": "role=peer"}
+    peer = NodeProcess(peer_port, tmp_path / "peer", settings=peer_settings)
+    node = NodeProcess(port, tmp_path / "node", settings={"GOSSIP_BOOTSTRAP_PEERS": peer.url})
+    with ExitStack() as running:
+        for each in {"inside": [peer], "beside": [peer, node], "memory": []}[layout]:
+            running.enter_context(each)
+        ended = subprocess.run(
+            [
+                sys.executable,
+                "-m",
+                "tests.arguments.caller",
+                layout,
+                f"http://127.0.0.1:{peer_port}",
+            ],
+            cwd=ROOT,
+            env=node.environment() | {"DJANGO_SETTINGS_MODULE": "gossipnode.settings"},
+            capture_output=True,
+            text=True,
+            timeout=280,
+            check=False,
+        )
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    *problems, total = ended.stdout.splitlines()
+    assert not problems, "\n".join(problems)
+    assert int(total.split()[0]) >= fewest_calls
+    logs = ended.stderr + "".join(log.read_text() for log in tmp_path.glob("*.log"))
+    assert "level=error" not in logs
+    assert "Traceback" not in logs

@@ -5,7 +5,7 @@ that the annotations don't mention, such as a `UUID` as a prefix.
 """
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from datetime import timedelta
@@ -45,9 +45,23 @@ def query_text(name: str, given: Any) -> str:
             return ""
         case [only]:
             return query_text(name, only)
-    if isinstance(given, _NOT_TEXT) or type(given).__str__ is Enum.__str__:
+    to_text: object = type(given).__str__
+    if isinstance(given, _NOT_TEXT) or to_text is Enum.__str__:
         raise _wrong_type(name, "a string", given)
     return str(given)
+
+
+def tag_filters(tag: Any) -> list[str]:
+    """Convert the `tag` argument of `members()` to a list of filters, or raise `BadRequest`."""
+    # Reject a mapping, because iterating over it would use the tag names and drop the values.
+    if isinstance(tag, Mapping):
+        raise BadRequest('tag can\'t be a mapping. Pass a list of strings, such as ["role=web"].')
+    if not isinstance(tag or (), Iterable):
+        raise _wrong_type("tag", 'a string such as "name=value", or a list of such strings', tag)
+    # Look for a string method instead of the type, so that a lazy string or bytes isn't split into
+    # one filter for each character.
+    given = [tag] if hasattr(tag, "partition") else tag or ()
+    return [query_text("tag", each) for each in given]
 
 
 def json_number(name: str, given: T) -> T:

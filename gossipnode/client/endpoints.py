@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import httpx
 
-from gossipnode.client.arguments import checked_text, json_number, query_text
+from gossipnode.client.arguments import checked_text, json_number, query_text, tag_filters
 from gossipnode.client.errors import (
     BadRequest,
     KeyMissing,
@@ -209,16 +209,7 @@ def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[li
 
     `status` can be `"all"`. Each tag is written as `NAME` or `NAME=VALUE`.
     """
-    # Reject a mapping, because iterating over it would use the tag names and drop the values.
-    if isinstance(tag, Mapping) or not isinstance(tag or (), Iterable):
-        kind = "mapping" if isinstance(tag, Mapping) else type(tag).__name__
-        raise BadRequest(
-            f'tag must be a string such as "name=value", or a list of such strings, not a {kind}.'
-        )
-    # Look for a string method instead of the type, so that a lazy string or bytes isn't split into
-    # one filter for each character.
-    given = [tag] if hasattr(tag, "partition") else tag or ()
-    wanted = [query_text("tag", each) for each in given]
+    wanted = tag_filters(tag)
 
     def read(response: httpx.Response) -> list[Member]:
         peers = fields(response)["peers"]

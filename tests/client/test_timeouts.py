@@ -1,15 +1,19 @@
 """What the clients do when a node or a proxy stops responding."""
 
+import time
+
 import pytest
 
 from gossipnode.client import Unavailable, Unreachable, WaitTimeout
 from gossipnode.client.retry import TIMEOUT
 
 
-def test_wait_does_not_retry_hanging_listing_after_time_limit(connect, server):
+def test_wait_observes_time_limit_while_listing_hangs(connect, server):
     server.is_frozen, server.frozen_path = True, "/state"
+    start = time.monotonic()
     with pytest.raises(WaitTimeout):
-        connect(server.url, timeout=3600).wait("k", within=2)
+        connect(server.url, timeout=60).wait("k", within=2)
+    assert time.monotonic() - start < 30
     assert sum("/state" in request.path for request in server.requests) == 1
 
 

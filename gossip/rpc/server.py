@@ -34,7 +34,7 @@ from gossip.runtime.watch import Change, ChangeFilter
 from gossip.runtime.websocket import MESSAGE_LIMIT, PING_INTERVAL, PING_TIMEOUT
 from gossip.transport.client import SocketWire, read_loop
 from gossip.utils.log import get_logger
-from gossip.utils.unix_sockets import short_path
+from gossip.utils.unix_sockets import private_socket
 
 STOP_WITHIN: Final = 0.5
 """Seconds that a stopping server waits for its pending responses to be sent."""
@@ -109,7 +109,7 @@ async def _no_check() -> None:
 class RpcServer:
     """Serves calls, streams and forwarded peer connections from the node's other processes.
 
-    Clients must send `secret`. A Unix socket needs no secret, because `serve_locally` restricts the
+    Clients must send `secret`. A Unix socket needs no secret, because `open_socket` restricts the
     socket file to its owner.
 
     `check` returns once it is certain that this process is still the worker, and raises
@@ -163,6 +163,11 @@ class RpcServer:
         """The number of RPC clients connected to this server, excluding standbys."""
         return max(0, self._connected - self._standbys)
 
+    @property
+    def standbys(self) -> int:
+        """The number of standby workers that are connected to this server."""
+        return self._standbys
+
     async def open(self, host: str, port: int = 0) -> int:
         """Listen on TCP, and return the port. If `port` is in use, choose a free one instead."""
         options = {"process_request": self._admit, **_OPTIONS}
@@ -179,14 +184,13 @@ class RpcServer:
         return taken
 
     async def open_socket(self, path: str) -> None:
-        """Listen on a Unix socket. The caller is responsible for removing its file."""
+        """Listen on a private Unix socket. The caller is responsible for removing its file."""
         options = {"process_request": self._admit, **_OPTIONS}
         if sys.version_info >= (3, 13):
             # Stop asyncio from deleting the socket file when the server closes. It would use the
             # temporary path from `short_path`, which is no longer valid by then.
             options["cleanup_socket"] = False
-        with short_path(Path(path)) as short:
-            self._server = await unix_serve(self._serve, short, **options)
+        self._server = await unix_serve(self._serve, sock=private_socket(Path(path)), **options)
 
     async def close(self) -> None:
         """Wait briefly for pending responses to be sent, and then shut down the server.
@@ -384,7 +388,6 @@ async def serve_locally(server: RpcServer, data_dir: Path) -> AsyncIterator[None
         # This process is now the worker, so any existing socket file belongs to a previous worker.
         path.unlink(missing_ok=True)
         await server.open_socket(str(path))
-        path.chmod(0o600)
         ours = path.stat()
     except OSError as error:
         _log.warning("no_socket", path=str(path), detail=str(error))

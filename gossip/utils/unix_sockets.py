@@ -51,6 +51,33 @@ def short_path(path: Path) -> Iterator[str]:
             yield str(link / path.name)
 
 
+def private_socket(path: Path) -> socket.socket:
+    """Return a socket that is bound to `path`, and to which only its owner may connect.
+
+    The socket isn't listening yet. That prevents other users from connecting before its file has
+    been restricted, which a permissive umask would otherwise allow.
+
+    Raises:
+        OSError: The socket can't be created, or other users would be able to connect to it.
+    """
+    sock = socket.socket(socket.AF_UNIX)
+    try:
+        with short_path(path) as short:
+            sock.bind(short)
+        try:
+            path.chmod(0o600)
+        except OSError:
+            # Some file systems can't change the mode of a socket. It is still private if only its
+            # owner has write permission, which `connect()` requires.
+            if path.stat().st_mode & 0o022:
+                path.unlink()
+                raise
+    except BaseException:
+        sock.close()
+        raise
+    return sock
+
+
 def connected_socket(path: str) -> socket.socket:
     """Return a non-blocking socket that is connected to the Unix socket at `path`.
 

@@ -73,8 +73,12 @@ def load(environ: Mapping[str, str], cwd: Path) -> NodeSettings:
     _check_timeouts(node, given)
     node = _with_room_for_heartbeats(node)
     _check_dependencies(node)
+    others = _other_peers(node)
     return replace(
-        node, bootstrap_peers=_other_peers(node), warnings=tuple(likely_mistakes(environ, node))
+        node,
+        bootstrap_peers=others,
+        lists_only_itself=bool(node.bootstrap_peers) and not others,
+        warnings=tuple(likely_mistakes(environ, node)),
     )
 
 

@@ -499,6 +499,8 @@ class NodeSettings:
     """Whether `HOST` was set, rather than left to its default."""
     data_dir_given: bool = False
     """Whether `GOSSIP_DATA_DIR` was set, rather than chosen by `gossip.conf.data_dir`."""
+    lists_only_itself: bool = False
+    """Whether `GOSSIP_BOOTSTRAP_PEERS` was set, but only to this node's `GOSSIP_PUBLIC_URL`."""
     max_ttl_given: bool = False
     heartbeat_interval_given: bool = False
     suspicion_timeout_given: bool = False
@@ -650,6 +652,7 @@ class NodeSettings:
             tags=dict(self.tags),
             software=__version__,
             bootstrap=self.bootstrap_peers,
+            lists_only_itself=self.lists_only_itself,
             found_after=inf if self.found_after is None else self.found_after / 1000,
             admission=rules,
             interval=self.interval / 1000,

@@ -41,6 +41,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     bootstrap: tuple[str, ...] = ()
     """The URLs of the bootstrap peers. The node connects to them first, and retries
     indefinitely."""
+    lists_only_itself: bool = False
+    """Whether the operator's only bootstrap URL is this node's own, which `bootstrap` leaves out.
+
+    A new node then checks who answers at that URL before it starts a cluster.
+    """
     found_after: float = 60.0
     """`GOSSIP_FOUND_AFTER`: how long a new node waits for a bootstrap peer that doesn't respond
     before it starts a new cluster. With `inf`, it waits forever. The default is finite because

@@ -53,6 +53,8 @@ class Problem(StrEnum):
     rejects the other, or the peer redirects to a URL that doesn't work."""
     SETTINGS = "settings"
     """The node's processes have different values for some settings."""
+    SHARED_URL = "shared-url"
+    """Another active member announces this node's `GOSSIP_PUBLIC_URL`."""
     SLOW = "slow"
     """A peer receives application messages more slowly than this node sends them."""
     STANDBY = "standby"

@@ -222,8 +222,18 @@ REASONS = (
         " rejects the other, or the peer redirects to a URL that doesn't work from here. This node"
         " is not ready, and doesn't start a second cluster.",
         "Check that this node has the same cluster key and cluster name as the peer, and that its"
-        " ID is unique. If a redirect failed, correct GOSSIP_PUBLIC_URL on the peer. The logs of"
+        " ID is unique. If a redirect failed, correct GOSSIP_PUBLIC_URL on the peer. On Kubernetes,"
+        " set publishNotReadyAddresses on the Service that gives the pods their names. The logs of"
         " the two nodes show the cause.",
+    ),
+    Explanation(
+        "shared-url",
+        "Another node has the same URL",
+        "The listed members announce the same GOSSIP_PUBLIC_URL as this node, for example because"
+        " a node's settings were copied to another machine. Other nodes can't choose which of them"
+        " they reach at that URL.",
+        "Set GOSSIP_PUBLIC_URL on each node to that node's own address, or to “none” if other"
+        " nodes can't connect to it. Then restart the nodes that you changed.",
     ),
     Explanation(
         "slow",

@@ -50,7 +50,12 @@ This is lower than `NOTICES_PER_HOUR`, because tags may change every second for 
 cluster.
 """
 _log = get_logger()
-_LOG_ONLY: Final = {NoticeKind.BOOTSTRAP_SILENT, NoticeKind.OWN_URL, NoticeKind.INPUT_REFUSED}
+_LOG_ONLY: Final = {
+    NoticeKind.BOOTSTRAP_SILENT,
+    NoticeKind.OWN_URL,
+    NoticeKind.SHARED_URL,
+    NoticeKind.INPUT_REFUSED,
+}
 """The kinds of notice that are logged, but left out of the history."""
 
 

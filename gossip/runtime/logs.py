@@ -21,6 +21,7 @@ _WARNINGS = frozenset(
         NoticeKind.LINK_FAULTED,
         NoticeKind.BOOTSTRAP_SILENT,
         NoticeKind.ID_TAKEN,
+        NoticeKind.SHARED_URL,
         NoticeKind.FETCH_FAILED,
         NoticeKind.NOT_ADMITTED,
         NoticeKind.OLD_KEYS_SPREAD,

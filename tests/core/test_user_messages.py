@@ -217,6 +217,16 @@ def test_replayed_frame_is_not_delivered_after_sender_was_forgotten() -> None:
     assert heard(subject.receive(1, frame) + subject.wait(3)) == ["gap"]
 
 
+@pytest.mark.parametrize(("sent_at", "expected"), [(WALL - 1, ["gap"]), (WALL + 1, [1])])
+def test_forwarded_message_from_just_before_receiver_restart_is_not_delivered_again(
+    sent_at: int, expected: list[object]
+) -> None:
+    """The node started at `WALL`, and its previous process may have delivered earlier messages."""
+    subject = linked()
+    frame = signed(subject, post(1), at=sent_at)
+    assert heard(subject.receive(1, frame) + subject.wait(3)) == expected
+
+
 def test_required_authentication_prevents_takeover_of_key_derived_node_id() -> None:
     met = meeting.Meeting(meeting.rules(), meeting.rules())
     subject, victim = met.acceptor, bound_id(bytes.fromhex(key_of("b").public))

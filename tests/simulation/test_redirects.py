@@ -114,3 +114,22 @@ def test_redirect_that_leads_to_wrong_node_keeps_new_node_unready(answers, cause
     cluster.start("n001")
     assert_never_ready_and_never_reports_missing_key(cluster, new, 100)
     assert f"{PUBLIC_URL}, which failed: {cause}" in new.node.overview(new.clock()).reasons[0]
+
+
+def test_new_nodes_whose_own_names_do_not_resolve_wait_without_claiming_that_cluster_exists():
+    """On Kubernetes, a pod's name resolves only once the pod is ready, by default."""
+    shared = "ws://all.example:3000/ws"
+    settings = {"admission": rules(Admission.REQUIRE, KEY), "bootstrap": (shared,)}
+    cluster = Cluster(1, 3, settings=settings)
+    for name, host in cluster.hosts.items():
+        cluster.world.network.register(shared, name)
+        host.config = replace(host.config, gossip_endpoint=f"ws://{name}.pods.example:3000/ws")
+    cluster.start()
+    cluster.run(100)
+    for host in cluster.up:
+        reason = host.node.overview(host.clock()).reasons[0]
+        assert not host.node.ready
+        assert reason.startswith("refused: another node is running and may have data, but")
+    for name, host in cluster.hosts.items():
+        cluster.world.network.register(host.config.gossip_endpoint, name)
+    cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=90, every=1)

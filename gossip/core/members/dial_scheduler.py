@@ -12,6 +12,8 @@ a `DialTarget`, whose source determines how long we keep trying:
   a stable connection. Its member is listed as lost, and `Overlay` continues to dial lost members.
 - An overdue member (see `missing`) isn't listed, so `Overlay` doesn't dial it. This module dials
   its address until the member is forgotten.
+- A new node dials its own URL if that is its only bootstrap URL. It tries once, unless another node
+  answers there and one of the two rejects the other.
 """
 
 from collections.abc import Iterable
@@ -48,7 +50,7 @@ class AddressSource(IntEnum):
     """Where we learned an address. If there are several sources, the greatest value applies."""
 
     HINT = 1
-    """A peer told us about the address."""
+    """A peer told us about the address, or it is our own URL (see `checks_own_url`)."""
     STORED = 2
     """This node stored the address of a member before it restarted."""
     OVERDUE = 3
@@ -165,6 +167,8 @@ class DialScheduler:
         times, _ = self.own_urls.get(url, (0, -inf))
         wait = backoff(self._config.dial_backoff_max, times, MAX_BACKOFF)
         self.own_urls[url] = times + 1, self._context.now.monotonic + wait
+        if url == self._config.gossip_endpoint:
+            self.refused.pop(url, None)
 
     # Connecting later
 
@@ -226,7 +230,18 @@ class DialScheduler:
             if (endpoint := peer.gossip_endpoint) is not None:
                 loopback = addresses.names_loopback(endpoint)
                 self._add(endpoint, kind, peer.node_id, loopback=loopback)
+        own, is_new = self._config.gossip_endpoint, not self._context.sync_status.complete
+        if own and is_new and self._config.lists_only_itself and not addresses.names_loopback(own):
+            self._add(own, AddressSource.HINT, loopback=True)
         self.dial_due()
+
+    def checks_own_url(self) -> bool:
+        """Return True while a new node is finding out who answers at its own public URL.
+
+        A node whose only bootstrap URL is its own is normally the first node of a cluster. But its
+        settings may have been copied from that node, and the URL then leads to an existing cluster.
+        """
+        return self.is_hint(self._config.gossip_endpoint or "")
 
     def hint(self, url: str, node_id: str, *, loopback: bool) -> None:
         """Schedule one attempt to connect to a legacy member, or to an address from a peer list."""
@@ -274,7 +289,9 @@ class DialScheduler:
         if target is None:
             return
         exhausted = target.kind is AddressSource.STORED and target.failures + 1 >= _STORED_TRIES
-        if exhausted or target.kind is AddressSource.HINT:
+        # A rejection at our own URL keeps us from starting a cluster, so retry until it ends.
+        rejected = url == self._config.gossip_endpoint and url in self.refused
+        if exhausted or (target.kind is AddressSource.HINT and not rejected):
             del self._targets[url]
             return
         config, context = self._config, self._context
@@ -394,6 +411,9 @@ class DialScheduler:
         work.
         """
         causes = {url: self.refused[url] for url in self._without_peers(self.refused)}
+        own = self._config.gossip_endpoint
+        if own is not None and own in self.refused and self.checks_own_url():
+            causes[own] = f"another node answers at our GOSSIP_PUBLIC_URL, and {self.refused[own]}"
         for redirect in self.redirects.unresolved():
             if redirect.cause and redirect.target not in causes:
                 causes[redirect.source] = redirect.failure

@@ -22,6 +22,9 @@ A bootstrap URL counts as connected only if it has the same address as the `GOSS
 peer or of this node. Any other URL counts as silent, so a new cluster that uses one never starts if
 `GOSSIP_FOUND_AFTER` is `never`.
 
+If the only bootstrap URL is this node's own, the node first dials that URL, in case its settings
+were copied from a running node. It bootstraps if it reaches itself, or if nobody answers.
+
 If a peer redirects this node to a URL that doesn't work, the node stays unready, and its health
 check reports the URL and the error. The peer counts as silent again 30 seconds after its last
 redirect.
@@ -106,19 +109,20 @@ class Bootstrap:
         roots = [root for link in links.native() if (root := link.sync("data").root) is not None]
         waits = {self.waits_for(), *(root.waits for root in roots)} - {""}
         fetching = any(root.stage is Stage.FETCHING for root in roots)
+        checking = self._dials.checks_own_url() and self._silence < LONGEST_SEARCH
         # Offer to start a new cluster only after `SEARCH` seconds. Most clusters have started by
         # then, and each offer costs a membership update.
-        self.offer(willing=not (waits or fetching) and self._silence >= SEARCH)
+        self.offer(willing=not (waits or fetching or checking) and self._silence >= SEARCH)
         if REFUSED in waits or fetching:
             self._silence = 0.0
             return Trigger.REFUSAL if REFUSED in waits else Trigger.UNDECIDED
-        if not waits and self._all_are_new():
+        if not (waits or checking) and self._all_are_new():
             return Trigger.FOUND
         waited, self._silence = self._silence, self._silence + STEP
         if waited < SEARCH:
             self._dials.redial_bootstrap()
         joining = any(link.dialed is not None and not link.joined for link in links)
-        if joining and waited < LONGEST_SEARCH:
+        if checking or (joining and waited < LONGEST_SEARCH):
             return Trigger.UNDECIDED
         # A node that redirected us is running, and may have the data. Until we connect to it or the
         # redirect expires, don't start a cluster or report keys as missing.
@@ -162,11 +166,7 @@ class Bootstrap:
     def reasons(self) -> Iterator[str]:
         """Yield a health warning that explains why this node is still looking for the data."""
         if self._context.phase is Phase.REFUSED:
-            refusals = [f"{url} ({cause})" for url, cause in self._dials.refusals()]
-            where = abbreviate(refusals, str) or "a peer's bootstrap peer"
-            yield Problem.REFUSED.reason(
-                f"a cluster is there, but this node cannot join it: {where}"
-            )
+            yield Problem.REFUSED.reason(self._refusal_text())
         elif self._context.phase is Phase.PROVISIONAL:
             silent = (
                 abbreviate(self._dials.silent_bootstrap(), str) or "a node that a peer waits for"
@@ -180,6 +180,15 @@ class Bootstrap:
             )
         else:
             yield Problem.CATCHING_UP.reason("this node looks for a peer that has the state")
+
+    def _refusal_text(self) -> str:
+        refusals = self._dials.refusals()
+        failures = [f"{url} ({cause})" for url, cause in refusals]
+        where = abbreviate(failures, str) or "a peer's bootstrap peer"
+        if any(url in self._dials.refused for url, _ in refusals):
+            return f"a cluster is there, but this node cannot join it: {where}"
+        # A redirect shows only that a node is running. That node may be new, and waiting for us.
+        return f"another node is running and may have data, but this node cannot join it: {where}"
 
     def _next_step_text(self) -> str:
         after = self._context.config.found_after

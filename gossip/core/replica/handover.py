@@ -8,6 +8,9 @@ must still confirm, because a root hash doesn't show what is on disk.
 A peer that is still catching up may confirm too, because its disk then has all our entries. A peer
 that runs an older release can only report that it has received the entries. The node therefore
 prefers newer peers, and warns the operator if none of them confirms.
+
+A new node that stops during its first download doesn't warn if all of its entries came from peers,
+and a peer with the cluster's data is still running.
 """
 
 from functools import partial
@@ -44,6 +47,10 @@ class Handover:
         self._broadcaster = anti_entropy.broadcaster
         self._leaving = False
         self._over = False
+        self._began_empty = False
+        """Whether this node started without any entries."""
+        self._took_over = False
+        """Whether a peer that shut down has handed its entries over to this node."""
         self._pending: dict[LinkId, Link] = {}
         """The links on which we wait for a response."""
         self._tried: set[LinkId] = set()
@@ -57,6 +64,10 @@ class Handover:
         """The connections to peers that are shutting down, and are waiting for us to confirm that
         their entries are on our disk.
         """
+
+    def start(self) -> None:
+        """Record whether the database was empty. Call this after all entries are restored."""
+        self._began_empty = len(self._broadcaster.state) == 0
 
     # Handing over our entries when this node shuts down
 
@@ -152,6 +163,9 @@ class Handover:
     def _give_up(self) -> None:
         if self._over:
             return
+        if self._has_only_downloaded():
+            self._end()
+            return
         if self._received:
             kind = NoticeKind.HANDED_OVER_UNCONFIRMED
             detail = "an older peer has all entries, but cannot confirm that it has stored them"
@@ -160,6 +174,20 @@ class Handover:
             detail = "no peer confirmed that it has stored all entries; keep the data directory"
         self._context.notice(kind, self._context.config.node_id, detail)
         self._end()
+
+    def _has_only_downloaded(self) -> bool:
+        """Whether all our entries come from an unfinished download from a cluster that still runs.
+
+        The handover often times out in that case, because the peer first has to compare its data
+        with our incomplete copy. Entries from before a restart don't qualify, because they may
+        include writes that this node accepted.
+        """
+        context = self._context
+        has_own = context.stats.writes > 0 or self._took_over or not self._began_empty
+        if has_own or context.phase.caught_up:
+            return False
+        staying = (link for link in context.links.best() if not link.leaves)
+        return any(not link.native or link.sync("data").was_complete for link in staying)
 
     def _end(self) -> None:
         self._over = True
@@ -190,6 +218,7 @@ class Handover:
         Saving the `SyncStatus` does this, because all queued entries are saved before it.
         """
         context = self._context
+        self._took_over = True
         self._storing = [*(each for each in self._storing if not each.closing), link]
         # Copy the status, so that this flush has its own object. The `stored` method checks the
         # object's identity, and so won't mistake an earlier flush for this one.

@@ -353,10 +353,11 @@ class UserMessages:
         age = (self._table.clocks.majority_time() - post.at) / 1000
         messages = self._read(member, post, age)
         self._seen[name] = None
-        if not -FRESH <= age <= min(FRESH, self._uptime + _CLOCKS_DIFFER):
+        if not -FRESH <= age <= min(FRESH, self._uptime):
             # Drop the messages, because the frame may be a replay that we can't recognize. Either
             # its timestamp is more than `FRESH` seconds from now, or it was sent before this node
-            # started and may have been delivered before a restart.
+            # started and may have been delivered before a restart. Make no allowance for a sender
+            # whose clock is behind, because we may lose a message but must not deliver it twice.
             self._context.refuse("post-stale")
             if post.to in ("", self._me) and post.run == member.record.started:
                 self._inbound.take(member, post, ())

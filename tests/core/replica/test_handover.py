@@ -6,11 +6,13 @@ from typing import Any
 import pytest
 
 from gossip.core.effects import Effect, HandedOver, NoticeKind, StoreSyncStatus
-from gossip.core.events import HandOverRequested, SyncStatusStored
+from gossip.core.events import HandOverRequested, Started, SyncStatusStored
 from gossip.core.members.record import CONFIRMS, NATIVE
+from gossip.core.replica.entries import Entry
 from gossip.core.replica.handover import HANDOVER_TIMEOUT
-from tests.support.core import Subject, kinds, notices, sent
-from tests.support.frames import WALL, Frame, entry, exchange, record, root, row, rows
+from gossip.core.replica.sync_status import NEW
+from tests.support.core import BOOTSTRAP, Subject, kinds, notices, sent
+from tests.support.frames import WALL, Frame, entry, exchange, record, root, row, rows, sync
 from tests.support.pair import LINK, Pair
 
 CURRENT, OLDER = (NATIVE, CONFIRMS), (NATIVE,)
@@ -98,6 +100,50 @@ def test_cluster_wide_shutdown_warns_only_if_peer_disconnects_without_announcing
         subject.receive(1, rows(row(left)))
     subject.lose(1)
     assert end(subject.receive(2, LEAVING)) == ([] if in_order else [WARNING])
+
+
+def downloading(*restored: Entry) -> Subject:
+    """Return a new node that has received one of the 100 entries of its peer."""
+    subject = Subject(started=False, bootstrap=(BOOTSTRAP,))
+    subject.hold(*restored)
+    subject.handle(Started(WALL, sync_status=NEW))
+    subject.joined(1, "p1", capabilities=CURRENT)
+    subject.receive(1, exchange("", "root", root=root(100)))
+    subject.receive(1, sync("p1", entry()))
+    assert (subject.node.catching_up, subject.value(entry().key)) == (True, entry().value)
+    return subject
+
+
+def stop(subject: Subject) -> list[NoticeKind] | None:
+    """Run a handover that no peer confirms, and return the notices."""
+    return end(subject.handle(HandOverRequested()) + subject.wait(HANDOVER_TIMEOUT))
+
+
+def test_node_without_writes_does_not_warn_if_stopped_during_first_download() -> None:
+    assert stop(downloading()) == []
+
+
+def test_node_that_accepted_write_warns_if_stopped_during_first_download() -> None:
+    subject = downloading()
+    subject.write("own", b"1")
+    assert stop(subject) == [WARNING]
+
+
+def test_node_with_entries_from_before_restart_warns_if_stopped_during_first_download() -> None:
+    assert stop(downloading(entry("own"))) == [WARNING]
+
+
+def test_node_that_stored_leaving_peer_entries_warns_if_stopped_during_first_download() -> None:
+    subject = downloading()
+    subject.joined(2, "p2", capabilities=CURRENT)
+    assert flushes(subject.receive(2, LEAVING))
+    assert stop(subject) == [WARNING]
+
+
+def test_node_that_lost_its_source_warns_if_stopped_during_first_download() -> None:
+    subject = downloading()
+    subject.lose(1)
+    assert stop(subject) == [WARNING]
 
 
 # The peer that stays

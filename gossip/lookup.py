@@ -73,7 +73,9 @@ class _EmptyState:
     def peek_many(self, _keys: list[str]) -> dict[str, Entry]:
         return {}
 
-    async def entries(self, _prefix: str, _after: str) -> AsyncIterator[list[Entry]]:
+    async def entries(
+        self, _prefix: str, _after: str, **_hints: bool
+    ) -> AsyncIterator[list[Entry]]:
         # Yield one empty chunk to make this an async generator. `gossip.services` skips empty
         # chunks.
         yield []

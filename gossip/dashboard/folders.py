@@ -17,7 +17,8 @@ SEPARATOR: Final = "/"
 MAX_SCANNED: Final = 50_000
 """The number of entries after which the scan for one page stops.
 
-This limits the work if the scan has to skip many deleted or expired keys.
+This limits the work if the scan has to skip many expired keys that have no tombstone yet. The scan
+also has to skip tombstones if it reads from the database because the worker is down.
 """
 _LAST: Final = "\U0010ffff"
 
@@ -60,7 +61,7 @@ class _Scan:
         caller then starts a new listing after that folder, instead of reading all of its keys.
         """
         # Accept a partial listing, because the page shows a warning if keys may be missing.
-        wanted = Listing(self.prefix, self.after, tombstones=True, partial=True)
+        wanted = Listing(self.prefix, self.after, partial=True, unfiltered=True)
         async for step in aslices_of(wanted):
             self.scanned += len(step)
             for entry in step:

@@ -156,20 +156,22 @@ class RpcClient:
         except TimeoutError:
             raise Unavailable(self.last_error) from None
 
-    async def call(self, method: Method[P, T], *arguments: P.args, **_: P.kwargs) -> T:
-        """Call a method in the worker and return its result. Pass all arguments, by position.
+    async def call(self, method: Method[P, T], *arguments: P.args, **hints: P.kwargs) -> T:
+        """Call a method in the worker and return its result.
+
+        Pass all arguments by position, except for the keyword-only hints (see `protocol`).
 
         This re-raises the method's errors. It raises `Unavailable` if the worker can't be reached,
         and `WriteUnanswered` if a write was sent but its response was lost.
         """
         session = await self._wait_for_session()
         result: T = protocol.result_of(
-            method, self._result(await session.request(method, arguments))
+            method, self._result(await session.request(method, arguments, **hints))
         )
         return result
 
     async def stream(
-        self, within: float | None, method: Stream[P, T], *arguments: P.args, **_: P.kwargs
+        self, within: float | None, method: Stream[P, T], *arguments: P.args, **hints: P.kwargs
     ) -> AsyncGenerator[T, None]:
         """Call a streaming method in the worker, and yield its items.
 
@@ -178,7 +180,7 @@ class RpcClient:
         await self._wait_for_session()
         connection = await self.connect(protocol.STREAM)
         try:
-            await connection.send(protocol.encode(protocol.call(0, method, arguments)))
+            await connection.send(protocol.encode(protocol.call(0, method, arguments, **hints)))
             while True:
                 async with lag_tolerant_timeout(within):
                     response = protocol.decode_response(await connection.recv(decode=False))
@@ -374,13 +376,13 @@ class _Session:
         self.closed_gracefully = False
 
     async def request(
-        self, method: Callable[..., object], arguments: tuple[object, ...]
+        self, method: Callable[..., object], arguments: tuple[object, ...], **hints: object
     ) -> protocol.RpcResponse:
         number = next(self._numbers)
         future: asyncio.Future[protocol.RpcResponse] = asyncio.get_running_loop().create_future()
         self._pending[number] = method.__name__, future
         try:
-            self._send_buffer.put(protocol.call(number, method, arguments))
+            self._send_buffer.put(protocol.call(number, method, arguments, **hints))
             return await future
         finally:
             del self._pending[number]

@@ -204,7 +204,7 @@ class DirectReads:
         now = instant().wall
         return {entry.key: entry for entry in found if entry is not None and entry.lasts(now)}
 
-    async def entries(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
+    async def entries(self, prefix: str, after: str, **_hints: bool) -> AsyncIterator[list[Entry]]:
         while step := self.read_now(partial(_step, self._alias, prefix, after)):
             yield step
             after = step[-1].key
@@ -234,6 +234,11 @@ def _get(alias: str, key: str) -> Entry | None:
 
 
 def _step(alias: str, prefix: str, after: str) -> list[Entry]:
+    """Read the next chunk of a listing, including tombstones.
+
+    No index separates tombstones from values. A query that skipped them could therefore take longer
+    than `READ_WITHIN`, and it would also skip a damaged row that has lost its value.
+    """
     # Check that the database is complete both before and after the read. During the read, the
     # worker may finish downloading missing entries, or set a corrupt row aside.
     _refuse_gap(alias, prefix, after)

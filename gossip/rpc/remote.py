@@ -264,12 +264,14 @@ class RemoteNode:
                     self._cache = session, ReadCache(reader)
         return self._cache[1]
 
-    async def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
+    async def entries(
+        self, prefix: str = "", after: str = "", *, live: bool = False
+    ) -> AsyncIterator[list[Entry]]:
         """Yield chunks of entries from the worker, or from the database once the worker is lost."""
         try:
             self._require_connection()
             within = RESPONSE_TIMEOUT if self.ready else RESPONSE_TIMEOUT + CATCH_UP_WITHIN
-            listing = self._listing(within, prefix, after)
+            listing = self._listing(within, prefix, after, live=live)
             async with aclosing(listing):
                 async for step in listing:
                     yield step
@@ -283,7 +285,7 @@ class RemoteNode:
             self._mark_stale()
 
     async def _listing(
-        self, within: float, prefix: str, after: str
+        self, within: float, prefix: str, after: str, *, live: bool
     ) -> AsyncGenerator[list[Entry], None]:
         """Yield a listing from the worker in chunks.
 
@@ -294,7 +296,9 @@ class RemoteNode:
             # The socket file is gone, so no stream can be opened. Use the existing connection
             # instead. If the whole data directory was deleted, this listing may be an export that
             # rescues the last copy of the data.
-            step, self.client.partial = await self.client.call(RemotePort.step, prefix, after)
+            step, self.client.partial = await self.client.call(
+                RemotePort.step, prefix, after, live=live
+            )
             if not step:
                 return
             yield step
@@ -303,7 +307,7 @@ class RemoteNode:
             async with AsyncExitStack() as held:
                 keeps_stream = not self._kept_streams.locked()
                 await held.enter_async_context(self._kept_streams if keeps_stream else self._turns)
-                stream = self.client.stream(within, RemotePort.entries, prefix, after)
+                stream = self.client.stream(within, RemotePort.entries, prefix, after, live=live)
                 await held.enter_async_context(aclosing(stream))
                 if keeps_stream:
                     async for step in stream:

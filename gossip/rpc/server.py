@@ -259,7 +259,7 @@ class RpcServer:
         try:
             ours: dict[str, Any] = {"counters": self._counters, "step": self._step}
             method = ours.get(request.method) or getattr(self._port, request.method)
-            result = await method(*protocol.arguments_of(request))
+            result = await method(*protocol.arguments_of(request), **protocol.hints_of(request))
             response = protocol.result_response(request.number, result, self._port.stale)
         except GossipError as error:
             response = protocol.error_response(request.number, error, self._port.stale)
@@ -274,8 +274,10 @@ class RpcServer:
     async def _counters(self) -> Location | None:
         return None if self._shared is None else self._shared.counters.location()
 
-    async def _step(self, prefix: str, after: str) -> tuple[list[Entry], bool]:
-        async with aclosing(self._entries(prefix, after)) as steps:
+    async def _step(
+        self, prefix: str, after: str, *, live: bool = False
+    ) -> tuple[list[Entry], bool]:
+        async with aclosing(self._entries(prefix, after, live=live)) as steps:
             return await anext(steps, []), self._port.partial
 
     def _extend_counters(self) -> None:
@@ -300,7 +302,8 @@ class RpcServer:
 
     async def _serve_stream(self, connection: ServerConnection) -> None:
         request = protocol.decode_request(await connection.recv(decode=False))
-        items = self._streams[request.method](*protocol.arguments_of(request))
+        stream = self._streams[request.method]
+        items = stream(*protocol.arguments_of(request), **protocol.hints_of(request))
         sending = asyncio.create_task(
             self._send(connection, items, listing=request.method == "entries")
         )
@@ -332,8 +335,10 @@ class RpcServer:
                 end = protocol.error_response(0, error, port.stale)
             await connection.send(protocol.encode(end))
 
-    async def _entries(self, prefix: str, after: str) -> AsyncGenerator[list[Entry], None]:
-        async for step in self._port.entries(prefix, after):
+    async def _entries(
+        self, prefix: str, after: str, *, live: bool = False
+    ) -> AsyncGenerator[list[Entry], None]:
+        async for step in self._port.entries(prefix, after, live=live):
             yield step
 
     async def _changes(

@@ -176,7 +176,9 @@ class InProcessPort:
         if reason := self._node.unsure():
             raise Unsure(reason, unsure_text(reason, None))
 
-    def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
+    def entries(
+        self, prefix: str = "", after: str = "", *, live: bool = False
+    ) -> AsyncIterator[list[Entry]]:
         """Yield chunks of the entries whose keys have `prefix` and sort after `after`.
 
         Keys that are added during the iteration may be missed. If the node is still catching up
@@ -184,12 +186,14 @@ class InProcessPort:
         `Unsure` if that isn't enough.
         """
         if self._node.catching_up:
-            return self._entries_later(prefix, after)
-        return self._steps(self._node.entries(prefix, after))
+            return self._entries_later(prefix, after, live=live)
+        return self._steps(self._node.entries(prefix, after, live=live))
 
-    async def _entries_later(self, prefix: str, after: str) -> AsyncIterator[list[Entry]]:
+    async def _entries_later(
+        self, prefix: str, after: str, *, live: bool
+    ) -> AsyncIterator[list[Entry]]:
         await self._wait_until_sure()
-        async for step in self._steps(self._node.entries(prefix, after)):
+        async for step in self._steps(self._node.entries(prefix, after, live=live)):
             yield step
 
     async def _steps(self, entries: Iterator[Entry]) -> AsyncIterator[list[Entry]]:

@@ -304,12 +304,18 @@ class NodePort(Protocol):
         because combining them with later `get` calls could expose only part of a batch.
         """
 
-    def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
+    def entries(
+        self, prefix: str = "", after: str = "", *, live: bool = False
+    ) -> AsyncIterator[list[Entry]]:
         """Yield the entries whose keys have this prefix and sort after `after`, with tombstones.
 
         The entries are sorted by key, and come in chunks of 1 to `STEP`. Other tasks can run
         between chunks, so this isn't a snapshot: each entry is as it was at some time after the
         call. A key that exists throughout the iteration is yielded exactly once.
+
+        Pass `live=True` if you don't need tombstones, so that the node can skip them. You must
+        still filter the result. It can include expired entries and keys that were just deleted, and
+        it includes all tombstones if it comes from the database or from a worker before 0.10.
         """
 
     async def members(self) -> list[MemberView]:

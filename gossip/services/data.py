@@ -51,6 +51,12 @@ class Listing(NamedTuple):
 
     Such a caller must not conclude that an unlisted key doesn't exist.
     """
+    unfiltered: bool = False
+    """Whether to include every entry that had to be read, even if it's expired or deleted.
+
+    This lets the caller limit the work that a listing does. Unlike `tombstones`, it still allows
+    the node to skip tombstones without reading them.
+    """
 
 
 async def aget(key: str) -> Entry | None:
@@ -953,7 +959,8 @@ async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
 def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
     """Return the chunks of a listing. Call this in the port's event loop, if it has one."""
     if wanted.partial or port.peek(_NO_KEY)[0]:
-        return _filtered(port.entries(wanted.prefix, wanted.after), wanted, instant().wall)
+        steps = port.entries(wanted.prefix, wanted.after, live=not wanted.tombstones)
+        return _filtered(steps, wanted, instant().wall)
     return _steps_if_caught_up(port, wanted)
 
 
@@ -968,9 +975,9 @@ async def _steps_if_caught_up(port: NodePort, wanted: Listing) -> AsyncIterator[
 async def _filtered(
     steps: AsyncIterator[list[Entry]], wanted: Listing, now: int
 ) -> AsyncIterator[list[Entry]]:
-    left = wanted.limit
+    left, keeps_all = wanted.limit, wanted.tombstones or wanted.unfiltered
     async for step in steps:
-        found = step if wanted.tombstones else [entry for entry in step if entry.lasts(now)]
+        found = step if keeps_all else [entry for entry in step if entry.lasts(now)]
         if left is not None:
             found = found[:left]
             left -= len(found)

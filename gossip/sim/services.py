@@ -77,7 +77,7 @@ class Services:
         """
         self._require_certainty(None, allow_stale=allow_stale)
         wall = self._process.clock().wall
-        return [entry for entry in self._node.entries(prefix) if entry.lasts(wall)]
+        return [entry for entry in self._node.entries(prefix, live=True) if entry.lasts(wall)]
 
     def after_catch_up(self, then: Callable[[], object]) -> None:
         """Wait for the node's initial sync for as long as a real read would, then call `then`."""

@@ -84,8 +84,8 @@ class ResettableNode:
     def get(self, key: str) -> Entry | None:
         return self._core.get(key)
 
-    def entries(self, prefix: str = "", after: str = "") -> Iterator[Entry]:
-        return self._core.entries(prefix, after)
+    def entries(self, prefix: str = "", after: str = "", *, live: bool = False) -> Iterator[Entry]:
+        return self._core.entries(prefix, after, live=live)
 
     def members(self) -> list[MemberView]:
         everybody = (*self._core.members(), *self.listed.values())

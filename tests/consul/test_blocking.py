@@ -56,8 +56,8 @@ def count_steps(port: FakePort, monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """Patch the fake node to record the size of each listing chunk, and return that list."""
     lengths, entries = list[int](), port.entries
 
-    async def counted(*given: str) -> AsyncIterator[list[Entry]]:
-        async for step in entries(*given):
+    async def counted(*given: str, live: bool) -> AsyncIterator[list[Entry]]:
+        async for step in entries(*given, live=live):
             lengths.append(len(step))
             yield step
 
@@ -227,7 +227,9 @@ async def test_identical_waiting_queries_share_listing_and_hold_no_response_body
     tasks = await waiting(client, port, "/v1/kv/a/?recurse", 50)
     await until(lambda: blocking.Result.held == 0)
     listings, entries = [], port.entries
-    monkeypatch.setattr(port, "entries", lambda *given: listings.append(given) or entries(*given))
+    monkeypatch.setattr(
+        port, "entries", lambda *given, live: listings.append(given) or entries(*given, live=live)
+    )
     port.hold(Entry("a/2", 5, b"1"))
     assert {len(response.json()) for response in await asyncio.gather(*tasks)} == {2}
     # Allow one extra listing, because on a busy machine the queries' first read may start late.
@@ -239,8 +241,8 @@ async def test_query_after_write_does_not_share_read_started_before_write(
 ) -> None:
     entries, began, go_on = port.entries, asyncio.Event(), asyncio.Event()
 
-    async def slowly(*given: str) -> AsyncIterator[list[Entry]]:
-        steps = entries(*given)
+    async def slowly(*given: str, live: bool) -> AsyncIterator[list[Entry]]:
+        steps = entries(*given, live=live)
         began.set()
         await go_on.wait()
         async for step in steps:
@@ -365,7 +367,7 @@ async def test_key_listings_in_progress_exceed_memory_estimate_by_less_than_50_p
     step, paused = [Entry(f"{n:03}", 5, b'"%b"' % (b"x" * 200)) for n in range(STEP)], list[str]()
     go_on = asyncio.Event()
 
-    async def entries(prefix: str, _after: str) -> AsyncIterator[list[Entry]]:
+    async def entries(prefix: str, _after: str, *, live: bool) -> AsyncIterator[list[Entry]]:
         yield step
         paused.append(prefix)
         await go_on.wait()

@@ -48,8 +48,10 @@ class CountingPort:
         self.count, self._entries = 0, port.entries
         monkeypatch.setattr(port, "entries", self.entries)
 
-    async def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
-        async for step in self._entries(prefix, after):
+    async def entries(
+        self, prefix: str = "", after: str = "", **hints: bool
+    ) -> AsyncIterator[list[Entry]]:
+        async for step in self._entries(prefix, after, **hints):
             self.count += len(step)
             yield step
 
@@ -65,10 +67,19 @@ async def test_listing_skips_contents_of_large_folder(
     assert read.count == 2 * STEP + 1
 
 
-async def test_scan_stops_after_too_many_tombstones_and_resumes_on_next_page(
+async def test_page_does_not_read_tombstones(
+    port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    port.hold(*(Entry(f"a/{n}", 1, None) for n in range(10 * STEP)), Entry("a/z", 1, b"1"))
+    read = CountingPort(port, monkeypatch)
+    assert await all_pages(PageParams("keys", "a/")) == ["a/z"]
+    assert read.count == 1
+
+
+async def test_scan_stops_after_too_many_expired_keys_and_resumes_on_next_page(
     port: FakePort,
 ) -> None:
-    port.hold(*(Entry(f"a/{n}", 1, None) for n in range(folders.MAX_SCANNED + 1)))
+    port.hold(*(Entry(f"a/{n}", 1, b"1", NOW - 1) for n in range(folders.MAX_SCANNED + 1)))
     port.hold(Entry("a/z", 1, b"1"))
     first = await folders.page(PageParams("keys"), NOW)
     assert (first.folders, first.cut_short) == ((), True)

@@ -1,9 +1,13 @@
-"""Many concurrent key listings in a process other than the worker."""
+"""Key listings in a process other than the worker."""
 
 import asyncio
 from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
 
 from gossip.core.events import KeyWrite
+from gossip.rpc import protocol
 from gossip.rpc.remote import KEPT_STREAMS
 from gossip.runtime.ports import STEP
 from tests.contracts.test_port import same_machine, socket_path
@@ -20,10 +24,10 @@ async def test_concurrent_listings_return_all_keys_despite_limit_on_open_rpc_str
         await made.port.batch([KeyWrite(key, b"1") for key in keys])
         stream, opened = made.port.client.stream, set[object]()
 
-        async def counted(*arguments: object) -> AsyncIterator[object]:
+        async def counted(*arguments: object, **hints: bool) -> AsyncIterator[object]:
             opened.add(mark := object())
             try:
-                async for step in stream(*arguments):
+                async for step in stream(*arguments, **hints):
                     yield step
             finally:
                 opened.remove(mark)
@@ -36,3 +40,22 @@ async def test_concurrent_listings_return_all_keys_despite_limit_on_open_rpc_str
             steps = [first, *[step async for step in listing]]
             assert [entry.key for step in steps for entry in step] == keys
         await until(lambda: not opened)
+
+
+@pytest.mark.parametrize("socket_deleted", [False, True])
+async def test_worker_sends_tombstones_only_if_listing_needs_them(
+    socket_path: str, socket_deleted: bool
+) -> None:
+    async with same_machine(socket_path) as made:
+        await made.port.batch([KeyWrite(key, b"1") for key in "abc"])
+        await made.port.batch([KeyWrite.delete("b")])
+        if socket_deleted:
+            await asyncio.to_thread(Path(socket_path).unlink)
+        for live, expected in ((True, "ac"), (False, "abc")):
+            steps = made.port.entries(live=live)
+            assert "".join([entry.key async for step in steps for entry in step]) == expected
+
+
+def test_worker_ignores_hint_from_later_release() -> None:
+    request = protocol.call(1, protocol.RemotePort.entries, ("a", ""), live=True, unknown=True)
+    assert protocol.hints_of(protocol.decode_request(protocol.encode(request))) == {"live": True}

@@ -151,7 +151,7 @@ async def test_listing_continues_from_database_if_worker_is_lost_midway(
 ) -> None:
     gone = asyncio.Event()
 
-    async def broken_off(prefix: str, after: str) -> AsyncIterator[list[Entry]]:
+    async def broken_off(prefix: str, after: str, *, live: bool) -> AsyncIterator[list[Entry]]:
         yield STORED[:STEP]
         await gone.wait()
         raise Unavailable(how)

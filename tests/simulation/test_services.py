@@ -67,7 +67,7 @@ class StubNode:
     def get(self, key):
         return STORED[self.stored] if key == KEY else None
 
-    def entries(self, prefix="", after=""):
+    def entries(self, prefix="", after="", *, live=False):
         return filter(None, [STORED[self.stored]])
 
     def members(self):

@@ -98,12 +98,15 @@ class FakePort:
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
         return None
 
-    def entries(self, prefix: str = "", after: str = "") -> AsyncIterator[list[Entry]]:
+    def entries(
+        self, prefix: str = "", after: str = "", *, live: bool = False
+    ) -> AsyncIterator[list[Entry]]:
         return self._steps(
             [
                 self._entries[key]
                 for key in sorted(self._entries)
                 if key.startswith(prefix) and key > after
+                if not (live and self._entries[key].value is None)
             ]
         )
 

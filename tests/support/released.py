@@ -26,6 +26,8 @@ RELEASE_0_7 = "3c807c46"
 RELEASE_0_8 = "9ef602de"
 """Version 0.8.0, which ignores the delete of a missing key, and by default sends neither
 `heartbeat` nor `leave` to other native nodes."""
+RELEASE_0_9 = "01b7541b"
+"""Version 0.9.0, whose worker sends every tombstone in a listing to the web process."""
 EARLIER_RELEASES = {
     "0.1.0": REVISION,
     "0.1.0-format-2": FORMAT_2,

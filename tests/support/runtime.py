@@ -98,7 +98,7 @@ class ScriptedNode:
     def get(self, key: str) -> Entry | None:
         return self.held.get(key)
 
-    def entries(self, prefix: str = "", after: str = "") -> Iterator[Entry]:
+    def entries(self, prefix: str = "", after: str = "", *, live: bool = False) -> Iterator[Entry]:
         return iter(())
 
     def members(self) -> list[MemberView]:

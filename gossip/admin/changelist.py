@@ -3,6 +3,9 @@
 The table of entries can be too large to count or sort, so these queries use the index on the key.
 The exception is a filtered list of many keys, which scans the table (see `FEW`).
 
+The table has no index of the keys that have a value, but the node has one. So if a filter excludes
+deleted keys, the list asks the node which keys to look up, instead of reading every tombstone.
+
 The search is a case-insensitive prefix search, with case as `str.casefold` defines it. It doesn't
 use `ILIKE`, which would read every row, and which ignores case only for ASCII letters in SQLite and
 in PostgreSQL's "C" collation. Instead, it does a skip scan of the index: it reads one key, and then
@@ -16,8 +19,9 @@ rejects U+0000. So the rows that we pass to Django have an escaped primary key, 
 
 import time
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import cache
+from itertools import islice
 from typing import Any, Final
 
 from django.contrib import admin
@@ -25,8 +29,12 @@ from django.contrib.admin.options import IncorrectLookupParameters
 from django.db.models import F, Func, Q, QuerySet
 from django.http import HttpRequest
 
+from gossip import services
 from gossip.columns import AnyText
+from gossip.core.errors import GossipError
+from gossip.core.health import Mark
 from gossip.models import EntryRow, NodeRow
+from gossip.services import dispatch
 from gossip.utils.escaping import visible
 
 MAX_ROWS: Final = 1_000
@@ -134,22 +142,60 @@ def first_keys(
     limit: int,
     *,
     descending: bool,
+    live: bool = False,
 ) -> list[str]:
     """Return up to `limit` keys that start with one of `prefixes` and sort after `after`.
 
-    `prefixes` must be sorted. If `rows` isn't None, only keys from that queryset are returned.
+    `prefixes` must be sorted. If `rows` isn't None, only keys from that queryset are returned. Pass
+    `live=True` if that queryset excludes deleted and expired keys.
     """
     found: list[str] = []
     for prefix in reversed(prefixes) if descending else prefixes:
+        keys, left = None, limit - len(found)
         column, chosen = "key", _within(EntryRow.objects.all(), "key", prefix, after)
-        if rows is not None:
-            column = "unindexed" if chosen[FEW:].exists() else "key"
-            chosen = _within(rows.alias(unindexed=_UNINDEXED), column, prefix, after)
-        ordered = chosen.order_by(f"-{column}" if descending else column)
-        found += ordered.values_list("key", flat=True)[: limit - len(found)]
+        if live and rows is not None and chosen[MAX_ROWS:].exists():
+            keys = _first_live_keys(rows, prefix, after, left, descending=descending)
+        if keys is None:
+            if rows is not None:
+                column = "unindexed" if chosen[FEW:].exists() else "key"
+                chosen = _within(rows.alias(unindexed=_UNINDEXED), column, prefix, after)
+            ordered = chosen.order_by(f"-{column}" if descending else column)
+            keys = list(ordered.values_list("key", flat=True)[:left])
+        found += keys
         if len(found) == limit:
             break
     return found
+
+
+def _first_live_keys(
+    rows: QuerySet[EntryRow], prefix: str, after: str, limit: int, *, descending: bool
+) -> list[str] | None:
+    """Return the first `limit` keys of the node's listing that are also in `rows`.
+
+    Return None if the caller should search the table instead. That is the case if the node can't
+    list its keys immediately, or if more than `FEW` of them would have to be looked up.
+    """
+    found: list[str] = []
+    try:
+        port = dispatch.serving_port()
+        if not port.ready or port.stale == Mark.WORKER:
+            return None
+        keys: Iterator[str] = (entry.key for entry in services.entries(prefix=prefix, after=after))
+        if descending:
+            # The node lists keys only in ascending order, so read them all first.
+            ascending = list(islice(keys, FEW + 1))
+            if len(ascending) > FEW:
+                return None
+            keys = reversed(ascending)
+        examined = 0
+        while len(found) < limit and (chunk := list(islice(keys, MAX_ROWS))):
+            if (examined := examined + len(chunk)) > FEW:
+                return None
+            matching = set(rows.filter(key__in=chunk).values_list("key", flat=True))
+            found += [key for key in chunk if key in matching]
+    except GossipError:
+        return None
+    return found[:limit]
 
 
 def _within(rows: QuerySet[EntryRow], column: str, prefix: str, after: str) -> QuerySet[EntryRow]:

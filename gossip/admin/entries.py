@@ -63,6 +63,9 @@ class EntryAdmin(GossipAdmin):
 
     The list is sorted by key, and uses the index on that column. A sidebar filter can cause a full
     table scan.
+
+    A subclass can override `get_queryset()` and `has_delete_permission()` to restrict users to some
+    of the entries. The action that deletes selected entries obeys both methods.
     """
 
     class Media:

@@ -46,13 +46,15 @@ class EntryList(ChangeList):
                 request, "This search is case-sensitive, because too many keys differ only in case."
             )
             prefixes = [literal(self.query)]
-        is_filtered = request.GET.keys() & {each.parameter_name for each in COLUMN_FILTERS}
+        # Either a sidebar filter or a subclass's `get_queryset()` may have restricted the rows.
+        is_filtered = self.queryset.query.has_filters()
         keys = changelist.first_keys(
             self.queryset if is_filtered else None,
             prefixes,
             literal(request.GET.get("key__gt", "")),
             MAX_ROWS,
             descending=self.get_ordering(request, self.queryset)[0] == "-key",
+            live=request.GET.get("state") in {"live", "expiring"},
         )
         self.queryset = self.queryset.filter(key__in=keys)
         super().get_results(request)
@@ -105,8 +107,17 @@ def delete_selected(
     # The checkboxes contain escaped keys, so unescape them and look up the rows here. The queryset
     # that Django passes in would search for the escaped strings.
     keys = map(literal, request.POST.getlist(ACTION_CHECKBOX_NAME))
-    stored = EntryRow.objects.filter(key__in=keys, value__isnull=False).order_by("key")
-    selected = [EntryRow(key=alias(key)) for key in stored.values_list("key", flat=True)]
+    rows = model_admin.get_queryset(request)
+    stored = rows.filter(key__in=keys, value__isnull=False).order_by("key")
+    if denied := [row for row in stored if not model_admin.has_delete_permission(request, row)]:
+        names = ", ".join(f"“{alias(row.key)}”" for row in denied)
+        messages.error(
+            request,
+            f"Nothing was deleted, because you don't have permission to delete {names}."
+            " Select only entries that you may delete, and try again.",
+        )
+        return None
+    selected = [EntryRow(key=alias(row.key)) for row in stored]
     if request.POST.get("confirmed") != "yes" and selected:
         return model_admin.page(
             request,

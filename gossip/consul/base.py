@@ -20,7 +20,6 @@ DEFAULT_WAIT, LONGEST_WAIT = 300.0, 600.0
 """The default and maximum `wait` of a blocking query, in seconds. Both are the same as in Consul.
 """
 
-_BLOCKING_OPTIONS: Final = frozenset({"index", "wait"})
 _IGNORED_OPTIONS: Final = frozenset(
     {"cached", "consistent", "leader", "max_stale", "stale"}
     | {"merge-central-config", "near", "pretty"}
@@ -57,8 +56,10 @@ class ConsulView(NodeView):
         method = "GET" if request.method == "HEAD" else request.method or ""
         known = {
             "dc",
+            # Consul's Go library adds `wait` even to writes once its `WaitTime` is set.
+            "wait",
             *self.parameters.get(method, ()),
-            *(_BLOCKING_OPTIONS if method == "GET" else ()),
+            *(("index",) if method == "GET" else ()),
         }
         for name, values in request.GET.lists():
             if method == "GET" and _is_ignored(name, values):
@@ -69,6 +70,9 @@ class ConsulView(NodeView):
                 raise UnsupportedFeature(f"the option {name[:64]!r} in this request")
             if len(values) > 1 and name != "tag":
                 raise ParseError(f"`{name}` is given twice")
+        if method != "GET":
+            # A write doesn't wait, but Consul still rejects a malformed duration.
+            _wait(request.GET.get("wait", ""))
         if request.GET.get("dc", "") not in {"", DATACENTER}:
             raise UnsupportedFeature(f"other datacenters than {DATACENTER}")
         if any(request.headers.get(f"X-Consul-{name}") for name in ("Namespace", "Partition")):

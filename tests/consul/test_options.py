@@ -46,3 +46,19 @@ async def test_service_registration_gets_501_suggesting_tags(
     response = await client.put(f"/v1/{where}", json={"Name": "shop"})
     assert response.status_code == 501
     assert "Use tags" in response.json()["message"]
+
+
+async def test_put_and_delete_accept_wait_that_go_library_adds(client, port):
+    written = await client.put("/v1/kv/k?wait=60000ms", content=b"v")
+    assert (written.status_code, written.json()) == (200, True)
+    assert (await client.get("/v1/kv/k?raw")).content == b"v"
+    deleted = await client.delete("/v1/kv/k?wait=60000ms")
+    assert (deleted.status_code, deleted.json()) == (200, True)
+    assert (await client.get("/v1/kv/k")).status_code == 404
+
+
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+async def test_write_with_malformed_wait_gets_400_and_changes_nothing(client, port, method):
+    port.hold(entry := Entry("k", 5, b"1"))
+    assert (await client.request(method, "/v1/kv/k?wait=5")).status_code == 400
+    assert await port.held() == [entry]

@@ -4,6 +4,7 @@ A parser raises `InvalidValue`, which `gossip.conf.fields` turns into a one-line
 """
 
 import ipaddress
+import json
 import os
 import re
 from collections.abc import Callable, Mapping
@@ -13,7 +14,6 @@ from typing import Generic, TypeAlias, TypeVar, overload
 from urllib.parse import urlsplit
 
 import idna
-import msgspec
 
 from gossip.conf.redis_url import UrlFault, parse_redis_url
 from gossip.core.errors import EntryFault
@@ -34,6 +34,9 @@ AUTO = "auto"
 
 _HOST_NAME = re.compile(r"(?!-)[a-z0-9_-]{1,63}(?<!-)(\.(?!-)[a-z0-9_-]{1,63}(?<!-))*", re.ASCII)
 _URL = re.compile(r"(?P<scheme>\w+://)(?P<host>[^/:?#@\[\]]+)(?P<rest>.*)", re.DOTALL)
+# A host and an optional port. Brackets may only enclose a whole IPv6 address, which some versions
+# of `urlsplit` don't check.
+_AUTHORITY = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[^\[\]:]+)(:[0-9]*)?")
 # The syntax of a bearer token in a header (RFC 6750).
 _TOKEN = re.compile(r"[A-Za-z0-9._~+/-]+=*", re.ASCII)
 # A Redis prefix. It becomes part of key and channel names, where braces and spaces are special.
@@ -251,7 +254,7 @@ def origin() -> Parser[str]:
     def parse(text: str) -> str:
         text = in_ascii(text)
         url = urlsplit(text) if api_url(text, Limits()) else None
-        if url is None or url.path not in {"", "/"}:
+        if url is None or url.path not in {"", "/"} or not _AUTHORITY.fullmatch(url.netloc):
             raise InvalidValue(text)
         default_port = ":80" if url.scheme == "http" else ":443"
         return f"{url.scheme}://{url.netloc.lower().removesuffix(default_port)}"
@@ -425,6 +428,9 @@ def _parse_tags(text: str) -> dict[str, str]:
 
 def _tag_pairs(text: str) -> list[tuple[str, str]]:
     if text.startswith("{"):
-        return list(msgspec.json.decode(text, type=dict[str, str]).items())
+        # Decode to pairs, because a dictionary would hide a name that has two different values.
+        # Repeating a name with the same value is harmless, so keep only the first such pair.
+        pairs = json.loads(text, object_pairs_hook=list)
+        return [pair for index, pair in enumerate(pairs) if pair not in pairs[:index]]
     items = (item.partition("=") for item in text.split(",") if item.strip())
     return [(name.strip(), value.strip()) for name, _, value in items]

@@ -1,4 +1,4 @@
-"""Tests that URLs which would crash a legacy node are rejected in the settings."""
+"""Tests that the settings reject URLs that browsers or legacy nodes can't parse."""
 
 from pathlib import Path
 
@@ -22,3 +22,18 @@ def test_url_setting_rejects_host_that_javascript_url_parser_rejects(
 ) -> None:
     with pytest.raises(ConfigurationError, match=f"{name}.*a host that browsers take"):
         load({name: url.format(host)}, Path("/somewhere"))
+
+
+@pytest.mark.parametrize(
+    "origin", ["http://]1:[::80", "http://[::1]x:80", "http://a[::1]", "http://[v1.a]"]
+)
+def test_cors_origins_rejects_misplaced_brackets(origin):
+    with pytest.raises(ConfigurationError, match=r"GOSSIP_CORS_ORIGINS.*an origin such as"):
+        load({"GOSSIP_CORS_ORIGINS": origin}, Path("/somewhere"))
+
+
+@pytest.mark.parametrize(
+    "origin", ["http://xn--ls8h.example", "http://my_app:3000", "http://[2001:db8::1]:3000"]
+)
+def test_cors_origins_accepts_unusual_hosts_that_browsers_send(origin):
+    assert load({"GOSSIP_CORS_ORIGINS": origin}, Path("/somewhere")).cors_origins == {origin}

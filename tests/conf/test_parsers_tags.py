@@ -39,3 +39,15 @@ def test_invalid_tags_error_includes_variable_name(text: str) -> None:
 
 def test_tags_can_be_given_as_python_dict() -> None:
     assert load_given({"GOSSIP_TAGS": {"zones": "a,b"}}, {}, CWD).tags == {"zones": "a,b"}
+
+
+@pytest.mark.parametrize(
+    "text", ['{"role":"web","role":"db"}', '{"a":"1","\\u0061":"2"}', '{"a":{"b":"c"}}', '{"a":[]}']
+)
+def test_json_tags_reject_conflicting_or_nested_values(text):
+    with pytest.raises(ConfigurationError, match=r"^GOSSIP_TAGS=.* with each name once"):
+        load({"GOSSIP_TAGS": text}, CWD)
+
+
+def test_json_tags_accept_name_repeated_with_same_value():
+    assert load({"GOSSIP_TAGS": '{"role":"web","role":"web"}'}, CWD).tags == {"role": "web"}

@@ -1,5 +1,6 @@
 """Parses the status page's query parameters, and filters, sorts and paginates the members."""
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, Generic, NamedTuple, TypeVar
@@ -132,7 +133,8 @@ def paged(query: PageParams, found: Sequence[Item], row: Callable[[Item], Row]) 
 def members(query: PageParams, all_members: list[MemberView], now: int) -> Page[MemberTableRow]:
     """Return one page of the members that match the status filter and the search.
 
-    The search looks in each member's name, ID, URLs and tags.
+    The search looks in each member's name, ID, URLs and tags. A search such as `role=` finds only
+    the members that have the tag `role`, and not those that have `db_role`.
     """
     found = [view for view in all_members if _matches(view, query)]
     found.sort(key=lambda view: display_name(view.record).lower())
@@ -145,6 +147,8 @@ def _matches(view: MemberView, query: PageParams) -> bool:
         return False
     text = literal(query.member).casefold()
     record = view.record
+    if tag := re.fullmatch(r"([\w.-]+)=", text):
+        return any(name.casefold() == tag[1] for name in record.tags)
     texts = (record.name, record.node_id, record.api_endpoint or "", record.gossip_endpoint or "")
     return any(text in each.casefold() for each in (*texts, *tag_texts(record)))
 

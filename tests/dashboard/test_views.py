@@ -515,3 +515,16 @@ async def test_templates_log_no_missing_variable_tracebacks_at_debug_level(
     finally:
         logger.removeHandler(caplog.handler)
     assert [record.getMessage() for record in caplog.records if record.exc_info] == []
+
+
+async def test_link_of_tag_lists_only_members_with_that_tag(client, port):
+    port.know("0xa", tags={"role": "web"})
+    port.know("0xb", tags={"db_role": "primary"})
+    port.know("0xc", tags={"url": "http://a/?role=admin"})
+
+    async def found(query):
+        return re.findall(r'class="member" data-name="(0x[abc])"', await page(client, query))
+
+    assert 'href="?view=members&amp;member=role%3D"' in await page(client, "?view=services")
+    assert await found("?view=members&member=role%3D") == ["0xa"]
+    assert await found("?view=members&member=role") == ["0xa", "0xb", "0xc"]

@@ -4,7 +4,7 @@ The results are plain text, not HTML. Invisible characters are escaped in keys a
 values are truncated.
 """
 
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, datetime
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -196,16 +196,22 @@ def iso(millis: int) -> str:
 
 def clock(millis: int) -> str:
     """Format Unix time in milliseconds as a time of day, as in `06:03:21 UTC`."""
-    return f"{datetime.fromtimestamp(max(0, millis) / 1000, _zone()):%H:%M:%S %Z}"
+    return f"{_local(max(0, millis)):%H:%M:%S %Z}"
 
 
 def moment(millis: int) -> str:
     """Format Unix time in milliseconds as a date and time, or as a number if it is out of range."""
     if not 0 < millis <= _LAST:
         return f"{millis} ms"
-    return f"{datetime.fromtimestamp(millis / 1000, _zone()):%Y-%m-%d %H:%M:%S %Z}"
+    return f"{_local(millis):%Y-%m-%d %H:%M:%S %Z}"
 
 
-def _zone() -> tzinfo:
-    """Return the time zone for display: `TIME_ZONE`, or UTC if the node is embedded in a site."""
-    return UTC if settings.GOSSIP.embedded else timezone.get_current_timezone()
+def _local(millis: int) -> datetime:
+    """Convert Unix time in milliseconds to Django's current time zone."""
+    # Django has no default time zone in a project that sets `TIME_ZONE = None`.
+    zone = timezone.get_current_timezone() if settings.TIME_ZONE else UTC
+    try:
+        return datetime.fromtimestamp(millis / 1000, zone)
+    except (OverflowError, ValueError):
+        # East of Greenwich, the last hours of 9999 fall in the year 10000, so show them in UTC.
+        return datetime.fromtimestamp(millis / 1000, UTC)

@@ -127,3 +127,8 @@ def test_timestamp_is_formatted_in_utc_or_as_milliseconds_if_out_of_range(
 def test_byte_size_is_formatted_with_largest_suitable_unit() -> None:
     sizes = [size(count) for count in (1_023, 1_024, 3 * 2**19, 2**41)]
     assert sizes == ["1,023 bytes", "1.0 KiB", "1.5 MiB", "2,048.0 GiB"]
+
+
+def test_times_are_shown_in_utc_if_project_has_no_time_zone(settings):
+    settings.TIME_ZONE = None
+    assert moment(NOW) == "2026-11-22 06:03:21 UTC"

@@ -1,0 +1,117 @@
+"""Tests that the admin follows a project's time zone and its Content Security Policy."""
+
+import re
+from copy import deepcopy
+from dataclasses import replace
+
+import django
+import pytest
+from django.contrib import admin
+from django.test import Client
+from django.urls import path
+from django.utils import timezone
+from django.utils.module_loading import import_string
+
+from gossip.core.replica.entries import Entry
+from gossip.stores.rows import upsert_entries
+
+pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
+
+urlpatterns = [path("admin/", admin.site.urls)]
+
+ENTRIES = "/admin/gossip/entryrow/"
+ENTRY_PAGES = [ENTRIES, f"{ENTRIES}licence/change/"]
+YEAR_2100 = 4_102_444_800_000
+END_OF_9999 = 253_402_300_799_000
+
+
+@pytest.fixture
+def client(admin_user):
+    client = Client(headers={"host": "localhost"})
+    client.force_login(admin_user)
+    return client
+
+
+def store(port, expires_at=None):
+    entry = Entry("licence", 5, b"1", expires_at)
+    port.hold(entry)
+    upsert_entries("default", [entry])
+
+
+@pytest.mark.parametrize("page", ENTRY_PAGES)
+def test_admin_of_site_shows_times_in_current_time_zone(client, port, settings, page):
+    settings.GOSSIP = replace(settings.GOSSIP, embedded=True)
+    settings.TIME_ZONE = "Asia/Tokyo"
+    store(port, YEAR_2100)
+    assert "2100-01-01 09:00:00 JST" in client.get(page).text
+    with timezone.override("Europe/Berlin"):
+        assert "2100-01-01 01:00:00 CET" in client.get(page).text
+
+
+@pytest.mark.parametrize("page", ENTRY_PAGES)
+@pytest.mark.parametrize(
+    ("zone", "shown"), [("Europe/Berlin", "23:59:59 UTC"), ("America/New_York", "18:59:59 EST")]
+)
+def test_expiry_at_end_of_year_9999_is_shown(client, port, settings, page, zone, shown):
+    settings.TIME_ZONE = zone
+    store(port, END_OF_9999)
+    assert f"9999-12-31 {shown}" in client.get(page).text
+
+
+class UnusedNonce(str):
+    """A nonce that is false, as Django's own is until a template renders it."""
+
+    __slots__ = ()
+
+    def __bool__(self):
+        return False
+
+
+def nonce_processor(_request):
+    """Stand in for `django.template.context_processors.csp`, which Django 5.2 doesn't have."""
+    return {"csp_nonce": UnusedNonce("abc")}
+
+
+@pytest.fixture
+def nonce_policy(settings):
+    """Configure a policy that allows only stylesheets and scripts with the nonce."""
+    processor = f"{__name__}.nonce_processor"
+    if django.VERSION >= (6, 0):
+        processor = "django.template.context_processors.csp"
+        middleware = "django.middleware.csp.ContentSecurityPolicyMiddleware"
+        settings.MIDDLEWARE = [middleware, *settings.MIDDLEWARE]
+        settings.SECURE_CSP = {"default-src": [import_string("django.utils.csp.CSP").NONCE]}
+    templates = deepcopy(settings.TEMPLATES)
+    templates[0]["OPTIONS"]["context_processors"].append(processor)
+    settings.TEMPLATES = templates
+
+
+@pytest.mark.usefixtures("nonce_policy")
+@pytest.mark.parametrize(
+    "page",
+    [
+        *ENTRY_PAGES,
+        *("/admin/", "/admin/gossip/", "/admin/gossip/peerrow/", "/admin/gossip/noderow/"),
+        *(f"{ENTRIES}licence/history/", f"{ENTRIES}licence/delete/", f"{ENTRIES}add/"),
+    ],
+)
+def test_stylesheets_and_scripts_have_csp_nonce(client, port, page):
+    store(port)
+    response = client.get(page, follow=True)
+    assert response.status_code == 200
+    nonce = "abc"
+    if django.VERSION >= (6, 0):
+        nonce = re.search("'nonce-(.+?)'", response["Content-Security-Policy"])[1]
+    tags = re.findall(r'<link[^>]*"stylesheet"[^>]*>|<script[^>]* src=[^>]*>', response.text)
+    if django.VERSION < (6, 1):
+        # These versions add no nonce to their own files, or to those of a `Media` class.
+        tags = [tag for tag in tags if "/gossip/" in tag and 'media="all"' not in tag]
+    assert tags
+    assert [tag for tag in tags if f'nonce="{nonce}"' not in tag] == []
+
+
+def test_pages_have_no_nonce_without_csp(client, port):
+    store(port)
+    for page in ("/admin/gossip/", f"{ENTRIES}licence/history/"):
+        response = client.get(page)
+        assert (response.status_code, "nonce" in response.text) == (200, False)

@@ -122,12 +122,16 @@ class Backlog:
         """Requeue a batch that failed to commit, without overwriting changes queued since then."""
         # Put the entries back at the front of the queue. A queued sync status must not be saved
         # before them, because it may declare that the stored data is complete.
-        entries = learned.entries | self._waiting.entries
+        since = self._waiting.entries
+        entries = learned.entries | since
         self._waiting = self._waiting._replace(entries=entries)
         self._ahead = min(self._ahead + len(learned.entries), len(entries))
         self._sync_status = self._sync_status or learned.sync_status
         for key, tombstone in learned.dropped.items():
-            self._waiting.dropped.setdefault(key, tombstone)
+            # Cancel the removal if an entry that doesn't supersede the tombstone has been queued
+            # in the meantime. `add_entry` couldn't cancel it while the batch was out of the queue.
+            if key not in since or since[key].supersedes(tombstone):
+                self._waiting.dropped.setdefault(key, tombstone)
         for node_id, peer in learned.peers.items():
             self._waiting.peers.setdefault(node_id, peer)
         for record in learned.records.values():

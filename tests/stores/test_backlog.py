@@ -108,3 +108,17 @@ def test_sync_status_is_not_saved_ahead_of_entries_requeued_after_failed_save() 
         ("b", later),
         ("x", None),
     ]
+
+
+def test_entry_queued_during_failed_commit_cancels_tombstone_removal_unless_newer():
+    backlog = Backlog()
+    versions = {"older": 4, "same": 5, "newer": 6}
+    for key in [*versions, "untouched"]:
+        backlog.forget_entry(Entry(key, 5, None))
+    failed = backlog.take(9)
+    for key, version in versions.items():
+        backlog.add_entry(Entry(key, version, None))
+    backlog.put_back(failed)
+    retried = backlog.take(9)
+    assert list(retried.entries) == ["older", "same", "newer"]
+    assert list(retried.dropped) == ["newer", "untouched"]

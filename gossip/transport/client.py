@@ -173,7 +173,7 @@ async def _open(url: str, tls: PeerTls, connected: socket.socket) -> _Connection
     except InvalidStatus as error:
         # Include a redirect's target in the error. It is usually the TLS URL that the operator
         # should have used.
-        target = error.response.headers.get("Location")
+        target = " or ".join(error.response.headers.get_all("Location"))
         raise ConnectionError(f"{error}{f' to {target}' if target else ''}") from error
     except InvalidHandshake as error:
         why = f" ({error.__cause__})" if error.__cause__ else ""

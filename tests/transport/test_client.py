@@ -260,6 +260,19 @@ async def test_redirect_is_not_followed_and_error_includes_target() -> None:
     assert str(refused).endswith("HTTP 302 to /elsewhere/ws")
 
 
+async def test_redirect_with_two_location_headers_reports_both_targets():
+    def away(connection, _request):
+        response = connection.respond(http.HTTPStatus.FOUND, "")
+        # Each assignment adds another header.
+        response.headers["Location"] = "/one/ws"
+        response.headers["Location"] = "/two/ws"
+        return response
+
+    async with peer(process_request=away) as port:
+        refused = await refusal(dial(f"ws://127.0.0.1:{port}/ws"))
+    assert str(refused).endswith("HTTP 302 to /one/ws or /two/ws")
+
+
 async def test_dialer_does_not_connect_to_forbidden_address() -> None:
     asked: list[ServerConnection] = []
     async with peer(asked.append) as port:

@@ -79,10 +79,10 @@ class Reader:
             Format.CONSUL: self._consul,
         }
         entries = read[self.format]()
-        # If the first entry isn't JSON at all, list the accepted formats in the error, because the
-        # detected format may be wrong. For example, a TOML file that starts with `[section]` is
-        # mistaken for a JSON array. Errors in later entries omit the list, which would only
-        # distract once the format is known to be right.
+        # If the first item isn't an entry at all, list the accepted formats in the error, because
+        # the detected format may be wrong. For example, the output of `dumpdata` and a TOML file
+        # that starts with `[section]` are both mistaken for a list of entries. Errors in later
+        # entries omit the formats, which would only distract once the format is known to be right.
         with _listing_accepted_formats():
             first = list(islice(entries, 1))
         yield from first
@@ -248,13 +248,13 @@ def _listing_accepted_formats() -> Iterator[None]:
 
 def _object(item: Value) -> dict[str, Any]:
     if not isinstance(item.data, dict):
-        refuse(item.line, f"an entry is a JSON object, not {item.text[:20]!r}")
+        refuse(item.line, f"an entry is a JSON object, not {item.text[:20]!r}", UnknownFormat)
     return item.data
 
 
 def _key(entry: dict[str, Any], line: int) -> str:
     if not isinstance(key := entry.get("key"), str):
-        refuse(line, "it has no `key` that is a text")
+        refuse(line, "it has no `key` that is a text", UnknownFormat)
     return key
 
 

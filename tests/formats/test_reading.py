@@ -218,3 +218,18 @@ def test_large_single_line_file_is_read_with_bounded_memory() -> None:
         assert tracemalloc.get_traced_memory()[1] < 100_000
     finally:
         tracemalloc.stop()
+
+
+DUMPED_ROWS = [{"model": "auth.group", "pk": pk, "fields": {"name": "a"}} for pk in (1, 2)]
+
+
+@pytest.mark.parametrize("given", [json.dumps(DUMPED_ROWS), '["a", "b"]'])
+def test_dumpdata_output_or_other_array_is_rejected_with_list_of_formats(given):
+    with pytest.raises(ArchiveFault, match=r"^line 1 .*must be JSON in one of these formats"):
+        read(given)
+
+
+def test_missing_key_in_later_entry_is_reported_without_list_of_formats():
+    with pytest.raises(ArchiveFault, match=r"^line 3 .*`key`") as raised:
+        read(text([*LISTED, {"value": 1}]))
+    assert "formats" not in str(raised.value)

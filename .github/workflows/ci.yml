@@ -33,10 +33,10 @@ jobs:
           persist-credentials: false
       - name: Give the checkout to root, because git refuses a repository of another user
         run: chown -R root:root .
-      # The guide's service needs Node.js 20, and Debian 12 has 18.
+      # The guide's service needs Node.js 20 or later, and Debian 12 has 18.
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 24
       # The Makefile installs Consul and Traefik with it.
       - uses: mamba-org/setup-micromamba@v3
         with:

@@ -12,8 +12,8 @@ from gossip.runtime import registry
 from gossip.runtime.ports import Hub, OpenLink
 from gossip.runtime.websocket import truncate_reason
 from gossip.utils.asgi import Receive, Scope, Send
+from gossip.utils.client_identity import Client
 from gossip.utils.log import ThrottledWarnings
-from gossip.utils.loopback import is_forwarded, is_loopback_address
 from gossip.utils.streams import IN_REQUEST, STREAMS
 
 SERVICE_RESTART: Final = 1012
@@ -101,7 +101,9 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
             await self.close(CloseCode.NOT_ADMITTED, "this store is from development")
         else:
             self._link = hub.opened(
-                self, remote_is_loopback=remote_is_loopback(self.scope), tls=came_by_tls(self.scope)
+                self,
+                remote_is_loopback=Client.of_scope(self.scope).is_local,
+                tls=came_by_tls(self.scope),
             )
 
     async def receive(self, text_data: str | None = None, bytes_data: bytes = b"") -> None:
@@ -182,15 +184,6 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
 
     def _close_soon(self) -> None:
         self._closing = asyncio.create_task(self.close(SERVICE_RESTART, "the server stops"))
-
-
-def remote_is_loopback(scope: Scope) -> bool:
-    """Return True if the client is on this machine and isn't a proxy that forwards for others."""
-    client = scope.get("client")
-    if not client:
-        return False
-    names = (name.decode("latin-1") for name, _ in scope["headers"])
-    return is_loopback_address(client[0]) and not is_forwarded(names)
 
 
 def came_by_tls(scope: Scope) -> bool:

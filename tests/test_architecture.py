@@ -217,6 +217,17 @@ def test_core_uses_no_clock_global_randomness_or_io(path: Path) -> None:
     assert impure(ast.parse(path.read_text())) == []
 
 
+def test_only_client_identity_module_reads_client_address() -> None:
+    names = {"REMOTE_ADDR", "x-forwarded-for", "X-Forwarded-For", "HTTP_X_FORWARDED_FOR"}
+    readers = {
+        str(path.relative_to(ROOT))
+        for path in MODULES
+        for node in ast.walk(ast.parse(path.read_text()))
+        if isinstance(node, ast.Constant) and node.value in names
+    }
+    assert readers == {"gossip/utils/client_identity.py"}
+
+
 def test_import_checkers_detect_violations_without_false_positives() -> None:
     late = ast.parse("import gossip.core\ndef late():\n    from gossip.stores import journal")
     assert upward(late, "api") == ["gossip.stores.journal"]

@@ -14,7 +14,7 @@ from channels.testing import WebsocketCommunicator
 from django.urls import path, re_path
 from structlog.testing import capture_logs
 
-from gossip.consumers import GossipConsumer, came_by_tls, remote_is_loopback
+from gossip.consumers import GossipConsumer, came_by_tls
 from gossip.routing import websocket_application, websocket_urlpatterns
 from gossip.runtime import registry
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
@@ -225,28 +225,6 @@ async def test_browsers_can_connect_from_allowed_origins_only(
 ) -> None:
     headers = [(b"host", b"node.example:3001"), (b"origin", origin)]
     assert await accepts(websocket_application(), headers=headers) is accepted
-
-
-@pytest.mark.parametrize(
-    ("client", "header", "expected"),
-    [
-        (["127.0.0.1", 1], b"accept", True),
-        (["127.9.9.9", 1], b"accept", True),
-        (["::1", 1], b"accept", True),
-        (["::ffff:127.0.0.1", 1], b"accept", True),
-        (["::ffff:10.0.0.1", 1], b"accept", False),
-        (["10.0.0.1", 1], b"accept", False),
-        (["localhost", 1], b"accept", False),
-        (None, b"accept", False),
-        (["127.0.0.1", 1], b"x-forwarded-for", False),
-        (["127.0.0.1", 1], b"x-forwarded-proto", False),
-        (["127.0.0.1", 1], b"forwarded", False),
-    ],
-)
-def test_client_counts_as_loopback_only_with_loopback_address_and_no_proxy_headers(
-    client: list[Any] | None, header: bytes, expected: bool
-) -> None:
-    assert remote_is_loopback({"client": client, "headers": [(header, b"x")]}) is expected
 
 
 async def test_consumer_tells_hub_whether_peer_is_on_loopback(hub: Listening) -> None:

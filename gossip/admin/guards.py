@@ -17,20 +17,14 @@ from django.http.response import HttpResponseBase
 
 from gossip.api.permissions import ISOLATION, is_loaded_by_other_page
 from gossip.api.responses import failure
-from gossip.utils.loopback import is_loopback_address
+from gossip.utils.client_identity import Client
 
 View = TypeVar("View", bound=Callable[..., HttpResponseBase])
 
 
 def client_address(request: HttpRequest) -> str:
-    """Return the address of the client, even if it connected through a proxy on this machine.
-
-    Such a proxy appends the address of its client to `X-Forwarded-For`. If the request comes from
-    any other machine, the header is ignored, because it may be forged.
-    """
-    address: str = request.META.get("REMOTE_ADDR", "")
-    forwarded = request.headers.get("X-Forwarded-For", "").rpartition(",")[2].strip()
-    return forwarded if forwarded and is_loopback_address(address) else address
+    """Return the address under which the client's failed logins are counted."""
+    return Client.of_request(request).address
 
 
 def cross_origin_refusal(request: HttpRequest) -> HttpResponse | None:

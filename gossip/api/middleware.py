@@ -18,7 +18,7 @@ from django.utils.cache import patch_vary_headers
 
 from gossip.api.responses import STALE, empty, failure
 from gossip.conf import NodeSettings
-from gossip.utils.loopback import is_forwarded, is_loopback_address
+from gossip.utils.client_identity import Client
 
 GetResponse: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 
@@ -68,7 +68,7 @@ class LocalCheck(_Middleware):
             raise MiddlewareNotUsed
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
-        if is_local(request) or request.path_info.removesuffix("/") in PROBES:
+        if Client.of_request(request).is_local or request.path_info.removesuffix("/") in PROBES:
             return await self.get_response(request)
         return failure(403, NOT_LOCAL)
 
@@ -114,12 +114,6 @@ def add_cors_headers(request: HttpRequest, response: HttpResponseBase) -> HttpRe
         for name, value in CORS_HEADERS.items():
             response[name] = value
     return response
-
-
-def is_local(request: HttpRequest) -> bool:
-    """Return True if the request comes from a loopback address and has no forwarding headers."""
-    address = request.META.get("REMOTE_ADDR", "")
-    return is_loopback_address(address) and not is_forwarded(request.headers)
 
 
 def asked_host(headers: Mapping[str, str], node: NodeSettings) -> str | None:

@@ -39,14 +39,14 @@ from rest_framework.exceptions import NotAuthenticated, PermissionDenied
 from gossip import services
 from gossip.api import policies
 from gossip.api.exceptions import RETRY_AFTER, OutOfScope
-from gossip.api.middleware import NOT_LOCAL, is_allowed_host, is_local
+from gossip.api.middleware import NOT_LOCAL, is_allowed_host
 from gossip.api.responses import empty, failure, retry_response
 from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.services import LIMITS, Change, Entry, Gap, Message, Subscription, WatchEnded
 from gossip.services.data import Listing, aslices_of
-from gossip.utils.loopback import is_forwarded, is_loopback_address
+from gossip.utils.client_identity import Client
 
 BEARER_CHALLENGE = 'Bearer realm="gossip"'
 BASIC_CHALLENGE = 'Basic realm="gossip", charset="UTF-8"'
@@ -175,7 +175,8 @@ class RouteGuard:
 
     def _check(self, request: HttpRequest, node: NodeSettings) -> HttpResponse | None:
         need = self._needs.get(request.method or "")
-        if node.local_http and need is not AccessLevel.PROBE and not is_local(request):
+        must_be_local = node.local_http and need is not AccessLevel.PROBE
+        if must_be_local and not Client.of_request(request).is_local:
             return self._refuse(request, 403, NOT_LOCAL)
         if need is None:
             why = f'Method "{request.method}" not allowed.'
@@ -364,12 +365,13 @@ def _check_tokenless_write(request: HttpRequest, node: NodeSettings) -> None:
         raise PermissionDenied(
             f"{why} may be reachable from other machines: set GOSSIP_API_TOKENS to write"
         )
-    if not is_loopback_address(request.META.get("REMOTE_ADDR", "")):
+    client = Client.of_request(request)
+    if not client.is_on_loopback:
         raise PermissionDenied("Only this machine may write: set GOSSIP_API_TOKENS for others")
     if not is_allowed_host(request.headers.get("Host"), node):
         # `HostCheck` normally rejects this earlier, but a project may use other middleware.
         raise PermissionDenied("This host is not ours: name it in GOSSIP_ALLOWED_HOSTS")
-    if is_forwarded(request.headers):
+    if client.is_forwarded:
         raise PermissionDenied("This came through a proxy: set GOSSIP_API_TOKENS to write")
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from django.conf import settings
 
 from gossip.utils.asgi import Application, Receive, Scope, Send
-from gossip.utils.loopback import is_forwarded, is_loopback_address
+from gossip.utils.client_identity import Client
 
 
 class Lazy:
@@ -38,8 +38,4 @@ def is_refused_as_remote(scope: Scope) -> bool:
     A request that a proxy has forwarded counts as remote too. The caller should pass a remote HTTP
     request to the API, which serves the health probes and rejects everything else.
     """
-    if not settings.GOSSIP.local_http:
-        return False
-    address = (scope.get("client") or ("",))[0]
-    names = (name.decode("latin-1") for name, _ in scope["headers"])
-    return not is_loopback_address(address) or is_forwarded(names)
+    return bool(settings.GOSSIP.local_http) and not Client.of_scope(scope).is_local

@@ -12,7 +12,7 @@ from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler
 from django.http import HttpResponse
 
-from gossip.admin.guards import client_address, cross_origin_refusal, isolate
+from gossip.admin.guards import cross_origin_refusal, isolate
 from gossip.api import handler
 from gossip.api.middleware import GetResponse, add_cors_headers
 from gossip.api.permissions import AROUND_VIEW, guard_of
@@ -20,6 +20,7 @@ from gossip.api.requests import CheckedRequest, bare_request, parse_request
 from gossip.api.uploads import Upload, UploadBudget
 from gossip.project.turns import Lane, Turn, close_connections
 from gossip.utils.asgi import Message, Receive, Scope, Send
+from gossip.utils.client_identity import Client
 
 
 def max_body() -> float:
@@ -160,8 +161,9 @@ class AdminRequest(CheckedRequest):
 
     def __init__(self, scope: Scope, body_file: Any) -> None:
         super().__init__(scope, body_file)
-        # `REMOTE_HOST` keeps the address of the direct client, which may be a proxy.
-        self.META["REMOTE_ADDR"] = client_address(self)
+        # `REMOTE_HOST` is the address of the direct client, which may be a proxy.
+        client = Client.of_request(self)
+        self.META.update(REMOTE_ADDR=client.address, REMOTE_HOST=client.connected_from)
 
     @property
     def scheme(self) -> str:

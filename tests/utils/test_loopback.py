@@ -1,6 +1,6 @@
 import pytest
 
-from gossip.utils.loopback import is_forwarded, is_loopback, is_loopback_address
+from gossip.utils.loopback import is_loopback, is_loopback_address
 
 ADDRESSES = ["127.0.0.1", "127.8.9.10", "::1", "::ffff:127.0.0.1"]
 NAMES = ["localhost", "LocalHost", "[::1]"]
@@ -21,14 +21,3 @@ def test_is_loopback_rejects_other_names_and_addresses(host: str) -> None:
 def test_is_loopback_address_rejects_host_names() -> None:
     assert all(is_loopback_address(address) for address in ADDRESSES)
     assert not any(is_loopback_address(name) for name in NAMES)
-
-
-@pytest.mark.parametrize(
-    "header", ["Forwarded", "VIA", "x-real-ip", "X-Forwarded-For", "x-forwarded-proto"]
-)
-def test_forwarding_headers_indicate_proxy(header: str) -> None:
-    assert is_forwarded(["host", header])
-
-
-def test_other_headers_do_not_indicate_a_proxy() -> None:
-    assert not is_forwarded(["Host", "X-Forwarded", "X-Real", "Viaduct"])

@@ -2,13 +2,16 @@
 
 Daphne buffers whole request bodies, all output that a client hasn't read, and all WebSocket frames
 that the application hasn't received. The wrappers in this module limit those buffers without
-parsing anything. They also prevent clients from choosing the application's `root_path`.
-`daphne_command` installs the server.
+parsing anything. They also prevent clients from choosing the application's `root_path` or hiding
+their address, and they check `HOST` against the listening sockets. `daphne_command` installs the
+server.
 """
 
 import asyncio
 import errno
 import json
+import os
+import socket
 import sys
 from http import HTTPStatus
 from typing import Any, Final
@@ -27,6 +30,8 @@ from zope.interface import directlyProvides, providedBy
 from gossip.host.process import BACKLOG, SOCKETS, accepted_sockets
 from gossip.runtime.websocket import NOT_A_LINK, UnprovenInput, message_limit
 from gossip.utils.asgi import Application, Message
+from gossip.utils.client_identity import CONNECTION, Connection
+from gossip.utils.loopback import is_loopback, is_loopback_address
 from gossip.utils.stderr import unblocked
 
 READ_SIZE: Final = 4_096
@@ -78,6 +83,34 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
 
         self.http_factory.buildProtocol = build_guarded
 
+    def create_application(self, protocol: Any, scope: dict[str, Any]) -> Any:
+        """Add the address that connected to the scope, if `--proxy-headers` may have replaced it.
+
+        Daphne takes `client` from the first item of `X-Forwarded-For`, which the client can choose.
+        """
+        if header := self.proxy_forwarded_address_header:
+            address = getattr(protocol.transport.getPeer(), "host", "")
+            scope[CONNECTION] = Connection(address, header.lower())
+        return super().create_application(protocol, scope)
+
+    def listen_success(self, port: Any) -> None:
+        """Stop the server if other machines can reach this socket although `HOST` says they can't.
+
+        With such a `HOST`, the node wouldn't warn that anyone can join it. We ask the socket for
+        its address, because the command line doesn't show the address of `--fd` or of every `-e`.
+        Daphne calls this method before it accepts any connections.
+        """
+        super().listen_success(port)
+        address = _bound_address(port)
+        if address and not is_loopback_address(address) and is_loopback(settings.GOSSIP.host):
+            unblocked().write(
+                f"gossipnode: Daphne was told to listen on {address}, which other machines may be"
+                f" able to reach, but HOST is {settings.GOSSIP.host}. Set HOST={address} to accept"
+                " connections from other machines, or change Daphne's -b, -e or --fd option so"
+                " that it listens only on this machine.\n"
+            )
+            self.stop()
+
     def listen_error(self, failure: Any) -> None:
         """Report Daphne's error, followed by advice if the port is already in use."""
         super().listen_error(failure)
@@ -90,14 +123,24 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
 
     async def handle_reply(self, protocol: Any, message: Message) -> None:
         """Send an ASGI message once the send buffer has room. `websocket.close` doesn't wait."""
-        socket = getattr(protocol, "transport", None)
-        if isinstance(socket, _Socket) and message["type"] != "websocket.close":
-            await socket.output.has_room.wait()
+        wrapper = getattr(protocol, "transport", None)
+        if isinstance(wrapper, _Socket) and message["type"] != "websocket.close":
+            await wrapper.output.has_room.wait()
             if NOT_A_LINK in message:
-                socket.unproven.waive()
+                wrapper.unproven.waive()
             elif message["type"] == "websocket.send":
-                socket.unproven.count_sent()
+                wrapper.unproven.count_sent()
         await super().handle_reply(protocol, message)
+
+
+def _bound_address(port: Any) -> str:
+    """Return the IP address of a Twisted listening port, or "" if it has none."""
+    if not hasattr(port, "fileno"):
+        # The port belongs to an endpoint plugin, and isn't a plain socket.
+        return str(getattr(port.getHost(), "host", ""))
+    # Don't use `getHost()`, because Daphne assumes that the socket of `--fd` is an IPv4 socket.
+    with socket.socket(fileno=os.dup(port.fileno())) as bound:
+        return bound.getsockname()[0] if bound.family in {socket.AF_INET, socket.AF_INET6} else ""
 
 
 def _with_backlog(endpoint: str) -> str:

@@ -1,0 +1,140 @@
+"""Decides who the client of an HTTP request or a WebSocket is.
+
+Every check that depends on the client's address uses this module, which answers two questions:
+
+- Is the client a program on this machine? `Client.is_local` decides this for writes without a
+  token, for `GOSSIP_HTTP_ACCESS=local`, and for peers that announce a loopback address. A header
+  can make the answer False, but never True.
+- Whose attempt is this? `Client.address` and `Client.connected_from` decide this for the limit on
+  failed logins. They may come from a header, so never use them to grant access.
+
+The address that the server reports can't answer either question by itself. With its option for
+proxy headers, a server may report the first item of `X-Forwarded-For`, which the client chooses.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
+
+from gossip.utils.asgi import Scope
+from gossip.utils.loopback import is_loopback_address
+
+if TYPE_CHECKING:
+    from django.http import HttpRequest
+
+CONNECTION: Final = "gossip.connection"
+"""The ASGI scope key of a `Connection`. Our Daphne server sets it if it has `--proxy-headers`."""
+
+_FORWARDING_PREFIX: Final = "x-forwarded-"
+_FORWARDING_HEADERS: Final = frozenset({"forwarded", "via", "x-real-ip"})
+_WITH_PORT: Final = re.compile(r"\[(.+)\](?::\d+)?|([^:]+):\d+")
+
+
+class Connection(NamedTuple):
+    """The facts that a server hides when it takes the client's address from a header."""
+
+    address: str
+    """The address that connected to the server, or an empty string for a Unix socket."""
+    header: str
+    """The name of the header from which the server takes the client's address, in lower case."""
+
+
+class Client:
+    """The sender of one request. Create it with `of_scope()` or `of_request()`."""
+
+    def __init__(self, reported: str, headers: Mapping[str, str], scope: Scope) -> None:
+        self._reported, self._headers, self._scope = reported, headers, scope
+        self._connection: Connection | None = scope.get(CONNECTION)
+        self._header = self._connection.header if self._connection else "x-forwarded-for"
+
+    @classmethod
+    def of_scope(cls, scope: Scope) -> Self:
+        """Return the client of an ASGI connection."""
+        headers: dict[str, str] = {}
+        for raw_name, raw_value in scope["headers"]:
+            name, value = raw_name.decode("latin-1").lower(), raw_value.decode("latin-1")
+            headers[name] = f"{headers[name]},{value}" if name in headers else value
+        return cls((scope.get("client") or ("",))[0], headers, scope)
+
+    @classmethod
+    def of_request(cls, request: "HttpRequest") -> Self:
+        """Return the client of a Django request, under either ASGI or WSGI."""
+        reported = request.META.get("REMOTE_ADDR", "")
+        return cls(reported, request.headers, getattr(request, "scope", {}))
+
+    @property
+    def is_local(self) -> bool:
+        """Whether the client is a program on this machine, and isn't a proxy for other clients."""
+        return self.is_on_loopback and not self.is_forwarded
+
+    @property
+    def is_on_loopback(self) -> bool:
+        """Whether the client has a loopback address.
+
+        This is False for a Unix socket, because a client of such a socket is normally a proxy.
+        """
+        if self._connection and not is_loopback_address(self._connection.address):
+            return False
+        return is_loopback_address(self._reported)
+
+    @property
+    def is_forwarded(self) -> bool:
+        """Whether the request has any of the headers that proxies add."""
+        return any(
+            name in _FORWARDING_HEADERS
+            or name.startswith(_FORWARDING_PREFIX)
+            or name == self._header
+            for name in map(str.lower, self._headers)
+        )
+
+    @property
+    def address(self) -> str:
+        """The address under which the client's failed logins are counted.
+
+        A proxy on this machine appends its client's address to `X-Forwarded-For`, so we use the
+        last item of that header. The earlier items may be forged, and so may the whole header if
+        the connection comes from another machine.
+        """
+        host, port = self._scope.get("client") or (self._reported, None)
+        if host != self._reported:
+            # The project has replaced `REMOTE_ADDR`, for example in a middleware that knows which
+            # proxies to trust.
+            direct = self._reported
+        elif self._connection is None and self._is_in_header(host):
+            # The server may have copied `host` from the header. It certainly has if the port is 0,
+            # or if it accepted the connection at an address that other machines can't reach.
+            # Otherwise, a remote client may have put its own address into the header.
+            is_copied = port == 0 or _is_this_machine(self.connected_from)
+            direct = "" if is_copied else host
+        else:
+            direct = self.connected_from
+        return (self._last_forwarded() or direct) if _is_this_machine(direct) else direct
+
+    @property
+    def connected_from(self) -> str:
+        """The address that connected to the server, or an empty string for a Unix socket.
+
+        uvicorn discards that address when it takes the client's address from a header. We then
+        return the server's own address instead, because a client can't choose it either.
+        """
+        if self._connection:
+            return self._connection.address
+        host: str = (self._scope.get("client") or (self._reported,))[0]
+        if not self._is_in_header(host):
+            return host
+        own_host, own_port = self._scope.get("server") or ("", None)
+        return "" if own_port is None else str(own_host)
+
+    def _is_in_header(self, host: str) -> bool:
+        """Return True if an ASGI server could have taken `host` from the forwarding header."""
+        return bool(host and self._scope) and host in self._headers.get(self._header, "")
+
+    def _last_forwarded(self) -> str:
+        last = self._headers.get(self._header, "").rpartition(",")[2].strip()
+        # Some proxies add the client's port, which is different for each connection.
+        found = _WITH_PORT.fullmatch(last)
+        return (found[1] or found[2]) if found else last
+
+
+def _is_this_machine(address: str) -> bool:
+    return not address or is_loopback_address(address)

@@ -92,9 +92,9 @@ async def aget(key: str) -> Entry | None:
         >>> await services.aget("no-such-key") is None
         True
     """
-    port = reading_port()
+    port, key = reading_port(), _text(key)
     # Try to read the entry directly, which is much faster than a round trip to the node's loop.
-    certain, entry = port.peek(_text(key))
+    certain, entry = port.peek(key)
     return entry if certain else _if_live(await read(port, port.get(key)))
 
 
@@ -153,8 +153,8 @@ def get(key: str) -> Entry | None:
         >>> services.get("no-such-key") is None
         True
     """
-    port = reading_port()
-    certain, entry = port.peek(_text(key))
+    port, key = reading_port(), _text(key)
+    certain, entry = port.peek(key)
     return entry if certain else _fetch(port, [key]).get(key)
 
 

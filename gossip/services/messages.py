@@ -660,7 +660,10 @@ def _outgoing(message: Any, to: str | None) -> Outgoing:
 def _topics(prefix: str, *, internal: bool = False) -> Topics:
     # Only None and "" mean "no prefix". If every false value did, a caller who passed a number such
     # as a user ID would receive all topics when that number is 0.
-    return Topics("" if prefix in (None, "") else _checked_listenable(prefix), bool(internal))
+    if prefix in (None, ""):
+        return Topics("", bool(internal))
+    prefix = checked_string("prefix", prefix, reason="topic")
+    return Topics(_checked_listenable(prefix), bool(internal))
 
 
 def _checked_listenable(topic: str) -> str:

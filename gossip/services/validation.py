@@ -233,7 +233,7 @@ def checked_condition(
 
 
 def _copy(condition: Simple) -> Simple:
-    """Copy a valid condition, so that the node can encode it and the caller can't change it."""
+    """Copy a valid condition into plain types that the caller can't change afterwards."""
     if isinstance(condition, AtVersion):
         return AtVersion(condition.version)
     if isinstance(condition, OneOf):

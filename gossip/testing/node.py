@@ -4,7 +4,6 @@ import os
 import secrets
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from functools import partial
 from typing import Any
 
 import msgspec
@@ -59,10 +58,10 @@ class MemoryNode:
             ...     print([member.node_id for member in services.members(tag="role=till")])
             ['till-1']
         """
-        node_id = coerced_string("node_id", node_id, reason="member")
+        node_id = _as_string("node_id", node_id)
         if "tags" in record:
-            text = partial(coerced_string, "tag")
-            record["tags"] = {text(name): text(value) for name, value in record["tags"].items()}
+            tags = dict(record["tags"] or {}).items()
+            record["tags"] = {_as_string("tags", k): _as_string("tags", v) for k, v in tags}
         listed = self._scoped.state().members
         known = listed[node_id].record if node_id in listed else PeerRecord(node_id=node_id)
         view = MemberView(
@@ -109,7 +108,7 @@ class MemoryNode:
             ...     print(next(messages).data)
             {'id': 7}
         """
-        sender = coerced_string("sender", sender, reason="member")
+        sender = _as_string("sender", sender)
         reply = REPLIES + secrets.token_hex(8) if query else ""
         message = user_messages.DeliveredMessage(
             sender, checked_topic(topic), value_text(value), "", reply
@@ -132,8 +131,8 @@ class MemoryNode:
             ...     print(next(messages))
             Gap(sender='till-1')
         """
-        sender = coerced_string("sender", sender, reason="member")
-        self._background.run(self._engine.deliver(user_messages.DeliveryGap(sender)))
+        gap = user_messages.DeliveryGap(plain_string(sender))
+        self._background.run(self._engine.deliver(gap))
 
     def answer(self, node_id: str, topic: str, answer: Responder) -> None:
         """Make a fake member reply to the queries with a topic, for as long as it is active.
@@ -158,7 +157,7 @@ class MemoryNode:
             ...         print(next(replies).data)
             42
         """
-        node_id = coerced_string("node_id", node_id, reason="member")
+        node_id = _as_string("node_id", node_id)
         self._ensure_member(node_id)
         recorder = self._engine.recorder
         recorder.responders = {**recorder.responders, (node_id, plain_string(topic)): answer}
@@ -190,6 +189,11 @@ class MemoryNode:
                 yield
         finally:
             recorder.sent, recorder.responders = sent, responders
+
+
+def _as_string(argument: str, given: object) -> str:
+    """Convert a node ID or a part of a tag to a string, which is what a real node would report."""
+    return str(given) if isinstance(given, int | float) else coerced_string(argument, given)
 
 
 _current: list[MemoryNode] = []

@@ -82,8 +82,11 @@ def as_float(name: str, given: Any) -> float:
     raise _wrong_type(name, "a number", given)
 
 
-def checked_timeout(timeout: float | None) -> float:
+def checked_timeout(timeout: object) -> float:
     """Return a client's timeout in seconds, or raise `BadRequest`. `None` means no limit."""
+    if isinstance(timeout, tuple) and timeout:
+        # Accept the `(connect, read)` pair that the requests library uses. One limit covers both.
+        return max(map(checked_timeout, timeout))
     seconds = math.inf if timeout is None else as_float("timeout", timeout)
     if seconds <= 0:
         raise BadRequest(

@@ -232,7 +232,8 @@ def _check_inside(path: PurePath, listed: KeyPage) -> None:
         if not f"{entry.key}/".startswith(f"{path}/"):
             raise BadRequest(
                 f"The prefix {path!r} also matches {entry.key!r}, because a path has no trailing"
-                f" slash. Pass a string instead, such as '{path}/'."
+                f" slash. Pass a string instead, such as '{path}/'. Some keys inside that folder"
+                " may already have been deleted."
             )
 
 

@@ -146,7 +146,19 @@ def test_listen_does_not_treat_zero_as_empty_prefix(node):
         services.listen(0)
 
 
-def test_memory_node_rejects_member_with_non_string_id(node):
-    with pytest.raises(EntryFault, match="`node_id` must be a string"):
-        node.set_member(7)
-    assert services.members("all") == []
+async def test_watch_warns_about_unknown_kind_and_reports_known_one(node):
+    async def first_change():
+        async with services.watch(kinds=["data_set", "data_expired"]) as changes:
+            await services.aset("k", 1)
+            return await anext(aiter(changes))
+
+    with pytest.warns(RuntimeWarning, match="data_expired") as caught:
+        assert (await first_change()).subject == "k"
+    assert caught[0].filename == __file__
+
+
+def test_memory_node_converts_numbers_in_members_to_strings(node):
+    node.set_member("a")
+    node.set_member(7, tags={"port": 80})
+    assert [member.record.node_id for member in services.members()] == ["7", "a"]
+    assert [member.record.node_id for member in services.members(tag="port=80")] == ["7"]

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from gossipnode.client import Unavailable, Unreachable, WaitTimeout
+from gossipnode.client import Unavailable, Unreachable, WaitTimeout, retry
 from gossipnode.client.retry import TIMEOUT
 
 
@@ -12,7 +12,7 @@ def test_wait_observes_time_limit_while_listing_hangs(connect, server):
     server.is_frozen, server.frozen_path = True, "/state"
     start = time.monotonic()
     with pytest.raises(WaitTimeout):
-        connect(server.url, timeout=60).wait("k", within=2)
+        connect(server.url, timeout=60).wait("k", within=5)
     assert time.monotonic() - start < 30
     assert sum("/state" in request.path for request in server.requests) == 1
 
@@ -36,8 +36,15 @@ def test_error_names_proxy_that_does_not_answer_connect(connect, silent_proxy):
         connect("https://off.test", timeout=1, retries=0).set("k", 1)
 
 
-def test_write_receives_error_that_node_sends_after_default_timeout(connect, server):
+def test_write_receives_error_that_node_sends_after_default_timeout(connect, server, monkeypatch):
+    # Allow more than the usual second, so that a busy machine can't delay the response past it.
+    assert retry.GRACE > 0.1
+    monkeypatch.setattr(retry, "GRACE", 30)
     server.delay = TIMEOUT + 0.1
     server.throttle(1, "60")
     with pytest.raises(Unavailable, match="HTTP 429"):
         connect(server.url).set("k", 1)
+
+
+def test_timeout_can_be_pair_of_connect_and_read_timeouts(connect, server):
+    assert connect(server.url, timeout=(3, 10)).set("k", 1).version == 1

@@ -95,6 +95,11 @@ MIN_BACKOFF: Final = 1.0
 The delay doubles after each failed start, up to `MAX_BACKOFF`.
 """
 MAX_BACKOFF: Final = 60.0
+SUCCESSOR_GRACE: Final = 0.25
+"""Seconds that a stopping worker keeps serving, to find out whether its standby is stopping too.
+
+When a machine shuts down, both processes receive their stop signals at about the same time.
+"""
 REDIAL_WITHIN: Final = 2.0
 """Seconds that a stopping embedded node waits for a connection on which to send `leave`.
 
@@ -392,6 +397,8 @@ class Runner:
         # peer that has just received our `join` needs our `leave` too.
         if self._role is Role.IN_SITE and engine.error is None:
             await _wait_for_a_link(engine)
+        if election.has_successor and engine.error is None:
+            await asyncio.sleep(SUCCESSOR_GRACE)
         # Don't announce that we're leaving if a standby is going to take over this node.
         await engine.finish(leave=not election.has_successor)
 

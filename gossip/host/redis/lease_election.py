@@ -94,6 +94,8 @@ class LeaseElection:
         self.why_lost = RUNS_ELSEWHERE
         self._keeping: list[asyncio.Task[None]] = []
         """The task that renews the lease while the node loads its data."""
+        self._servers: tuple[RpcServer, ...] = ()
+        """The servers for the node's other processes, once this worker is active."""
 
     @property
     def last_epoch(self) -> int:
@@ -103,7 +105,10 @@ class LeaseElection:
     def has_successor(self) -> bool:
         # Don't count on a standby once our lease has expired, because `has_standby` dates from the
         # last renewal. A worker that starts later will find the cluster's members in the database.
-        return self._lease.held and self._lease.has_standby
+        # Also require a connection from the standby, because its key in Redis remains for one lease
+        # term after it has stopped.
+        connected = any(server.standbys for server in self._servers)
+        return self._lease.held and self._lease.has_standby and connected
 
     async def campaign(self) -> bool:
         try:
@@ -201,7 +206,7 @@ class LeaseElection:
             shared=engine,
             settings=settings,
         )
-        remote, local = server(secret), server()
+        remote, local = self._servers = server(secret), server()
         standby = StandbyMonitor(self._lease, stood_by=self._lease.stood_by)
 
         def complete(vitals: Vitals) -> Vitals:

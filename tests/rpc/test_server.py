@@ -1,10 +1,13 @@
 """The socket in the data directory of a node."""
 
+import os
 from pathlib import Path
 
+import pytest
 from structlog.testing import capture_logs
 
 from gossip.rpc.server import SOCKET, RpcServer, serve_locally
+from gossip.utils.unix_sockets import connected_socket
 from tests.support.fake_port import FakePort
 from tests.support.hub import Listening
 
@@ -28,3 +31,42 @@ async def test_replaced_worker_does_not_remove_socket_of_new_worker(
         await former.__aexit__(None, None, None)
         assert (tmp_path / SOCKET).is_socket()
     assert not (tmp_path / SOCKET).exists()
+
+
+@pytest.fixture
+def permissive_umask():
+    previous = os.umask(0)
+    yield
+    os.umask(previous)
+
+
+async def test_socket_refuses_connections_until_it_is_private(
+    tmp_path, monkeypatch, permissive_umask
+):
+    chmod, checked = Path.chmod, []
+
+    def connect_and_chmod(path, mode):
+        with pytest.raises(ConnectionRefusedError):
+            connected_socket(str(path)).close()
+        checked.append(path)
+        chmod(path, mode)
+
+    monkeypatch.setattr(Path, "chmod", connect_and_chmod)
+    async with serve_locally(RpcServer(Listening(), FakePort()), tmp_path):
+        assert checked == [tmp_path / SOCKET]
+        assert (tmp_path / SOCKET).stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize(("umask", "is_served"), [(0o002, False), (0o022, True)])
+async def test_socket_is_served_after_failed_chmod_only_if_it_is_private(
+    tmp_path, monkeypatch, permissive_umask, umask, is_served
+):
+    def refuse(path, mode):
+        raise PermissionError("Operation not permitted")
+
+    os.umask(umask)
+    monkeypatch.setattr(Path, "chmod", refuse)
+    with capture_logs() as logs:
+        async with serve_locally(RpcServer(Listening(), FakePort()), tmp_path):
+            assert (tmp_path / SOCKET).exists() == is_served
+    assert [each["event"] for each in logs] == ([] if is_served else ["no_socket"])

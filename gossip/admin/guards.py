@@ -1,4 +1,4 @@
-"""Protects a standalone node's admin from cross-origin requests, and finds a client's address.
+"""Protects a standalone node's admin from cross-origin requests.
 
 The protection is applied in two places, and applying it twice is harmless. `NodeAdminSite` wraps
 its views, which works for any URL, even under `i18n_patterns()`. `gossip.project.handlers` checks
@@ -17,14 +17,8 @@ from django.http.response import HttpResponseBase
 
 from gossip.api.permissions import ISOLATION, is_loaded_by_other_page
 from gossip.api.responses import failure
-from gossip.utils.client_identity import Client
 
 View = TypeVar("View", bound=Callable[..., HttpResponseBase])
-
-
-def client_address(request: HttpRequest) -> str:
-    """Return the address under which the client's failed logins are counted."""
-    return Client.of_request(request).address
 
 
 def cross_origin_refusal(request: HttpRequest) -> HttpResponse | None:

@@ -18,10 +18,11 @@ from django.utils.decorators import method_decorator
 from django.utils.html import format_html
 
 from gossip.admin import tables
-from gossip.admin.guards import View, client_address, same_origin_only
+from gossip.admin.guards import View, same_origin_only
 from gossip.admin.login_limit import LoginLimit, TooManyAttempts
 from gossip.core.wire.addresses import host_and_port
 from gossip.models import NodeRow, PeerRow
+from gossip.utils.client_identity import Client
 from gossip.utils.log import get_logger
 
 _log = get_logger()
@@ -70,10 +71,10 @@ class NodeAdminSite(AdminSite):
         if request.method != "POST":
             _explain_first_user(request)
             return super().login(request, extra_context)
-        address = client_address(request)
+        client = Client.of_request(request)
+        address = client.address
         try:
-            # Under ASGI, `REMOTE_HOST` is the address that connected, which may be a proxy's.
-            attempt = self.login_limit.count(address, request.META.get("REMOTE_HOST", ""))
+            attempt = self.login_limit.count(address, client.connected_from)
         except TooManyAttempts as error:
             text = f"Too many failed logins from {address}: {error}"
             headers = {"Retry-After": str(error.retry_after)}

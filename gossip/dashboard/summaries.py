@@ -9,9 +9,10 @@ from django.template.defaultfilters import pluralize
 from gossip.core.health import Problem
 from gossip.core.stats import MemberView
 from gossip.dashboard.rows import STATUS_TEXTS, display_name, duration, iso, moment, short_id
-from gossip.dashboard.texts import LOST, SUSPECTED, Explanation, explain_reason, explain_status
+from gossip.dashboard.texts import LOST, explain_reason
 from gossip.services import Health, Record
 from gossip.utils.escaping import in_line
+from gossip.utils.explanations import SUSPECTED, Explanation, explain_status
 
 PRIORITY_REASONS = (
     Problem.OFFLINE,

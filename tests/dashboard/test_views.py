@@ -15,10 +15,11 @@ from gossip import apps
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import Stats
 from gossip.dashboard.queries import VIEWS
-from gossip.dashboard.texts import OTHER, REASONS, REFUSED, STALE, STATUSES
+from gossip.dashboard.texts import REASONS, REFUSED, STALE
 from gossip.dashboard.views import PIPS
 from gossip.runtime.history import SAMPLE, Sample
 from gossip.runtime.ports import Unavailable
+from gossip.utils.explanations import OTHER, STATUSES
 from tests.support.fake_port import ME, NOW, FakePort
 
 PROJECT = Path(apps.__file__).parents[1]

@@ -1,0 +1,310 @@
+"""What each health status and each kind of health problem means, and what to do about it.
+
+The status page, the admin, `gossipnode health` and the log on a terminal all show these texts. They
+are plain text, with commands between backticks. This module doesn't import Django, so that the
+command starts quickly.
+"""
+
+from typing import NamedTuple
+
+
+class Explanation(NamedTuple):
+    """The user-facing explanation of a health status or of a kind of problem."""
+
+    name: str
+    """The short name of the status or problem, such as `healthy` or `journal`."""
+    title: str
+    meaning: str
+    advice: str = ""
+
+
+STATUSES = (
+    Explanation(
+        "healthy",
+        "Healthy",
+        "This node is connected to other members and is working normally.",
+    ),
+    Explanation(
+        "degraded",
+        "Degraded",
+        "This node is running, but it has a problem.",
+        "This page lists each problem and what to do about it.",
+    ),
+    Explanation(
+        "isolated",
+        "Isolated",
+        "No other node is connected. Reads and writes work, but writes aren't replicated.",
+        "This is normal if you run only one node. Otherwise, add a running node to this node's"
+        " GOSSIP_BOOTSTRAP_PEERS, or start another node with this one as its bootstrap peer.",
+    ),
+)
+
+SUSPECTED = Explanation(
+    "suspected",
+    "Members are suspected",
+    "A suspected member has stopped responding. If it doesn't respond again soon, it is marked as"
+    " lost.",
+    "Unless you are restarting the member, check its machine, its process and the network.",
+)
+LOST = Explanation(
+    "lost",
+    "Members are lost",
+    "A lost member stopped responding and hasn't returned. It may be down, or it may be"
+    " unreachable and have writes that this node is missing.",
+    "Check the member's machine. If the member has stopped, start it again. If it is gone for"
+    " good, remove it with `gossipnode forget` or on the Members page of the admin.",
+)
+OTHER = Explanation(
+    "other",
+    "Unknown problem",
+    "This node reports a problem that this page can't explain.",
+    "Check the node's log for details.",
+)
+REASONS = (
+    Explanation(
+        "admission",
+        "Some members are not authenticated",
+        "The listed members joined without authenticating, which GOSSIP_ADMISSION=accept allows.",
+        "Give each of these members the cluster key. When none is listed any more, unset"
+        " GOSSIP_ADMISSION so that only authenticated nodes can join.",
+    ),
+    Explanation(
+        "admission-files",
+        "The cluster key file or members file has an error",
+        "The cluster key file or the file of allowed members is invalid. If a line was"
+        " accidentally appended to a comment, only that line is ignored. After any other error,"
+        " the node keeps using the file's previous contents, but its next start would fail.",
+        "Correct the listed file. The node reloads it automatically.",
+    ),
+    Explanation(
+        "behind",
+        "This node could not catch up",
+        "This node could not fetch all of the cluster's data. It serves the keys that it has, and"
+        " keeps trying. A key that is missing here may exist on another node, so this node is not"
+        " ready.",
+        "Start or repair the peer that has the data. If that peer is gone for good, restart this"
+        " node to continue without it. Any data that only that peer had is then lost.",
+    ),
+    Explanation(
+        "bootstrap",
+        "No bootstrap peer is available",
+        "This node can't join any of the nodes in GOSSIP_BOOTSTRAP_PEERS.",
+        "Check that those nodes are running and that their URLs are correct. This node keeps"
+        " retrying.",
+    ),
+    Explanation(
+        "catching-up",
+        "This node is catching up",
+        "This node is fetching the cluster's data, because it is new or was offline for a long"
+        " time. It accepts unconditional writes and serves the keys that it already has. Reads of"
+        " other keys, conditional writes, listings, watches and /readyz fail with HTTP 503.",
+        "Keep the other nodes running until this node's /readyz returns 200.",
+    ),
+    Explanation(
+        "certificate",
+        "A certificate needs attention",
+        "This node's TLS certificate, or the CA certificate in GOSSIP_CA_FILE, has expired or"
+        " expires soon. This problem is also reported if new certificate files are unusable. In"
+        " that case, the node keeps using its previous certificate.",
+        "Renew the certificate, or correct the listed file. The node reloads the files"
+        " automatically.",
+    ),
+    Explanation(
+        "clock",
+        "Clocks differ",
+        "This node's clock differs from its peers' clocks. If the difference is large, the node"
+        " rejects writes.",
+        "Synchronize the clocks of all machines, for example with NTP.",
+    ),
+    Explanation(
+        "damaged",
+        "Stored keys are damaged",
+        "The stored copies of the listed keys failed their checksums. Reading such a key from this"
+        " node fails with HTTP 503 until a peer supplies the key, or until you write or delete it.",
+        "Check the disk. If no peer has a key, write it again with `gossipnode set`, or delete"
+        " it with `gossipnode delete`.",
+    ),
+    Explanation(
+        "differs",
+        "The data differs between nodes",
+        "This node's data has differed from the listed peers' data for several minutes. Clients"
+        " may read different values from different nodes.",
+        "Check the health of those peers. Also check “Refused input” on the Counters page of this"
+        " node and of each listed peer.",
+    ),
+    Explanation(
+        "fetch",
+        "A legacy node's data can't be fetched",
+        "This node can't download the data of a legacy (TypeScript) node. Writes made on that node"
+        " may be missing here.",
+        "Check that the HTTP URL that the legacy node announces is reachable from this machine,"
+        " and that the legacy node's data isn't too large to download.",
+    ),
+    Explanation(
+        "future",
+        "Some keys have versions in the future",
+        "The listed keys have versions (timestamps) that are more than GOSSIP_MAX_CLOCK_SKEW ahead"
+        " of this node's clock. You can still overwrite these keys, except from a legacy node."
+        " After a network partition, the side that wrote such a key more often wins, even if its"
+        " value is older.",
+        "Correct the clock that was fast. Then copy the values to new key names, and delete the"
+        " old keys.",
+    ),
+    Explanation(
+        "identity",
+        "Another node has the same ID",
+        "Another node is using this node's ID, for example because a data directory was copied.",
+        "Stop one of the two nodes, and give it a new, empty data directory. If you set NODE_ID,"
+        " change that too. Keep the old directory, because it may contain admin users and your own"
+        " tables.",
+    ),
+    Explanation(
+        "journal",
+        "This node cannot write to its database",
+        "Writes are rejected because they can't be saved to disk. Reads continue to work.",
+        "Check whether the disk that contains GOSSIP_DATA_DIR is full, faulty or frozen, and"
+        " whether the node has permission to write there. If you use DATABASE_URL, check that the"
+        " database server responds.",
+    ),
+    Explanation(
+        "legacy-state",
+        "The data is too large for legacy nodes",
+        "The data is larger than GOSSIP_LEGACY_MAX_STATE_BYTES. Legacy (TypeScript) nodes have no"
+        " quota and could run out of memory, so the listed nodes receive no new keys. They receive"
+        " only updates and deletions of the keys that they already have, so they can't replace"
+        " this node.",
+        "Delete large values, or raise GOSSIP_LEGACY_MAX_STATE_BYTES on all nodes if the legacy"
+        " nodes have enough memory. They then receive the missing keys. Deleted and expired keys"
+        " count towards the limit too, because legacy nodes never discard them.",
+    ),
+    LOST,
+    Explanation(
+        "offline",
+        "This node is serving a backup",
+        "This node was started with --offline. It serves the contents of a directory, rejects"
+        " writes and doesn't connect to other nodes.",
+    ),
+    Explanation(
+        "provisional",
+        "This node is waiting for its cluster",
+        "This node is new, and a bootstrap peer that may have the cluster's data doesn't respond."
+        " This node serves the keys that it has and accepts unconditional writes, but a key that"
+        " is missing here may exist on another node. Conditional writes, exports and /readyz fail"
+        " with HTTP 503. After the time in GOSSIP_FOUND_AFTER, this node starts a new cluster.",
+        "Start the listed nodes. If this is the first node of a new cluster, start it without"
+        " GOSSIP_BOOTSTRAP_PEERS.",
+    ),
+    Explanation(
+        "quota",
+        "The storage quota is full or nearly full",
+        "The data uses at least 80% of the quota, GOSSIP_MAX_STATE_BYTES. At 100%, writes that add"
+        " data fail with HTTP 507, but reads and deletes continue to work. At 150%, this node also"
+        " rejects updates from its peers.",
+        "Stop the client that is filling the quota and delete keys that you no longer need, or"
+        " raise GOSSIP_MAX_STATE_BYTES on all nodes if they have enough memory. Tombstones"
+        " (records of deleted keys) have a separate allowance of half the quota, and are removed"
+        " after GOSSIP_TOMBSTONE_GRACE.",
+    ),
+    Explanation(
+        "refused",
+        "This node cannot join its cluster",
+        "This node is new, and a bootstrap peer responds, but the two can't connect. Either one"
+        " rejects the other, or the peer redirects to a URL that doesn't work from here. This node"
+        " is not ready, and doesn't start a second cluster.",
+        "Check that this node has the same cluster key and cluster name as the peer, and that its"
+        " ID is unique. If a redirect failed, correct GOSSIP_PUBLIC_URL on the peer. On Kubernetes,"
+        " set publishNotReadyAddresses on the Service that gives the pods their names. The logs of"
+        " the two nodes show the cause.",
+    ),
+    Explanation(
+        "shared-url",
+        "Another node has the same URL",
+        "The listed members announce the same GOSSIP_PUBLIC_URL as this node, for example because"
+        " a node's settings were copied to another machine. Other nodes can't choose which of them"
+        " they reach at that URL.",
+        "Set GOSSIP_PUBLIC_URL on each node to that node's own address, or to “none” if other"
+        " nodes can't connect to it. Then restart the nodes that you changed.",
+    ),
+    Explanation(
+        "slow",
+        "Some members receive messages too slowly",
+        "The listed members receive application messages more slowly than this node sends them."
+        " They may receive messages late or miss some, and a message addressed to one of them may"
+        " be rejected. Other members aren't delayed.",
+        "Check the network and load of those members. If all peers are listed, check this node's"
+        " network and load instead. You can also broadcast fewer messages.",
+    ),
+    Explanation(
+        "settings",
+        "This node's processes have different settings",
+        "This node's processes have different values for the listed variables. Only the values of"
+        " the worker, which is the process that runs the node, take effect.",
+        "Give all processes the same values, and restart those that had old values.",
+    ),
+    Explanation(
+        "standby",
+        "The standby worker is gone",
+        "This node had a standby worker, which would take over if the active worker failed. The"
+        " standby worker is no longer running.",
+        "Start another worker. Until you do, the node will stop if its active worker stops.",
+    ),
+    Explanation(
+        "starting",
+        "The node is starting",
+        "This node is connecting to the members that it knows, and fetching the writes that it"
+        " missed while it was stopped.",
+        "Wait. This can take up to ten seconds.",
+    ),
+    Explanation(
+        "stopping",
+        "The node is stopping",
+        "This node is telling the other members that it is leaving, and no longer accepts writes.",
+        "Nothing, if you meant to stop the node.",
+    ),
+    SUSPECTED,
+    Explanation(
+        "tokens-file",
+        "The token file is invalid",
+        "The token file has changed and can't be used. The previous tokens still apply, but the"
+        " node's next start would fail.",
+        "Correct the listed line. The node reloads the file automatically.",
+    ),
+    Explanation(
+        "unencrypted",
+        "Some connections are not encrypted",
+        "Anyone on the network between this node and the listed members can read and modify their"
+        " traffic. This node's other connections are encrypted.",
+        "Upgrade those members and give them the cluster key, or connect to them with TLS.",
+    ),
+    Explanation(
+        "unreachable",
+        "Some members are unreachable",
+        "This node can't connect to the listed members, although other nodes are connected to"
+        " them.",
+        "Check for a firewall between this machine and those members. Also check that each"
+        " member's GOSSIP_PUBLIC_URL is its own address.",
+    ),
+    Explanation(
+        "worker",
+        "The worker isn't responding",
+        "The worker, which is the process that runs this node, doesn't respond. Writes fail, and"
+        " reads may return old values.",
+        "If you run a standby worker, it takes over within seconds. Otherwise, start a worker. If"
+        " you use Redis, check that it is running.",
+    ),
+    OTHER,
+)
+
+
+def explain_status(name: str) -> Explanation:
+    """Return the explanation of a health status such as `degraded`."""
+    return next((each for each in STATUSES if each.name == name), OTHER)
+
+
+def explain_reason(reason: str) -> Explanation:
+    """Return the explanation of a health reason such as `journal: disk full`, by its first word.
+
+    The result is `OTHER` for an unknown kind of problem, which a newer release may report.
+    """
+    kind = reason.partition(":")[0]
+    return next((each for each in REASONS if each.name == kind), OTHER)

@@ -95,7 +95,7 @@ MIN_BACKOFF: Final = 1.0
 The delay doubles after each failed start, up to `MAX_BACKOFF`.
 """
 MAX_BACKOFF: Final = 60.0
-SUCCESSOR_GRACE: Final = 0.25
+SUCCESSOR_GRACE: Final = 1.0
 """Seconds that a stopping worker keeps serving, to find out whether its standby is stopping too.
 
 When a machine shuts down, both processes receive their stop signals at about the same time.
@@ -397,8 +397,10 @@ class Runner:
         # peer that has just received our `join` needs our `leave` too.
         if self._role is Role.IN_SITE and engine.error is None:
             await _wait_for_a_link(engine)
-        if election.has_successor and engine.error is None:
-            await asyncio.sleep(SUCCESSOR_GRACE)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(SUCCESSOR_GRACE):
+                while election.has_successor and engine.error is None:  # noqa: ASYNC110  # there is no event to wait for
+                    await asyncio.sleep(0.01)
         # Don't announce that we're leaving if a standby is going to take over this node.
         await engine.finish(leave=not election.has_successor)
 

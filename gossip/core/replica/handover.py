@@ -180,11 +180,12 @@ class Handover:
 
         The handover often times out in that case, because the peer first has to compare its data
         with our incomplete copy. Entries from before a restart don't qualify, because they may
-        include writes that this node accepted.
+        include writes that this node accepted. Neither do entries after any peer has gone, because
+        that peer may have had the only other copy.
         """
         context = self._context
         has_own = context.stats.writes > 0 or self._took_over or not self._began_empty
-        if has_own or context.phase.caught_up:
+        if has_own or self._had_peer or context.phase.caught_up:
             return False
         staying = (link for link in context.links.best() if not link.leaves)
         return any(not link.native or link.sync("data").was_complete for link in staying)

@@ -146,6 +146,14 @@ def test_node_that_lost_its_source_warns_if_stopped_during_first_download() -> N
     assert stop(subject) == [WARNING]
 
 
+def test_node_that_lost_one_of_two_sources_warns_if_stopped_during_first_download() -> None:
+    subject = downloading()
+    subject.joined(2, "p2", capabilities=CURRENT)
+    subject.receive(2, sync("p2", entry("only-on-p2")))
+    subject.lose(2)
+    assert stop(subject) == [WARNING]
+
+
 # The peer that stays
 
 

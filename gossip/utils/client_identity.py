@@ -103,9 +103,12 @@ class Client:
         elif self._connection is None and self._is_in_header(host):
             # The server may have copied `host` from the header. It certainly has if the port is 0,
             # or if it accepted the connection at an address that other machines can't reach.
-            # Otherwise, a remote client may have put its own address into the header.
-            is_copied = port == 0 or _is_this_machine(self.connected_from)
-            direct = "" if is_copied else host
+            if port == 0 or _is_this_machine(self.connected_from):
+                direct = ""
+            else:
+                # Either a proxy added the last item and `host` is forged, or a remote client sent
+                # its own address and the last item is forged. Trust them only if they agree.
+                direct = host if host == self._last_forwarded() else self.connected_from
         else:
             direct = self.connected_from
         return (self._last_forwarded() or direct) if _is_this_machine(direct) else direct

@@ -60,8 +60,9 @@ def test_request_with_forwarding_header_is_not_local(identify, name):
         (("127.0.0.1", 1), LOOPBACK, "2001:db8::7", "2001:db8::7", "127.0.0.1"),
         (None, UNIX, "forged, 203.0.113.7", "203.0.113.7", ""),
         (("192.0.2.1", 1), LAN, "203.0.113.7", "192.0.2.1", "192.0.2.1"),
-        # A remote client pretends that the server took its address from the header.
-        (("192.0.2.1", 1), LAN, "192.0.2.1:1, 203.0.113.7", "192.0.2.1", LAN[0]),
+        # Either of the two items may be forged, depending on whether the server used the header.
+        (("192.0.2.1", 1), LAN, "192.0.2.1:1, 203.0.113.7", LAN[0], LAN[0]),
+        (("192.0.2.1", 1), LAN, "forged, 192.0.2.1:1", "192.0.2.1", LAN[0]),
         # uvicorn reports the first item of the header.
         (("192.0.2.1", 0), LAN, "192.0.2.1, 203.0.113.7", "203.0.113.7", LAN[0]),
         (("192.0.2.1", 1), LOOPBACK, "192.0.2.1:1, 203.0.113.7", "203.0.113.7", "127.0.0.1"),

@@ -75,7 +75,13 @@ _SOUND = ((3, 44, 6), (3, 50, 7), (3, 51, 3))
 
 def node_settings(**_: Any) -> list[CheckMessage]:
     """Return W001 for each warning that was produced while loading the node's settings."""
-    return [CheckWarning(warning, id="gossip.W001") for warning in settings.GOSSIP.warnings]
+    return [CheckWarning(*_with_hint(text), id="gossip.W001") for text in settings.GOSSIP.warnings]
+
+
+def _with_hint(text: str) -> tuple[str, str | None]:
+    """Split a text into a check's message, which is the first sentence, and its hint."""
+    problem, _, hint = text.partition(". ")
+    return (f"{problem}.", hint) if hint else (text, None)
 
 
 def ignored_variables(**_: Any) -> list[CheckMessage]:
@@ -128,12 +134,18 @@ def _futile_edits(node: NodeSettings) -> Iterator[tuple[str, str]]:
                 "LoginRequiredMiddleware doesn't protect the node's API, because REST framework"
                 " views are exempt from it."
             ),
-            'Set "DEFAULT_PERMISSION_CLASSES" in REST_FRAMEWORK.',
+            (
+                'To require a login, set "DEFAULT_PERMISSION_CLASSES" in REST_FRAMEWORK to'
+                ' ["rest_framework.permissions.IsAuthenticated"].'
+            ),
         )
     if any(_extends(each, [_MODEL_PERMISSIONS]) for each in classes):
         yield (
             "The node's views have no model, so they fail with DjangoModelPermissions.",
-            "Set that permission class on your own views, and choose a different default.",
+            (
+                "Remove that class from DEFAULT_PERMISSION_CLASSES in REST_FRAMEWORK, and add it"
+                " to the `permission_classes` of your own views instead."
+            ),
         )
     for route in _hidden_routes(get_resolver().url_patterns):
         yield (
@@ -249,7 +261,7 @@ def _validates_origins() -> bool:
 def supported_database(**_: Any) -> list[CheckMessage]:
     """Return E006 if the node's database is neither SQLite nor PostgreSQL."""
     why = unsupported(settings.GOSSIP.database_alias)
-    return [Error(f"{why}.", id="gossip.E006")] if why else []
+    return [Error(*_with_hint(f"{why}."), id="gossip.E006")] if why else []
 
 
 def durable_sqlite(**_: Any) -> list[CheckMessage]:
@@ -263,7 +275,8 @@ def durable_sqlite(**_: Any) -> list[CheckMessage]:
     if _WAL.search(pragmas) and _FULL.search(pragmas) and immediate:
         return []
     hint = (
-        'Set OPTIONS to {"transaction_mode": "IMMEDIATE", "init_command":'
+        f'Set DATABASES["{settings.GOSSIP.database_alias}"]["OPTIONS"] to'
+        ' {"transaction_mode": "IMMEDIATE", "init_command":'
         ' "PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL;"}.'
     )
     text = (
@@ -294,7 +307,8 @@ def sound_sqlite(
         " it."
     )
     hint = (
-        'Use SQLite 3.51.3 or newer, or add "factory": gossip.stores.sqlite.Connection to OPTIONS.'
+        'Use SQLite 3.51.3 or newer, or add "factory": gossip.stores.sqlite.Connection to'
+        f' DATABASES["{settings.GOSSIP.database_alias}"]["OPTIONS"].'
     )
     return [CheckWarning(text, hint=hint, id="gossip.W003")]
 
@@ -392,8 +406,13 @@ def all_databases(**_: Any) -> list[CheckMessage]:
     There is no warning if that is the project's only database.
     """
     harms = {
-        "cachalot": "caches the node's queries, so pages may show stale values or another node's",
-        "dbbackup": "also backs up the node's database, and fails where no node has run",
+        "cachalot": (
+            "caches queries of the node's database, so pages may show outdated values or those of"
+            " a different node"
+        ),
+        "dbbackup": (
+            "also backs up the node's database, so backups fail on a machine where no node has run"
+        ),
     }
     alias, messages = settings.GOSSIP.database_alias, list[CheckMessage]()
     others = [each for each in settings.DATABASES if each != alias]
@@ -401,7 +420,7 @@ def all_databases(**_: Any) -> list[CheckMessage]:
         name = f"{app.upper()}_DATABASES"
         chosen = getattr(settings, name, settings.DATABASES)
         if others and apps.is_installed(app) and (chosen == "supported_only" or alias in chosen):
-            hint = f"Set {name} = {others}."
+            hint = f"Set {name} = {others} to exclude the node's database."
             messages.append(CheckWarning(f"django-{app} {harm}.", hint=hint, id="gossip.W009"))
     return messages
 

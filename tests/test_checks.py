@@ -39,7 +39,8 @@ def test_settings_warnings_are_reported_as_system_check_warnings(settings: Setti
     settings.GOSSIP = load({"P2P_PORT": "1", "GOSSIP_TYPO": "1"}, Path("/"))
     messages = checks.node_settings()
     assert ids(messages) == ["gossip.W001", "gossip.W001"]
-    assert [message.msg for message in messages] == list(settings.GOSSIP.warnings)
+    assert [f"{each.msg} {each.hint}" for each in messages] == list(settings.GOSSIP.warnings)
+    assert messages[0].hint == "Remove P2P_PORT."
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ def test_peer_urls_accept_underscore_international_and_ipv6_hosts(
 
 @pytest.mark.parametrize("host", ["a..example", ".", "a" * 64 + ".example", "a\u2488b.example"])
 def test_invalid_host_name_raises_configuration_error(host: str) -> None:
-    with pytest.raises(ConfigurationError, match=r"^GOSSIP_BOOTSTRAP_PEERS='.*' must be "):
+    with pytest.raises(ConfigurationError, match=r"^GOSSIP_BOOTSTRAP_PEERS='.*' is invalid"):
         settings(GOSSIP_BOOTSTRAP_PEERS=f"ws://{host}/ws")
 
 

@@ -23,7 +23,10 @@ def test_invalid_setting_exits_with_one_line_error(tmp_path: Path) -> None:
     ended = check(tmp_path, GOSSIP_FANOUT="many")
     assert ended.returncode == 1
     assert ended.stdout == ""
-    assert ended.stderr == "gossipnode: GOSSIP_FANOUT='many' must be an integer from 1 to 64\n"
+    assert (
+        ended.stderr
+        == "gossipnode: GOSSIP_FANOUT='many' is invalid. It must be an integer from 1 to 64.\n"
+    )
 
 
 def test_misspelled_variable_prints_warning(tmp_path: Path) -> None:

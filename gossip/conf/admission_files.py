@@ -151,7 +151,10 @@ def member_line(node_id: str, node_key: str) -> str:
     except UnusableFile:
         is_read_again = False
     if not is_read_again:
-        raise ConfigurationError(f"no members file can name {node_id!r}: set another NODE_ID")
+        raise ConfigurationError(
+            f"The node ID {node_id!r} can't be listed in a members file, because its line would be"
+            " misread. Set NODE_ID to an ID without '#', spaces or control characters."
+        )
     return line
 
 
@@ -173,13 +176,24 @@ def _keys(text: str) -> _Content[tuple[ClusterKey, ...]]:
         found = _KEY_LINE.fullmatch(line)
         key = None if found is None else read_key(found[1])
         if key is None:
-            raise UnusableFile(f"line {number} is no whole key as `manage.py gossip key` prints it")
+            raise UnusableFile(
+                f"Line {number} isn't a valid cluster key. Each line must contain one complete"
+                f" key, which starts with {PREFIX}. Copy the key from another node, or create one"
+                " for a new cluster with `gossipnode key`."
+            )
         keys[key] = None
         if len(keys) > KEYS:
-            raise UnusableFile(f"line {number} is one key too many: there may be {KEYS}")
+            raise UnusableFile(
+                f"Line {number} exceeds the limit of {KEYS} cluster keys. Remove the keys that are"
+                " no longer in use."
+            )
     warning = _joined_to_comment(text, _KEY, "key")
     if not keys:
-        raise UnusableFile(warning or "there is no key in it: `manage.py gossip key` prints one")
+        raise UnusableFile(
+            warning
+            or "The file contains no cluster key. Copy the key from another node, or create one"
+            " for a new cluster with `gossipnode key`."
+        )
     return _Content(tuple(keys), warning)
 
 
@@ -189,15 +203,21 @@ def _members(text: str) -> _Content[Members]:
         found = _MEMBER_LINE.fullmatch(line)
         if found is None or not _is_id(found[1]):
             raise UnusableFile(
-                f"line {number} is no id with a node key as `manage.py gossip identity` prints it"
+                f"Line {number} isn't a node ID followed by a public key. Run `manage.py gossip"
+                " identity` on that node, and use the line that it prints."
             )
         members.add((found[1], found[2].lower()))
         if len(members) > MEMBERS:
-            raise UnusableFile(f"line {number} is one member too many: there may be {MEMBERS:,}")
+            raise UnusableFile(
+                f"Line {number} exceeds the limit of {MEMBERS:,} members. Remove the nodes that"
+                " have left the cluster."
+            )
     warning = _joined_to_comment(text, _MEMBER, "member")
     if not members:
         raise UnusableFile(
-            warning or "there is no member in it: `manage.py gossip identity` prints one"
+            warning
+            or "The file lists no members. Run `manage.py gossip identity` on each node, and add"
+            " the lines that it prints."
         )
     return _Content(frozenset(members), warning)
 
@@ -215,8 +235,8 @@ def _joined_to_comment(text: str, item: re.Pattern[str], noun: str) -> str:
         starts = (found.start() for found in item.finditer(content))
         if "#" in line and any(start and not content[start - 1].isspace() for start in starts):
             return (
-                f"line {number} has a {noun} that is joined to a comment, and so does not count:"
-                " give it a line of its own"
+                f"Line {number} has a {noun} that is joined to a comment, so the {noun} is"
+                f" ignored. Move the {noun} to a line of its own."
             )
     return ""
 

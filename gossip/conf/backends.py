@@ -57,7 +57,9 @@ def separate(
             separated[ALIAS] = settings_of(parser.parse(node_url), node.data_dir)
         except InvalidValue:
             # Don't show the URL or the original exception, because the URL may contain a password.
-            raise ConfigurationError(f"`node_url` must be {parser.allowed}") from None
+            raise ConfigurationError(
+                f"The `node_url` argument of separate() is invalid. It must be {parser.allowed}."
+            ) from None
     # Record the database alias in the node's settings. If we inferred the alias from `DATABASES`, a
     # later edit of that setting could silently switch the node back to the `default` database.
     return replace(node, database_alias=ALIAS), separated

@@ -50,8 +50,8 @@ def borrow(node: NodeSettings, theirs: Path) -> NodeSettings:
     """
     if theirs != node.data_dir and _has_store(node.data_dir):
         detail = (
-            f"`runserver` uses the directory of `manage.py`, while {node.data_dir} has a store:"
-            " GOSSIP_DATA_DIR chooses one"
+            f"`runserver` uses {theirs}, like the other `manage.py` commands, and ignores the data"
+            f" in {node.data_dir}. To use that data instead, set GOSSIP_DATA_DIR={node.data_dir}."
         )
         _warn_once("other_data_dir", theirs, detail)
     return replace(node, data_dir=theirs)
@@ -87,7 +87,11 @@ def share_in(environ: MutableMapping[str, str]) -> None:
     # `load_dotenv()` would ignore the user's value for it in `.env`.
     environ[BORROWED_DIR.format(port=node.port)] = str(chosen)
     if chosen != theirs and _has_store(theirs):
-        detail = f"`manage.py` has another node, in {theirs}: PORT={node.port} gives it this one"
+        detail = (
+            f"This server uses the data directory {chosen}, but `manage.py` commands use {theirs},"
+            " which belongs to another node. To run a command on this server's node, set"
+            f" PORT={node.port} for that command."
+        )
         _warn_once("other_data_dir", chosen, detail)
 
 
@@ -112,7 +116,7 @@ def warn_of_port_in_dotenv(environ: Mapping[str, str]) -> None:
                 f".env sets PORT={their_port}, but this server chooses its port and its data"
                 " directory before the settings can load that file. If they do load it, other"
                 f" commands use {ours.with_name(str(their_port))} instead. Set PORT in the shell,"
-                " or set GOSSIP_DATA_DIR"
+                " or set GOSSIP_DATA_DIR."
             )
             _warn_once("other_data_dir", ours, detail)
 
@@ -128,9 +132,9 @@ def warn_of_ignored_port(node: NodeSettings, of_commands: NodeSettings) -> None:
     """
     if node.data_dir != of_commands.data_dir:
         detail = (
-            f"runserver ignores PORT={of_commands.port}, so other commands use"
-            f" {of_commands.data_dir} instead. Run `manage.py runserver {of_commands.port}`, or set"
-            " GOSSIP_DATA_DIR"
+            f"runserver ignores PORT={of_commands.port}, so it uses the data directory"
+            f" {node.data_dir} while other commands use {of_commands.data_dir}. Run `manage.py"
+            f" runserver {of_commands.port}`, or set GOSSIP_DATA_DIR."
         )
         _warn_once("other_data_dir", node.data_dir, detail)
 
@@ -148,19 +152,28 @@ def prepare(node: NodeSettings) -> None:
     if not (node.embedded and _is_empty_default(node)):
         return
     if not settings.DEBUG:
-        detail = "a new release folder or image will lose this store: set GOSSIP_DATA_DIR"
+        detail = (
+            f"The node's data is in {node.data_dir}, inside the project, so you will lose it if a"
+            " deployment replaces the project's directory or container. Set GOSSIP_DATA_DIR to a"
+            " directory that outlasts deployments."
+        )
         _warn_once("default_data_dir", node.data_dir, detail)
     elif node.allows_development:
         try:
             create_once(node.data_dir / MARK, _MARK_TEXT)
         except OSError as error:
-            raise ConfigurationError(f"{node.data_dir} cannot be written: {error}") from error
+            raise ConfigurationError(
+                f"Can't create a file in the data directory {node.data_dir} ({error.strerror})."
+                " Check its permissions and free space, or set GOSSIP_DATA_DIR to another"
+                " directory."
+            ) from error
 
 
 def refusal(node: NodeSettings) -> str | None:
     """Return an error message if development data is about to be used in a cluster, or else None.
 
-    If there is a message, this process must neither run the node nor read its database.
+    If there is a message, this process must neither run the node nor read its database. The message
+    is also the `message` of an HTTP 503 response, so its wording must not change.
     """
     joins = node.bootstrap_peers or node.found_after is None
     # A cluster's first node has no bootstrap peers. So a cluster name, keys file or members file
@@ -197,7 +210,11 @@ def warn_of_surprises(node: NodeSettings) -> None:
     Each warning is logged only once per process.
     """
     if is_deployed_from_development(node):
-        detail = f"this store is from development, so its node admits no peers: {remedies(node)}"
+        detail = (
+            f"The node rejects all peers, because its data directory {node.data_dir} was created"
+            " in development and DEBUG is now off. Decide what should happen to its data:"
+            f" {remedies(node)}"
+        )
         _warn_once("development_store", node.data_dir, detail)
     _warn_if_empty(node)
 
@@ -209,7 +226,10 @@ def _warn_if_empty(node: NodeSettings) -> None:
         with suppress(OSError):
             if others := sorted(filter(_has_store, node.data_dir.parent.iterdir())):
                 places = " and in ".join(map(str, others))
-                detail = f"it is empty, while a store is in {places}: GOSSIP_DATA_DIR chooses one"
+                detail = (
+                    f"The data directory {node.data_dir} is empty, but there is data in {places}."
+                    " If you meant to use that data, set GOSSIP_DATA_DIR to its directory."
+                )
                 _warn_once("other_data_dir", node.data_dir, detail)
 
 

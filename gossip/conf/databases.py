@@ -63,8 +63,9 @@ def postgres() -> Parser[Database]:
     """Return the parser of `DATABASE_URL`."""
     return Parser(
         _parse_url,
-        "postgres://user:password@host:port/name, with % codes for what is special in a part, and"
-        f" perhaps ?option=value&… of {', '.join(OPTIONS)}",
+        "a URL of the form postgres://user:password@host:port/name. Percent-encode special"
+        " characters in the password (for example, # is %23 and / is %2F). The query string can"
+        f" contain only these options: {', '.join(OPTIONS)}",
     )
 
 
@@ -123,8 +124,9 @@ def _refuse_lost_url(environ: Mapping[str, str]) -> None:
     # `DATABASE_URL=…?a=b&sslmode=require` at the `&`, and ends up setting only `sslmode`.
     if rest := next((name for name in OPTIONS if name != "host" and name in environ), None):
         raise ConfigurationError(
-            f"DATABASE_URL is not set, and {rest} is, as where a shell read a URL with `&`: write"
-            f" DATABASE_URL='…' in single quotes, or unset {rest}"
+            f"DATABASE_URL is not set, but an environment variable called {rest} is. This usually"
+            " means that a shell split the URL at an `&`. Put the URL in single quotes, as in"
+            f" DATABASE_URL='postgres://…'. If you meant to use SQLite, unset {rest}."
         )
 
 
@@ -184,6 +186,7 @@ def _require_driver() -> None:
         import psycopg  # noqa: F401
     except ImportError as error:
         raise ConfigurationError(
-            "DATABASE_URL names a PostgreSQL database, and its driver is missing: run"
-            f" `pip install 'psycopg[binary]>=3.2'` ({' '.join(str(error).split())})"
+            "The node is configured to use PostgreSQL, but the driver can't be imported"
+            f" ({' '.join(str(error).split())}). Install it with `pip install"
+            " 'psycopg[binary]>=3.2'`."
         ) from None

@@ -66,12 +66,20 @@ class Variable(Generic[T_co]):
         if not self.secret and (reveals_key(text) or "PRIVATE KEY-----" in text):
             # Reject a secret key that was put in the wrong variable. It could pass as a node name
             # or a tag, and would then be logged and sent to all members.
-            raise variable_error(self.name, None, "contains a key, which belongs in a file")
+            why = (
+                "contains a secret key, which must not be in an environment variable. Save the"
+                " key in a file, and give the node that file's path, for example in"
+                " GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_TLS_KEY_FILE."
+            )
+            raise variable_error(self.name, None, why)
         try:
             return self.parser.parse(text)
         except InvalidValue as invalid:
             shown = None if self.secret else invalid.text
-            raise variable_error(self.name, shown, f"must be {self.parser.allowed}") from None
+            why = f"is invalid. It must be {self.parser.allowed}."
+            if self.unit == "ms":
+                why += " The value is in milliseconds, so write 60000 for 60 seconds, for example."
+            raise variable_error(self.name, shown, why) from None
 
 
 def variable(name: str, parser: Parser[T], description: str, **options: Any) -> T:

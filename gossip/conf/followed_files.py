@@ -24,7 +24,10 @@ short comment.
 
 
 class UnusableFile(Exception):
-    """A file cannot be used. The message says why, without quoting a line or a value from it."""
+    """A file cannot be used.
+
+    The message says why and what to do, without quoting a line or a value from the file.
+    """
 
 
 class WatchedFiles(Generic[T]):
@@ -54,7 +57,8 @@ class WatchedFiles(Generic[T]):
         try:
             content = self._load()
         except ConfigurationError as error:
-            self.problem = f"{error}; what it held before stays in force"
+            why = str(error).removesuffix(".")
+            self.problem = f"{why}. The node keeps using the previous contents until you fix this."
             return False
         self._read, self.problem = before, ""
         changed = content != self.content
@@ -75,7 +79,9 @@ class WatchedFile(WatchedFiles[T]):
             try:
                 return parse(_text(path))
             except UnusableFile as unusable:
-                raise ConfigurationError(f"{named_file(name, path)}: {unusable}") from None
+                raise ConfigurationError(
+                    f"{named_file(name, path)} can't be used. {unusable}"
+                ) from None
 
         super().__init__([path], load)
 
@@ -96,14 +102,23 @@ def _text(path: Path) -> str:
     try:
         # Reject pipes. Reading one may block forever, and its content can't be read a second time.
         if not S_ISREG(path.stat().st_mode):
-            raise UnusableFile("it is not a regular file")
+            raise UnusableFile(
+                "It is not a regular file. Set the variable to the path of a file, rather than a"
+                " directory or a pipe."
+            )
         with path.open("rb") as file:
             data = file.read(LONGEST + 1)
     except OSError as error:
-        raise UnusableFile(f"it cannot be read ({error.strerror})") from None
+        raise UnusableFile(
+            f"The file can't be read ({error.strerror}). Check the path, and that the user who"
+            " runs the node has permission to read the file."
+        ) from None
     if len(data) > LONGEST:
-        raise UnusableFile(f"it has more than {LONGEST:,} bytes")
+        raise UnusableFile(
+            f"The file is larger than the limit of {LONGEST:,} bytes. Check that the path points"
+            " to the right file."
+        )
     try:
         return utf8(data).decode()
     except Undecodable as error:
-        raise UnusableFile(str(error)) from None
+        raise UnusableFile(f"The file can't be decoded, because {error}.") from None

@@ -9,11 +9,12 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 from gossip.conf.fields import Variable, text_of, variable_error
 from gossip.conf.parsers import AUTO
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
-from gossip.conf.variables import FIELDS, NAMES, OLD_BOOTSTRAP_PEERS, suggest
+from gossip.conf.variables import FIELDS, NAMES, OLD_BOOTSTRAP_PEERS, advice_for_unknown
 from gossip.core.config import SHORTEST_IDLE_TIMEOUT
 from gossip.core.errors import ConfigurationError
 from gossip.core.members.admission_rules import Admission
@@ -86,7 +87,9 @@ def load_given(given: Mapping[str, object], environ: Mapping[str, str], cwd: Pat
     """Like `load`, but variables in `given` are Python values and override `environ`."""
     for name in given:
         if name not in NAMES:
-            raise ConfigurationError(f"{name!r} is not a variable of a node{suggest(name)}")
+            raise ConfigurationError(
+                f"{name!r} isn't a gossipnode setting. {advice_for_unknown(name)}"
+            )
     texts = {name: _as_text(value) for name, value in given.items()}
     node = load({**environ, **texts}, cwd)
     overridden = _overridden(texts, _without_service_links(environ), node.port)
@@ -104,8 +107,8 @@ def _overridden(given: Mapping[str, str], environ: Mapping[str, str], port: int)
                 if _meaning(variable, environ, port) == _meaning(variable, given, port):
                     continue
             yield (
-                f"the environment variable {name} is ignored, because the GOSSIP dictionary also"
-                " sets it"
+                f"The environment variable {name} is ignored, because the GOSSIP dictionary also"
+                " sets it. Remove it from one of the two places."
             )
 
 
@@ -194,10 +197,16 @@ def _check_timeouts(node: NodeSettings, given: set[str]) -> None:
         return
     suspicion = f"GOSSIP_SUSPICION_TIMEOUT ({node.suspicion_timeout})"
     if "heartbeat_interval" in given and node.heartbeat_interval >= node.suspicion_timeout:
-        why = f"must be less than {suspicion}"
+        why = (
+            f"must be less than {suspicion}, or connections would time out between heartbeats."
+            " Lower the interval, or raise the timeout."
+        )
         raise variable_error("GOSSIP_HEARTBEAT_INTERVAL", str(node.heartbeat_interval), why)
     if "cleanup_timeout" in given and node.cleanup_timeout < node.suspicion_timeout:
-        why = f"must be no less than {suspicion}"
+        why = (
+            f"must be at least as long as {suspicion}. Raise the cleanup timeout, or lower the"
+            " suspicion timeout."
+        )
         raise variable_error("GOSSIP_CLEANUP_TIMEOUT", str(node.cleanup_timeout), why)
 
 
@@ -217,19 +226,35 @@ def _with_room_for_heartbeats(node: NodeSettings) -> NodeSettings:
 def _check_dependencies(node: NodeSettings) -> None:
     """Raise `ConfigurationError` if a variable conflicts with another, or needs an unset one."""
     if node.admission is Admission.REQUIRE and not (node.cluster_keys_file or node.members_file):
-        why = "needs GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE: nobody could get in"
+        why = (
+            "would reject every peer, because the node has no way to authenticate them. Set"
+            " GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE too. See"
+            " docs/operating/cluster-keys.md."
+        )
         raise variable_error("GOSSIP_ADMISSION", "require", why)
     if node.reads_need_token and not node.has_tokens:
-        why = "needs GOSSIP_API_TOKENS, GOSSIP_READ_TOKENS or GOSSIP_TOKENS_FILE: nobody could read"
+        why = (
+            "would reject every HTTP read, because the node has no tokens. Set GOSSIP_API_TOKENS,"
+            " GOSSIP_READ_TOKENS or GOSSIP_TOKENS_FILE too."
+        )
         raise variable_error("GOSSIP_READ_ACCESS", "token", why)
     if node.read_tokens & node.api_tokens:
-        why = "shares a token with GOSSIP_API_TOKENS, which could write"
-        raise variable_error("GOSSIP_READ_TOKENS", "***", why)
+        why = (
+            "shares a token with GOSSIP_API_TOKENS, so that token wouldn't be read-only. Remove"
+            " the token from one of the two variables."
+        )
+        raise variable_error("GOSSIP_READ_TOKENS", None, why)
     if node.tls_key_file and not node.tls_cert_file:
-        why = "must come with GOSSIP_TLS_CERT_FILE"
+        why = (
+            "is set, but GOSSIP_TLS_CERT_FILE isn't. Set GOSSIP_TLS_CERT_FILE to the path of the"
+            " certificate that belongs to this key."
+        )
         raise variable_error("GOSSIP_TLS_KEY_FILE", None, why)
     if node.superuser_username and not node.superuser_password:
-        why = "must come with DJANGO_SUPERUSER_PASSWORD"
+        why = (
+            "is set, but DJANGO_SUPERUSER_PASSWORD isn't. Set both to create an admin user, or"
+            " unset the username."
+        )
         raise variable_error("DJANGO_SUPERUSER_USERNAME", node.superuser_username, why)
 
 
@@ -242,9 +267,9 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     yield from _token_warnings(node)
     if node.suspicion_timeout < SHORTEST_IDLE_TIMEOUT * 1000:
         yield (
-            f"GOSSIP_SUSPICION_TIMEOUT={node.suspicion_timeout} is in milliseconds, and is shorter"
-            " than the node can apply: it closes a silent connection after"
-            f" {SHORTEST_IDLE_TIMEOUT:g} seconds at the earliest"
+            f"GOSSIP_SUSPICION_TIMEOUT={node.suspicion_timeout} is in milliseconds, but the node"
+            f" always waits at least {SHORTEST_IDLE_TIMEOUT:g} seconds before it closes a silent"
+            f" connection. Set it to {SHORTEST_IDLE_TIMEOUT * 1000:g} or more, or unset it."
         )
 
 
@@ -256,13 +281,15 @@ def fixed_limits(node: NodeSettings) -> Iterator[str]:
     if node.suspicion_timeout_given:
         yield (
             f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so a member must be silent for"
-            f" at least {node.suspicion_timeout / 1000:g} s before it is suspected"
-            f" (about {2 * node.probe_interval / 1000:g} s if the variable is unset)"
+            f" at least {node.suspicion_timeout / 1000:g} seconds before this node suspects that"
+            " it has failed. Unset the variable to detect failures in about"
+            f" {2 * node.probe_interval / 1000:g} seconds."
         )
     if node.max_ttl_given:
         yield (
-            f"GOSSIP_MAX_TTL is {node.max_ttl}, so writes and messages stop after that many hops"
-            " (as many as the cluster needs if the variable is unset)"
+            f"GOSSIP_MAX_TTL is {node.max_ttl}, so writes and messages aren't forwarded beyond"
+            " that many hops from node to node. Unset the variable to let the limit grow with the"
+            " cluster."
         )
 
 
@@ -292,26 +319,35 @@ def unread_dotenv(environ: Mapping[str, str], cwd: Path) -> str | None:
     if not names:
         return None
     return (
-        f"a node does not read .env, so it lacks {', '.join(names[:20])}:"
-        " load the file first, with `set -a; . ./.env; set +a`"
+        f"The node doesn't read .env, so it ignores {', '.join(names[:20])} in that file. Run `set"
+        " -a; . ./.env; set +a` to load the file into your shell, and then start the node again."
     )
 
 
 def _deprecated_names(environ: Mapping[str, str]) -> Iterator[str]:
     if text_of(environ, "P2P_BOOTSTRAP_PEERS"):
         if text_of(environ, "GOSSIP_BOOTSTRAP_PEERS"):
-            yield "P2P_BOOTSTRAP_PEERS is ignored, because GOSSIP_BOOTSTRAP_PEERS is set"
+            yield (
+                "P2P_BOOTSTRAP_PEERS is ignored, because GOSSIP_BOOTSTRAP_PEERS is set. Remove"
+                " P2P_BOOTSTRAP_PEERS."
+            )
         else:
-            yield "P2P_BOOTSTRAP_PEERS is an old name: use GOSSIP_BOOTSTRAP_PEERS"
+            yield "P2P_BOOTSTRAP_PEERS is deprecated. Rename it to GOSSIP_BOOTSTRAP_PEERS."
     if text_of(environ, "P2P_PORT"):
-        yield "P2P_PORT has no effect: there is one port now, PORT"
+        yield (
+            "P2P_PORT has no effect, because the node uses PORT for both HTTP clients and peers."
+            " Remove P2P_PORT."
+        )
 
 
 def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
     known = NAMES | _CLIENT_VARIABLES
     for name, value in sorted(environ.items()):
         if value.strip() and name.startswith(_OUR_PREFIXES) and name not in known:
-            yield f"{name} is not a variable of this node{suggest(name)}"
+            yield (
+                f"{name} is not a variable of this node, so the node ignores it."
+                f" {advice_for_unknown(name)}"
+            )
 
 
 def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[str]:
@@ -321,13 +357,15 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
         # may give peers different URLs for the same node. Warn only if Redis is used. Otherwise,
         # `gossip.host.same_node` compares the actual URLs of the two processes.
         yield (
-            f"this process listens on port {node.port}, but a worker announces port {DEFAULT_PORT}"
-            " by default: give all processes the same PUBLIC_URL and GOSSIP_PUBLIC_URL"
+            f"This process listens on port {node.port}, but by default a worker tells peers to"
+            f" connect to port {DEFAULT_PORT}. Set PUBLIC_URL and GOSSIP_PUBLIC_URL to the same"
+            " values in all of the node's processes."
         )
     if node.tls_cert_file and (node.gossip_public_url or "").startswith("ws://"):
         yield (
-            f"GOSSIP_PUBLIC_URL is {node.gossip_public_url}, but GOSSIP_TLS_CERT_FILE is set, so"
-            " the port accepts only TLS: change the URL to wss://, or peers can't connect"
+            f"Peers can't connect to GOSSIP_PUBLIC_URL={node.gossip_public_url}, because"
+            " GOSSIP_TLS_CERT_FILE is set and the port accepts only TLS. Change the URL to start"
+            " with wss://."
         )
     if is_loopback(node.host):
         return
@@ -336,30 +374,34 @@ def _url_warnings(environ: Mapping[str, str], node: NodeSettings) -> Iterator[st
         urls["PUBLIC_URL"] = node.public_url
     for name, url in urls.items():
         if url and names_loopback(url):
-            says = "points to" if text_of(environ, name) else "is not set and defaults to"
+            says = "points to" if text_of(environ, name) else "isn't set and defaults to"
+            example = url.replace(urlsplit(url).netloc, f"node1.example:{node.port}", 1)
             yield (
-                f"{name} {says} localhost, although HOST accepts connections from other machines:"
-                " set it to an address that those machines can reach"
+                f"{name} {says} localhost, although HOST accepts connections from other machines."
+                f" Set {name} to an address that those machines can reach, such as {example}."
             )
 
 
 def _exposure_warnings(node: NodeSettings) -> Iterator[str]:
     if node.local_http and not (node.has_tokens or names_loopback(node.public_url)):
         yield (
-            "GOSSIP_HTTP_ACCESS=local is set without tokens: if a proxy on this machine serves"
-            " PUBLIC_URL, it must add X-Forwarded-For, or anyone can read and write"
+            "GOSSIP_HTTP_ACCESS=local is set without tokens, so anyone could read and write"
+            " through a proxy on this machine that serves PUBLIC_URL. Make sure that the proxy"
+            " adds the X-Forwarded-For header, which lets the node reject those requests."
         )
     if node.bound_to_loopback or node.local_http:
         return
     if not node.has_tokens:
         yield (
             "HTTP writes are rejected, because the node may be reachable from other machines and"
-            " has no tokens: set GOSSIP_API_TOKENS"
+            " has no tokens. Generate a token with `openssl rand -hex 24`, and set"
+            " GOSSIP_API_TOKENS to it."
         )
     if node.cluster_keys_file and not node.reads_need_token:
         yield (
-            "cluster keys protect only the connections between nodes, so other machines can still"
-            " read all data over HTTP: set GOSSIP_HTTP_ACCESS=local or GOSSIP_READ_ACCESS=token"
+            "Cluster keys protect only the connections between nodes, so other machines can still"
+            " read all data over HTTP. To prevent that, set GOSSIP_HTTP_ACCESS=local or"
+            " GOSSIP_READ_ACCESS=token."
         )
 
 
@@ -368,23 +410,26 @@ def _token_warnings(node: NodeSettings) -> Iterator[str]:
     for name, tokens in lists.items():
         if any(len(token) < _SHORT_TOKEN for token in tokens):
             yield (
-                f"{name} has a token shorter than {_SHORT_TOKEN} characters, which is easy to guess"
+                f"{name} has a token shorter than {_SHORT_TOKEN} characters, which is easy to"
+                " guess. Replace it with the output of `openssl rand -hex 24`."
             )
         if tokens & _PLACEHOLDERS:
             yield (
-                f"{name} contains a publicly known example token: replace it with the output of"
-                " `openssl rand -hex 24`"
+                f"{name} contains a publicly known example token. Replace it with the output of"
+                " `openssl rand -hex 24`."
             )
     if node.read_tokens and not node.reads_need_token:
         yield (
-            "GOSSIP_READ_TOKENS doesn't restrict reads unless you also set GOSSIP_READ_ACCESS=token"
+            "GOSSIP_READ_TOKENS doesn't restrict reads by itself, so clients can still read"
+            " without a token. To require a token for reads, set GOSSIP_READ_ACCESS=token."
         )
     if node.read_tokens and not (node.api_tokens or node.tokens_file):
         yield (
-            "HTTP writes are rejected, because only GOSSIP_READ_TOKENS is set: set"
-            " GOSSIP_API_TOKENS too"
+            "HTTP writes are rejected, because the node has only read-only tokens"
+            " (GOSSIP_READ_TOKENS). To allow writes, set GOSSIP_API_TOKENS too."
         )
     if node.tokens_file and not node.reads_need_token:
         yield (
-            "GOSSIP_TOKENS_FILE doesn't restrict reads unless you also set GOSSIP_READ_ACCESS=token"
+            "GOSSIP_TOKENS_FILE doesn't restrict reads by itself, so clients can still read"
+            " without a token. To require a token for reads, set GOSSIP_READ_ACCESS=token."
         )

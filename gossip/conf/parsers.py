@@ -55,7 +55,7 @@ _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no"
 _EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
 _MAX_DIGITS = 18
 _MAX_DNS_LABEL = 63
-_VALID_HOST = "with a host that browsers take (only an IPv4 address may end in a number)"
+_VALID_HOST = "Its host must be an IP address, or a valid name whose last part isn't a number"
 
 
 class InvalidValue(ValueError):
@@ -70,7 +70,8 @@ class InvalidValue(ValueError):
 class Parser(Generic[T_co]):
     """A parsing function, and a description of the values that it accepts.
 
-    Error messages put the description after "must be", as in "must be true or false".
+    Error messages put the description after "must be", as in "must be true or false". Further
+    sentences may follow, but the description has no final period.
     """
 
     parse: Callable[[str], T_co]
@@ -97,6 +98,13 @@ def integer(low: int, high: int) -> Parser[int]:
     return Parser(parse, f"an integer from {low} to {high}")
 
 
+def size(low: int, high: int) -> Parser[int]:
+    """Parse a number of bytes from `low` to `high`, inclusive."""
+    number = integer(low, high)
+    advice = "The value is in bytes, so write 100000000 for 100 MB, for example"
+    return Parser(number.parse, f"{number.allowed}. {advice}")
+
+
 def copies() -> Parser[Copies]:
     """Parse how many nodes must store a copy of a write: a number, or `all`."""
     number = integer(1, Limits().members)
@@ -104,7 +112,7 @@ def copies() -> Parser[Copies]:
     def parse(text: str) -> Copies:
         return "all" if text.lower() == "all" else number.parse(text)
 
-    return Parser(parse, f"{number.allowed}, or all")
+    return Parser(parse, f"{number.allowed}, or 'all'")
 
 
 def flag() -> Parser[bool]:
@@ -120,7 +128,8 @@ def mapping(values: Mapping[str, T]) -> Parser[T]:
             raise InvalidValue(text)
         return values[text.lower()]
 
-    return Parser(parse, "one of " + ", ".join(values))
+    *others, last = map(repr, values)
+    return Parser(parse, f"{', '.join(others)} or {last}")
 
 
 def choice(*words: str) -> Parser[str]:
@@ -137,7 +146,7 @@ def line(limit: int) -> Parser[str]:
             raise InvalidValue(text)
         return text
 
-    return Parser(parse, f"printable text of at most {limit} bytes")
+    return Parser(parse, f"a single line of printable text, at most {limit} bytes long")
 
 
 def secret(shortest: int) -> Parser[str]:
@@ -148,7 +157,7 @@ def secret(shortest: int) -> Parser[str]:
             raise InvalidValue(text)
         return text
 
-    return Parser(parse, f"a text of at least {shortest} characters")
+    return Parser(parse, f"at least {shortest} characters long")
 
 
 def path() -> Parser[Path]:
@@ -165,12 +174,12 @@ def path() -> Parser[Path]:
             text = os.fsdecode(text.encode())
         return Path(text)
 
-    return Parser(parse, "a path")
+    return Parser(parse, "a path that contains only printable characters")
 
 
 def host() -> Parser[str]:
     """Parse an IP address or host name to listen on."""
-    return Parser(_host, "an IP address or a host name")
+    return Parser(_host, "an IP address or a host name without a port, such as 127.0.0.1")
 
 
 def dialable_host() -> Parser[str]:
@@ -182,7 +191,11 @@ def dialable_host() -> Parser[str]:
             raise InvalidValue(text)
         return found
 
-    return Parser(parse, "a host name, or an IP address other than 0.0.0.0 and ::")
+    return Parser(
+        parse,
+        "a host name or an IP address that other processes can connect to, so it can't be"
+        " '0.0.0.0' or '::'",
+    )
 
 
 def host_rule() -> Parser[HostRule]:
@@ -194,7 +207,7 @@ def host_rule() -> Parser[HostRule]:
         except ValueError:
             return _host(text)
 
-    return Parser(parse, "a host name or a network such as 10.0.0.0/8")
+    return Parser(parse, "a host name, an IP address, or a network such as 10.0.0.0/8")
 
 
 def host_header() -> Parser[str]:
@@ -212,8 +225,9 @@ def host_header() -> Parser[str]:
 
     return Parser(
         parse,
-        "a host name without port, .name for a domain and what is below it, or a network such as"
-        " 10.0.0.0/8",
+        "a host name without a port, a domain with a leading dot such as .example.com (which"
+        " includes its subdomains), or a network such as 10.0.0.0/8. The wildcard '*' isn't"
+        " supported",
     )
 
 
@@ -240,8 +254,10 @@ def base_url() -> Parser[str]:
 
     return Parser(
         parse,
-        "a URL such as https://node.example:3001 or https://example.org/node1, whose path does not"
-        f" begin with {', '.join(path.rstrip('/') for path in _OWN_PATHS)}, {_VALID_HOST}",
+        "an http:// or https:// URL, such as https://node.example:3001 or"
+        f" https://example.org/node1. {_VALID_HOST}. Its path can contain only letters, digits and"
+        " the characters '-._~/', and can't begin with"
+        f" {' or '.join(path.rstrip('/') for path in _OWN_PATHS)}",
     )
 
 
@@ -259,7 +275,11 @@ def origin() -> Parser[str]:
         default_port = ":80" if url.scheme == "http" else ":443"
         return f"{url.scheme}://{url.netloc.lower().removesuffix(default_port)}"
 
-    return Parser(parse, "an origin such as https://node.example:3001")
+    return Parser(
+        parse,
+        "an origin, which is an http:// or https:// URL without a path, such as"
+        " https://app.example",
+    )
 
 
 def endpoint() -> Parser[str]:
@@ -276,8 +296,9 @@ def endpoint() -> Parser[str]:
 
     return Parser(
         parse,
-        "a ws:// or wss:// URL whose path ends in /ws, without credentials, query or fragment,"
-        f" of at most {Limits().text} bytes, {_VALID_HOST}",
+        "a ws:// or wss:// URL whose path ends in /ws, such as ws://localhost:3001/ws. The URL"
+        f" can't have credentials, a query or a fragment, or be longer than {Limits().text} bytes."
+        f" {_VALID_HOST}",
     )
 
 
@@ -289,7 +310,11 @@ def token() -> Parser[str]:
             raise InvalidValue(text)
         return text
 
-    return Parser(parse, "a token of letters, digits and -._~+/, with = at the end only")
+    return Parser(
+        parse,
+        "a token that contains only letters, digits and the characters '-._~+/', optionally"
+        " followed by '='. You can generate one with `openssl rand -hex 24`",
+    )
 
 
 def redis_url() -> Parser[str]:
@@ -304,10 +329,11 @@ def redis_url() -> Parser[str]:
 
     return Parser(
         parse,
-        "redis://host:port/db (rediss for TLS), unix:///path?db=0 or"
-        " redis+sentinel://host:port,host:port/service/db (rediss+sentinel for TLS),"
-        " with no options but those of docs/reference/settings.md;"
-        " percent-encode a password (# is %23, @ is %40, / is %2F, ? is %3F, % is %25)",
+        "a URL of the form redis://host:port/db, unix:///path?db=0 or"
+        " redis+sentinel://host:port,host:port/service/db. For TLS, write rediss instead of"
+        " redis. Percent-encode special characters in a password (# is %23, @ is %40, / is %2F, ?"
+        " is %3F and % is %25). See docs/reference/settings.md for the options that the URL can"
+        " have",
     )
 
 
@@ -319,7 +345,10 @@ def name() -> Parser[str]:
             raise InvalidValue(text)
         return text
 
-    return Parser(parse, "at most 64 letters, digits and -_.:")
+    return Parser(
+        parse,
+        "at most 64 characters long, and contain only ASCII letters, digits, '-', '_', '.' and ':'",
+    )
 
 
 def label() -> Parser[str]:
@@ -330,30 +359,34 @@ def label() -> Parser[str]:
             raise InvalidValue(text)
         return text
 
-    return Parser(parse, "at most 64 letters, digits and -_.")
+    return Parser(
+        parse,
+        "at most 64 characters long, and contain only ASCII letters, digits, '-', '_' and '.'",
+    )
 
 
 def tags_parser() -> Parser[dict[str, str]]:
     """Tags, as `name=value` pairs or as a JSON object."""
     return Parser(
         _parse_tags,
-        "name=value separated by commas, or a JSON object of texts, with each name once and at most"
-        f" {MOST_BYTES:,} bytes as JSON; a name has 1 to 64 ASCII letters, digits, '_', '.' or '-',"
-        " and does not begin with '.' or '-'",
+        "a comma-separated list of tags, such as role=web,zone=a, or a JSON object whose values"
+        " are strings. Each name must be unique, consist of 1 to 64 ASCII letters, digits, '_',"
+        " '.' or '-', and not begin with '.' or '-'. Together, the tags can use at most"
+        f" {MOST_BYTES:,} bytes as JSON",
     )
 
 
 def either(word: str, other: Parser[T]) -> Parser[T | None]:
     """Return a parser that reads `word` as None, and passes any other string to `other`."""
     return Parser(
-        lambda text: None if text == word else other.parse(text), f"{word}, or {other.allowed}"
+        lambda text: None if text == word else other.parse(text), f"{word!r} or {other.allowed}"
     )
 
 
 def auto(value: T, other: Parser[T]) -> Parser[T]:
     """Return a parser that reads `auto` as `value`, and passes any other string to `other`."""
     return Parser(
-        lambda text: value if text == AUTO else other.parse(text), f"{AUTO}, or {other.allowed}"
+        lambda text: value if text == AUTO else other.parse(text), f"{AUTO!r} or {other.allowed}"
     )
 
 
@@ -373,7 +406,7 @@ def list_of(parser: Parser[T]) -> Parser[tuple[T, ...]]:
         items = (item.strip() for item in text.split(","))
         return tuple(dict.fromkeys(parser.parse(item) for item in items if item))
 
-    return Parser(parse, f"a list, separated by commas, where each item is {parser.allowed}")
+    return Parser(parse, f"a comma-separated list in which each item is {parser.allowed}")
 
 
 def set_of(parser: Parser[T]) -> Parser[frozenset[T]]:

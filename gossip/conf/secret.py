@@ -28,9 +28,20 @@ def secret_key(settings: NodeSettings) -> str:
             create_once(path, f"{made}\n".encode())
         key = utf8(path.read_bytes()).decode().strip()
     except OSError as error:
-        raise ConfigurationError(f"{path} cannot be read or made ({error.strerror})") from error
+        raise ConfigurationError(
+            f"Can't read or create {path}, which stores Django's secret key ({error.strerror})."
+            " Check that the user who runs the node can write to the data directory and read that"
+            " file, or set DJANGO_SECRET_KEY."
+        ) from error
     except Undecodable as error:
-        raise ConfigurationError(f"{path}: {error}") from error
+        raise ConfigurationError(
+            f"{path} should contain Django's secret key, but isn't valid UTF-8 text. Save it as"
+            " UTF-8. Alternatively, delete it so that the node generates a new key, which logs"
+            " out all users."
+        ) from error
     if not key:
-        raise ConfigurationError(f"{path} is empty: remove it, and the node makes another")
+        raise ConfigurationError(
+            f"{path} is empty, but should contain Django's secret key. Delete the file, and the"
+            " node will generate a new key."
+        )
     return key

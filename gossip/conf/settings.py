@@ -182,7 +182,7 @@ class NodeSettings:
     max_state_bytes: int | None = variable(
         "GOSSIP_MAX_STATE_BYTES",
         # The lower limit catches a number that was meant as megabytes instead of bytes.
-        parsers.optional(parsers.integer(10_000, 2**50)),
+        parsers.optional(parsers.size(10_000, 2**50)),
         "The storage quota: how many bytes of memory the keys and values can use. When the quota"
         " is full, writes that add data fail with HTTP status 507.",
         unset="2 GiB or half of the memory, whichever is less",
@@ -191,7 +191,7 @@ class NodeSettings:
     """None if the variable is unset, in which case `default_quota` chooses the quota."""
     legacy_state_bytes: int = variable(
         "GOSSIP_LEGACY_MAX_STATE_BYTES",
-        parsers.integer(10_000, 2**50),
+        parsers.size(10_000, 2**50),
         "Once the data exceeds this size, the node stops sending new keys to legacy nodes. This"
         " protects legacy nodes, which have no storage quota.",
         default="33554432",
@@ -539,7 +539,10 @@ class NodeSettings:
     False if a server such as Daphne opens the port, using that server's own options.
     """
     warnings: tuple[str, ...] = ()
-    """Settings that work, but probably not as intended. One line each."""
+    """Warnings about settings that work, but probably not as intended.
+
+    Each is one line. Its first sentence describes the problem, and the rest says what to do.
+    """
     environ_at_load: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
     """The node's environment variables when `load` ran, used to detect any that are set later."""
 

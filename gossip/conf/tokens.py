@@ -195,7 +195,11 @@ def _warn_of_stars(tokens: Iterable[Rights]) -> None:
         if prefix.endswith("*")
     }
     if starred:
-        detail = "a scope lists prefixes, in which `*` matches only a star: leave it out"
+        detail = (
+            "A prefix in GOSSIP_TOKENS_FILE ends in `*`, which isn't a wildcard and matches only"
+            " an asterisk. Remove the `*`, because a prefix already matches everything that"
+            " starts with it."
+        )
         _log.warning("scope_ends_in_star", prefixes=sorted(starred)[:20], detail=detail)
 
 
@@ -207,32 +211,50 @@ def _parse(taken: frozenset[str], text: str) -> dict[str, Rights]:
     try:
         tables = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
-        end = f"at line {len(text.splitlines())}, the last"
+        end = f"at line {len(text.splitlines())}, where the file ends"
+        problem = str(error).replace("at end of document", end)
         raise UnusableFile(
-            f"it is not TOML: {str(error).replace('at end of document', end)}"
+            f"The file isn't valid TOML: {problem}. Correct the syntax. To see an example of a"
+            " valid table, run `gossipnode token shop`."
         ) from None
     found: dict[str, Rights] = {}
     for name, table in tables.items():
         try:
             digest, rights = _token(name, table)
             if digest in found or digest in taken:
-                raise _Fault("another table or a variable has the same token", "sha256")  # noqa: TRY301
+                raise _Fault(  # noqa: TRY301
+                    "Another table, GOSSIP_API_TOKENS or GOSSIP_READ_TOKENS has the same token."
+                    " Remove one of them, or create a new token with `gossipnode token NAME`.",
+                    "sha256",
+                )
         except _Fault as fault:
-            raise UnusableFile(f"line {_line_of(text, name, fault.field)}: {fault}") from None
+            raise UnusableFile(
+                f"Line {_line_of(text, name, fault.field)} is invalid. {fault}"
+            ) from None
         found[digest] = rights
     return found
 
 
 def _token(name: str, table: object) -> tuple[str, Rights]:
     if not isinstance(table, dict):
-        raise _Fault("expected a table such as [shop], as `gossipnode token shop` prints it")
+        raise _Fault(
+            "Each token must be in its own TOML table, such as [shop]. Run `gossipnode token"
+            " shop` to create a token and print its table."
+        )
     if not (name.isprintable() and 0 < len(name) <= LONGEST_NAME):
-        raise _Fault(f"a name has 1 to {LONGEST_NAME} printable characters")
+        raise _Fault(f"A token's name must have 1 to {LONGEST_NAME} printable characters.")
     if unknown := table.keys() - {"sha256", *RIGHTS}:
-        raise _Fault(f"a token has only the fields sha256, {', '.join(RIGHTS)}", min(unknown))
+        raise _Fault(
+            f"The table has an unknown field. The allowed fields are sha256, {', '.join(RIGHTS)}.",
+            min(unknown),
+        )
     digest = table.get("sha256")
     if not (isinstance(digest, str) and _SHA256.fullmatch(digest)):
-        raise _Fault("`sha256` must be the hash of the token: 64 hexadecimal digits", "sha256")
+        raise _Fault(
+            "`sha256` must be the SHA-256 hash of the token, as 64 hexadecimal digits. Run"
+            " `gossipnode token NAME` to create a token and print a table with its hash.",
+            "sha256",
+        )
     scope = {right: _listed(right, table.get(right, [])) for right in RIGHTS}
     scope["read"] += scope["write"]
     return digest.lower(), Rights(name, scope)
@@ -240,11 +262,15 @@ def _token(name: str, table: object) -> tuple[str, Rights]:
 
 def _listed(right: Right, given: object) -> tuple[str, ...]:
     if not (isinstance(given, list) and all(isinstance(each, str) for each in given)):
-        raise _Fault(f'`{right}` must be a list of texts, such as ["shop"]', right)
+        raise _Fault(f'`{right}` must be a list of strings, such as ["shop"].', right)
     try:
         return tuple(map(checked_name, given) if right == "tags" else given)
-    except EntryFault as error:
-        raise _Fault(str(error), right) from None
+    except EntryFault:
+        raise _Fault(
+            "Each name in `tags` must consist of 1 to 64 ASCII letters, digits, '_', '.' or '-',"
+            " and can't begin with '.' or '-'.",
+            right,
+        ) from None
 
 
 def _line_of(text: str, table: str, field: str) -> int:

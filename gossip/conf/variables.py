@@ -49,12 +49,13 @@ def describe_variables() -> str:
     return "\n".join(_describe(variable) for variable in VARIABLES)
 
 
-def suggest(name: str) -> str:
-    """Return a "did you mean" suffix for an unknown variable name, or "" if no name is similar."""
+def advice_for_unknown(name: str) -> str:
+    """Return a sentence that suggests a similar variable name, or says where to find the names."""
     if f"GOSSIP_{name}" in NAMES:
-        return f": did you mean GOSSIP_{name}?"
-    nearest = difflib.get_close_matches(name, NAMES, n=1, cutoff=0.75)
-    return f": did you mean {nearest[0]}?" if nearest else ""
+        return f"Did you mean GOSSIP_{name}?"
+    if nearest := difflib.get_close_matches(name, NAMES, n=1, cutoff=0.75):
+        return f"Did you mean {nearest[0]}?"
+    return "Check its spelling in docs/reference/settings.md, or remove it."
 
 
 def engine_digests(node: NodeSettings) -> Digests:

@@ -114,20 +114,20 @@ def test_files_accept_utf8_utf16_comments_and_blank_lines(
 
 
 NO_KEYS = [
-    ("", "there is no key in it"),
-    ("# only words\n\n", "there is no key in it"),
-    (f"{OLD}\n\n{NEW[:-1]}\n", "line 3 is no whole key"),
-    (f"{OLD}{NEW}\n", "line 1 is no whole key"),
-    (f"# ours{NEW}\n", "line 1 has a key that is joined to a comment"),
-    (f"{OLD} {NEW}", "line 1 is no whole key"),
-    (f"key={OLD}", "line 1 is no whole key"),
-    ("correct horse battery staple", "line 1 is no whole key"),
-    (f"{OLD}\n".encode() + b"\xff\n", "line 2 is not UTF-8"),
+    ("", "The file contains no cluster key"),
+    ("# only words\n\n", "The file contains no cluster key"),
+    (f"{OLD}\n\n{NEW[:-1]}\n", "Line 3 isn't a valid cluster key"),
+    (f"{OLD}{NEW}\n", "Line 1 isn't a valid cluster key"),
+    (f"# ours{NEW}\n", "Line 1 has a key that is joined to a comment"),
+    (f"{OLD} {NEW}", "Line 1 isn't a valid cluster key"),
+    (f"key={OLD}", "Line 1 isn't a valid cluster key"),
+    ("correct horse battery staple", "Line 1 isn't a valid cluster key"),
+    (f"{OLD}\n".encode() + b"\xff\n", "The file can't be decoded, because line 2 is not UTF-8"),
     (
         "\n".join(write_key(new_key()) for _ in range(KEYS + 1)),
-        f"line {KEYS + 1} is one key too many",
+        f"Line {KEYS + 1} exceeds the limit of {KEYS} cluster keys",
     ),
-    ("\n" * (LONGEST + 1), "it has more than 16,777,216 bytes"),
+    ("\n" * (LONGEST + 1), "The file is larger than the limit of 16,777,216 bytes"),
 ]
 
 
@@ -137,27 +137,27 @@ def test_invalid_keys_file_is_rejected_without_revealing_keys(
 ) -> None:
     operator.writes_keys(content)
     line = operator.refusal()
-    assert line.startswith(f"GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: {problem}")
+    assert line.startswith(f"GOSSIP_CLUSTER_KEYS_FILE={operator.keys} can't be used. {problem}")
     assert line.isprintable()
     for secret in (OLD, NEW, "horse"):
         assert secret[-20:] not in line
 
 
 NO_MEMBERS = [
-    ("#\n", "there is no member in it"),
-    (f"node-1 {NODE_KEY}\nnode-2\n", "line 2 is no id"),
-    (NODE_KEY, "line 1 is no id"),
-    (f"# ours0x{OTHER_KEY} {NODE_KEY}", "line 1 has a member that is joined to a comment"),
-    (f"node-1 {NODE_KEY}0", "line 1 is no id"),
-    (f"node-1 {NODE_KEY}node-2 {NODE_KEY}", "line 1 is no id"),
-    (f"node-1 {NODE_KEY} node-2 {NODE_KEY}", "line 1 is no id"),
-    (f"{'é' * 128}x {NODE_KEY}", "line 1 is no id"),
-    (f"\u200bnode-1 {NODE_KEY}", "line 1 is no id"),
-    (OLD, "line 1 is no id"),
-    ("a" + " " * 1_000_000 + "b", "line 1 is no id"),
+    ("#\n", "The file lists no members"),
+    (f"node-1 {NODE_KEY}\nnode-2\n", "Line 2 isn't a node ID"),
+    (NODE_KEY, "Line 1 isn't a node ID"),
+    (f"# ours0x{OTHER_KEY} {NODE_KEY}", "Line 1 has a member that is joined to a comment"),
+    (f"node-1 {NODE_KEY}0", "Line 1 isn't a node ID"),
+    (f"node-1 {NODE_KEY}node-2 {NODE_KEY}", "Line 1 isn't a node ID"),
+    (f"node-1 {NODE_KEY} node-2 {NODE_KEY}", "Line 1 isn't a node ID"),
+    (f"{'é' * 128}x {NODE_KEY}", "Line 1 isn't a node ID"),
+    (f"\u200bnode-1 {NODE_KEY}", "Line 1 isn't a node ID"),
+    (OLD, "Line 1 isn't a node ID"),
+    ("a" + " " * 1_000_000 + "b", "Line 1 isn't a node ID"),
     (
         "\n".join(f"{number} {NODE_KEY}" for number in range(MEMBERS + 1)),
-        f"line {MEMBERS + 1} is one member too many",
+        f"Line {MEMBERS + 1} exceeds the limit of {MEMBERS:,} members",
     ),
 ]
 
@@ -168,7 +168,7 @@ def test_invalid_members_file_is_rejected_with_reason(
 ) -> None:
     operator.writes_members(content)
     line = operator.refusal()
-    assert line.startswith(f"GOSSIP_MEMBERS_FILE={operator.members}: {problem}")
+    assert line.startswith(f"GOSSIP_MEMBERS_FILE={operator.members} can't be used. {problem}")
     assert OLD not in line
 
 
@@ -186,11 +186,11 @@ def test_cluster_keys_file_is_rejected_if_missing_or_not_regular_file(
     operator: Operator, tmp_path: Path
 ) -> None:
     operator.variables["GOSSIP_CLUSTER_KEYS_FILE"] = str(tmp_path / "none")
-    assert operator.refusal().endswith("none: it cannot be read (No such file or directory)")
+    assert "none can't be used. The file can't be read (No such file or" in operator.refusal()
     os.mkfifo(tmp_path / "pipe")
     for path in (tmp_path, tmp_path / "pipe"):
         operator.variables["GOSSIP_CLUSTER_KEYS_FILE"] = str(path)
-        assert operator.refusal().endswith("it is not a regular file")
+        assert "It is not a regular file." in operator.refusal()
 
 
 def test_edited_keys_file_takes_effect_after_two_polls_read_same_content(
@@ -227,7 +227,7 @@ def test_key_or_member_appended_to_comment_line_is_ignored_with_warning(
     before = running.rules
     operator.writes_keys(keys + NEW + end)
     operator.writes_members(members + MEMBER + end)
-    line = f"line {len(layout.splitlines())}"
+    line = f"Line {len(layout.splitlines())}"
     for files in running, operator.start():
         assert files.latest() == before
         assert [problem.partition(" that is joined")[0] for problem in files.problems] == [
@@ -297,8 +297,8 @@ def test_last_valid_cluster_keys_stay_in_use_if_keys_file_becomes_invalid(
     assert changed.keys == (key(OLD),)
     assert changed.members == {("node-1", NODE_KEY)}
     [problem] = files.problems
-    assert problem.startswith(f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: ")
-    assert problem.endswith("; what it held before stays in force")
+    assert problem.startswith(f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys} can't ")
+    assert problem.endswith(". The node keeps using the previous contents until you fix this.")
     assert files.poll() is None
     assert files.problems == (problem,)
 
@@ -367,5 +367,5 @@ def test_generated_line_for_members_file_can_be_parsed(operator: Operator, node_
 
 @pytest.mark.parametrize("node_id", ["#7", " a", "a\nb", f"a {OTHER_KEY} #"])
 def test_generating_line_for_members_file_fails_for_unrepresentable_node_id(node_id: str) -> None:
-    with pytest.raises(ConfigurationError, match="no members file can name"):
+    with pytest.raises(ConfigurationError, match="can't be listed in a members file"):
         member_line(node_id, NODE_KEY)

@@ -141,7 +141,7 @@ async def test_subscription_reconnects_if_redis_freezes_but_not_if_idle(tmp_path
 
 @pytest.mark.parametrize("password", ["hunter#2", "hunter@/2", "hunter?2"])
 def test_unencoded_redis_password_error_suggests_percent_encoding(password):
-    with pytest.raises(ConfigurationError, match="percent-encode") as refusal:
+    with pytest.raises(ConfigurationError, match="Percent-encode") as refusal:
         at(f"redis://:{password}@localhost")
     assert "hunter" not in str(refusal.value)
 

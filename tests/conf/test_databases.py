@@ -57,7 +57,7 @@ def test_missing_driver_error_names_package_to_install(
     with pytest.raises(ConfigurationError) as refusal:
         settings_of(Database(name="g", password="secret"), Path("/data"))
     line = str(refusal.value)
-    assert line.startswith("DATABASE_URL names a PostgreSQL database, and its driver is missing: ")
+    assert line.startswith("The node is configured to use PostgreSQL, but the driver can't be")
     assert "pip install 'psycopg[binary]" in line
     assert "\n" not in line
     assert "secret" not in line
@@ -65,7 +65,7 @@ def test_missing_driver_error_names_package_to_install(
 
 def test_unquoted_database_url_split_by_shell_is_detected() -> None:
     assert settings_of(None, Path("/data"), {"host": "of the shell"})
-    with pytest.raises(ConfigurationError, match="DATABASE_URL='…' in single quotes"):
+    with pytest.raises(ConfigurationError, match="single quotes, as in DATABASE_URL='"):
         settings_of(None, Path("/data"), {"sslrootcert": "/etc/ssl/db.pem"})
 
 
@@ -89,6 +89,8 @@ def test_separating_node_database_preserves_custom_options_of_site_database() ->
 
 @pytest.mark.parametrize("url", ["", "mysql://me:secret@localhost/node"])
 def test_invalid_node_url_is_rejected_without_revealing_password(url) -> None:
-    with pytest.raises(ConfigurationError, match="`node_url` must be postgres://") as refusal:
+    with pytest.raises(
+        ConfigurationError, match=r"`node_url` .* must be .* postgres://"
+    ) as refusal:
         separated({}, node_url=url)
     assert "secret" not in str(refusal.value)

@@ -60,7 +60,7 @@ def test_dotenv_warning_lists_only_variables_missing_from_environment(tmp_path, 
     ]
     (tmp_path / ".env").write_bytes(end.join(lines).encode(encoding))
     warning = unread_dotenv({"GOSSIP_FANOUT": "3"}, tmp_path)
-    assert "lacks GOSSIP_REGION, GOSSIP_TAGS: " in warning
+    assert "ignores GOSSIP_REGION, GOSSIP_TAGS in that file" in warning
 
 
 @pytest.mark.parametrize("make", [os.mkdir, os.mkfifo, lambda _: None])
@@ -73,4 +73,4 @@ def test_no_warning_if_dotenv_is_directory_pipe_or_missing(tmp_path, make):
 @pytest.mark.parametrize("value", ["Урал", "上海"])
 def test_dotenv_warning_detects_variable_with_non_latin_value(tmp_path, encoding, value):
     (tmp_path / ".env").write_text(f"GOSSIP_REGION={value}\n", encoding)
-    assert "lacks GOSSIP_REGION: " in unread_dotenv({}, tmp_path)
+    assert "ignores GOSSIP_REGION in that file" in unread_dotenv({}, tmp_path)

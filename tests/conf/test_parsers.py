@@ -20,7 +20,7 @@ from gossip.core.errors import ConfigurationError
 def test_url_setting_rejects_host_that_javascript_url_parser_rejects(
     name: str, url: str, host: str
 ) -> None:
-    with pytest.raises(ConfigurationError, match=f"{name}.*a host that browsers take"):
+    with pytest.raises(ConfigurationError, match=f"{name}.*whose last part isn't a number"):
         load({name: url.format(host)}, Path("/somewhere"))
 
 
@@ -28,7 +28,7 @@ def test_url_setting_rejects_host_that_javascript_url_parser_rejects(
     "origin", ["http://]1:[::80", "http://[::1]x:80", "http://a[::1]", "http://[v1.a]"]
 )
 def test_cors_origins_rejects_misplaced_brackets(origin):
-    with pytest.raises(ConfigurationError, match=r"GOSSIP_CORS_ORIGINS.*an origin such as"):
+    with pytest.raises(ConfigurationError, match=r"GOSSIP_CORS_ORIGINS.*an origin, which is"):
         load({"GOSSIP_CORS_ORIGINS": origin}, Path("/somewhere"))
 
 

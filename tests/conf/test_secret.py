@@ -47,7 +47,7 @@ def test_secret_key_file_may_be_utf8_or_utf16(tmp_path: Path, encoding: str) -> 
 
 
 @pytest.mark.parametrize(
-    ("content", "problem"), [(b"", "is empty: remove it"), (b"\xe9", "line 1 is not UTF-8")]
+    ("content", "problem"), [(b"", "is empty.* Delete the file"), (b"\xe9", "isn't valid UTF-8")]
 )
 def test_empty_or_undecodable_key_file_error_includes_file_name(
     tmp_path: Path, content: bytes, problem: str
@@ -59,5 +59,5 @@ def test_empty_or_undecodable_key_file_error_includes_file_name(
 
 def test_unreadable_key_file_error_includes_file_name(tmp_path: Path) -> None:
     (tmp_path / FILE_NAME).mkdir()
-    with pytest.raises(ConfigurationError, match=f"{FILE_NAME} cannot be read or made"):
+    with pytest.raises(ConfigurationError, match=f"Can't read or create .*{FILE_NAME}"):
         secret_key(settings(tmp_path))

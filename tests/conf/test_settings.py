@@ -129,8 +129,8 @@ def test_tls_certificate_changes_default_urls_to_https_and_wss() -> None:
 
 
 def test_tls_key_file_requires_certificate_file() -> None:
-    assert refusal(GOSSIP_TLS_KEY_FILE="/key.pem") == (
-        "GOSSIP_TLS_KEY_FILE must come with GOSSIP_TLS_CERT_FILE"
+    assert refusal(GOSSIP_TLS_KEY_FILE="/key.pem").startswith(
+        "GOSSIP_TLS_KEY_FILE is set, but GOSSIP_TLS_CERT_FILE isn't. Set GOSSIP_TLS_CERT_FILE"
     )
 
 
@@ -141,7 +141,9 @@ def test_worker_host_is_empty_unless_configured() -> None:
 
 @pytest.mark.parametrize("address", ["0.0.0.0", "::"])
 def test_worker_host_rejects_wildcard_address(address: str) -> None:
-    assert refusal(GOSSIP_WORKER_HOST=address).startswith(f"GOSSIP_WORKER_HOST='{address}' must")
+    assert refusal(GOSSIP_WORKER_HOST=address).startswith(
+        f"GOSSIP_WORKER_HOST='{address}' is invalid"
+    )
 
 
 def test_invalid_value_error_starts_with_variable_name() -> None:
@@ -194,9 +196,9 @@ def test_peers_must_authenticate_by_default_if_keys_file_or_members_file_is_set(
 
 
 def test_requiring_peer_authentication_without_keys_file_or_members_file_is_an_error() -> None:
-    assert refusal(GOSSIP_ADMISSION="require") == (
-        "GOSSIP_ADMISSION='require' needs GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE:"
-        " nobody could get in"
+    assert refusal(GOSSIP_ADMISSION="require").startswith(
+        "GOSSIP_ADMISSION='require' would reject every peer, because the node has no way to"
+        " authenticate them. Set GOSSIP_CLUSTER_KEYS_FILE or GOSSIP_MEMBERS_FILE"
     )
 
 
@@ -208,7 +210,8 @@ def test_valid_cluster_name_is_accepted(name: str) -> None:
 @pytest.mark.parametrize("text", ["a b", "a:b", "a/b", "é", "a" * 61 + ".org"])
 def test_invalid_cluster_name_is_rejected(text: str) -> None:
     assert refusal(GOSSIP_CLUSTER=text) == (
-        f"GOSSIP_CLUSTER='{text}' must be at most 64 letters, digits and -_."
+        f"GOSSIP_CLUSTER='{text}' is invalid. It must be at most 64 characters long, and contain"
+        " only ASCII letters, digits, '-', '_' and '.'."
     )
 
 
@@ -216,8 +219,10 @@ def test_invalid_cluster_name_is_rejected(text: str) -> None:
     "name", ["GOSSIP_CLUSTER", "GOSSIP_CLUSTER_KEYS_FILE", "GOSSIP_MEMBERS_FILE"]
 )
 def test_cluster_key_in_wrong_variable_is_rejected_and_hidden(name: str) -> None:
-    line = refusal(**{name: write_key(new_key())})
-    assert line == f"{name} contains a key, which belongs in a file"
+    key = write_key(new_key())
+    line = refusal(**{name: key})
+    assert line.startswith(f"{name} contains a secret key")
+    assert key[-20:] not in line
 
 
 INTEGERS = [
@@ -245,11 +250,17 @@ def test_integers_at_range_limits_are_accepted(name: str, field: str, low: int, 
 
 @pytest.mark.parametrize(("name", "low", "high"), [(row[0], row[2], row[3]) for row in INTEGERS])
 def test_integers_just_outside_range_are_rejected(name: str, low: int, high: int) -> None:
-    word = "auto, or " if name in {"GOSSIP_MAX_TTL", "GOSSIP_SUSPICION_TIMEOUT"} else ""
+    word = "'auto' or " if name in {"GOSSIP_MAX_TTL", "GOSSIP_SUSPICION_TIMEOUT"} else ""
     for number in (low - 1, high + 1):
-        assert refusal(**{name: str(number)}) == (
-            f"{name}='{number}' must be {word}an integer from {low} to {high}"
+        assert refusal(**{name: str(number)}).startswith(
+            f"{name}='{number}' is invalid. It must be {word}an integer from {low} to {high}."
         )
+
+
+def test_error_for_value_with_unit_suffix_explains_expected_unit() -> None:
+    assert "The value is in milliseconds" in refusal(GOSSIP_INTERVAL="5s")
+    assert "The value is in bytes" in refusal(GOSSIP_MAX_STATE_BYTES="2GB")
+    assert refusal(GOSSIP_FANOUT="3x").endswith("an integer from 1 to 64.")
 
 
 @pytest.mark.parametrize("text", ["abc", "5.0", "1e3", "0x10", "+5", "٣", "5 000", "9" * 5000])
@@ -261,7 +272,7 @@ def test_non_integer_value_is_rejected(text: str) -> None:
 
 def test_heartbeat_interval_must_be_below_explicit_suspicion_timeout() -> None:
     given = {"GOSSIP_SUSPICION_TIMEOUT": "30000"}
-    assert refusal(**given, GOSSIP_HEARTBEAT_INTERVAL="30000") == (
+    assert refusal(**given, GOSSIP_HEARTBEAT_INTERVAL="30000").startswith(
         "GOSSIP_HEARTBEAT_INTERVAL='30000' must be less than GOSSIP_SUSPICION_TIMEOUT (30000)"
     )
     assert settings(**given, GOSSIP_HEARTBEAT_INTERVAL="29999").heartbeat_interval == 29_999
@@ -269,8 +280,9 @@ def test_heartbeat_interval_must_be_below_explicit_suspicion_timeout() -> None:
 
 def test_cleanup_timeout_must_be_at_least_explicit_suspicion_timeout() -> None:
     given = {"GOSSIP_SUSPICION_TIMEOUT": "30000"}
-    assert refusal(**given, GOSSIP_CLEANUP_TIMEOUT="29999") == (
-        "GOSSIP_CLEANUP_TIMEOUT='29999' must be no less than GOSSIP_SUSPICION_TIMEOUT (30000)"
+    assert refusal(**given, GOSSIP_CLEANUP_TIMEOUT="29999").startswith(
+        "GOSSIP_CLEANUP_TIMEOUT='29999' must be at least as long as"
+        " GOSSIP_SUSPICION_TIMEOUT (30000)"
     )
     assert settings(**given, GOSSIP_CLEANUP_TIMEOUT="30000").cleanup_timeout == 30_000
 
@@ -308,8 +320,8 @@ def test_suspicion_timeout_below_two_seconds_causes_warning() -> None:
 
 def test_startup_log_mentions_explicit_suspicion_timeout_and_hop_limit() -> None:
     timeout, hops = fixed_limits(settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_MAX_TTL="5"))
-    assert "silent for at least 30 s" in timeout
-    assert "about 2 s if the variable is unset" in timeout
+    assert "silent for at least 30 seconds" in timeout
+    assert "Unset the variable to detect failures in about 2 seconds" in timeout
     assert hops.startswith("GOSSIP_MAX_TTL is 5,")
 
 
@@ -368,20 +380,28 @@ def test_bootstrap_peers_exclude_own_url_and_duplicates() -> None:
 def test_p2p_bootstrap_peers_works_with_deprecation_warning() -> None:
     node = settings(P2P_BOOTSTRAP_PEERS="ws://a/ws")
     assert node.bootstrap_peers == ("ws://a/ws",)
-    assert node.warnings == ("P2P_BOOTSTRAP_PEERS is an old name: use GOSSIP_BOOTSTRAP_PEERS",)
+    assert node.warnings == (
+        "P2P_BOOTSTRAP_PEERS is deprecated. Rename it to GOSSIP_BOOTSTRAP_PEERS.",
+    )
 
 
 def test_gossip_bootstrap_peers_overrides_p2p_bootstrap_peers() -> None:
     node = settings(P2P_BOOTSTRAP_PEERS="ws://a/ws", GOSSIP_BOOTSTRAP_PEERS="ws://b/ws")
     assert node.bootstrap_peers == ("ws://b/ws",)
     assert node.warnings == (
-        "P2P_BOOTSTRAP_PEERS is ignored, because GOSSIP_BOOTSTRAP_PEERS is set",
+        (
+            "P2P_BOOTSTRAP_PEERS is ignored, because GOSSIP_BOOTSTRAP_PEERS is set. Remove"
+            " P2P_BOOTSTRAP_PEERS."
+        ),
     )
 
 
 def test_p2p_port_is_ignored_with_warning() -> None:
     assert settings(P2P_PORT="4000").warnings == (
-        "P2P_PORT has no effect: there is one port now, PORT",
+        (
+            "P2P_PORT has no effect, because the node uses PORT for both HTTP clients and peers."
+            " Remove P2P_PORT."
+        ),
     )
 
 
@@ -454,7 +474,9 @@ def test_host_accepts_ip_address_or_host_name(address: str) -> None:
 
 @pytest.mark.parametrize("text", ["1.2.3", "256.0.0.1", "a b", "-a", "http://h", "a..b", "h:80"])
 def test_invalid_host_is_rejected(text: str) -> None:
-    assert refusal(HOST=text) == f"HOST='{text}' must be an IP address or a host name"
+    assert refusal(HOST=text).startswith(
+        f"HOST='{text}' is invalid. It must be an IP address or a host name"
+    )
 
 
 def test_host_name_is_limited_to_253_characters() -> None:
@@ -486,10 +508,10 @@ def test_boolean_accepts_common_words_for_true_and_false(text: str, value: bool)
 
 def test_unknown_choice_is_rejected() -> None:
     assert refusal(GOSSIP_COMPAT_MISSING_200="maybe") == (
-        "GOSSIP_COMPAT_MISSING_200='maybe' must be true or false"
+        "GOSSIP_COMPAT_MISSING_200='maybe' is invalid. It must be true or false."
     )
     assert refusal(GOSSIP_LOG_LEVEL="loud") == (
-        "GOSSIP_LOG_LEVEL='loud' must be one of debug, info, warning, error"
+        "GOSSIP_LOG_LEVEL='loud' is invalid. It must be 'debug', 'info', 'warning' or 'error'."
     )
     assert settings(GOSSIP_LOG_LEVEL="DEBUG").log_level == "debug"
 
@@ -509,7 +531,9 @@ def test_dial_allow_accepts_host_names_that_look_hexadecimal() -> None:
 @pytest.mark.parametrize("name", ["GOSSIP_DIAL_ALLOW", "GOSSIP_DIAL_DENY"])
 @pytest.mark.parametrize("text", ["10.0.0.1/8", "10.0.0", "10.0.0.0/33", "*.example", "fd00::/x"])
 def test_invalid_dial_rule_is_rejected(name: str, text: str) -> None:
-    assert refusal(**{name: text}).startswith(f"{name}='{text}' must be a list")
+    assert refusal(**{name: text}).startswith(
+        f"{name}='{text}' is invalid. It must be a comma-separated list"
+    )
 
 
 def test_api_tokens_are_parsed_as_comma_separated_list() -> None:
@@ -523,14 +547,17 @@ def test_reads_need_token_only_if_required_by_read_access_setting() -> None:
     assert not settings(GOSSIP_API_TOKENS=tokens).reads_need_token
     assert settings(GOSSIP_API_TOKENS=tokens, GOSSIP_READ_ACCESS="token").reads_need_token
     assert refusal(GOSSIP_READ_ACCESS="token") == (
-        "GOSSIP_READ_ACCESS='token' needs GOSSIP_API_TOKENS, GOSSIP_READ_TOKENS or"
-        " GOSSIP_TOKENS_FILE: nobody could read"
+        "GOSSIP_READ_ACCESS='token' would reject every HTTP read, because the node has no tokens."
+        " Set GOSSIP_API_TOKENS, GOSSIP_READ_TOKENS or GOSSIP_TOKENS_FILE too."
     )
 
 
 def test_short_token_causes_warning() -> None:
     assert settings(GOSSIP_API_TOKENS="0123456789abcde").warnings == (
-        "GOSSIP_API_TOKENS has a token shorter than 16 characters, which is easy to guess",
+        (
+            "GOSSIP_API_TOKENS has a token shorter than 16 characters, which is easy to guess."
+            " Replace it with the output of `openssl rand -hex 24`."
+        ),
     )
 
 
@@ -541,7 +568,7 @@ def test_secrets_are_hidden_in_errors_and_repr() -> None:
     }
     for name in SECRET_NAMES:
         line = refusal(**{name: "hush h"})
-        assert line.startswith(f"{name} must be")
+        assert line.startswith(f"{name} is invalid. It must be")
         assert "hush" not in line
     given = settings(
         GOSSIP_API_TOKENS="hush-hush-hush-hush",
@@ -563,20 +590,23 @@ def test_redis_url_is_unset_by_default_and_configurable() -> None:
 
 def test_invalid_redis_url_gives_one_line_error() -> None:
     line = refusal(GOSSIP_REDIS_URL="http://h:6379")
-    assert line.startswith("GOSSIP_REDIS_URL must be redis://host:port/db")
+    assert line.startswith(
+        "GOSSIP_REDIS_URL is invalid. It must be a URL of the form redis://host:"
+    )
     assert line.isprintable()
 
 
 @pytest.mark.parametrize("text", ["a b", "{a}", "a/b", "é", "a" * 61 + ".org"])
 def test_invalid_redis_prefix_is_rejected(text: str) -> None:
     assert refusal(GOSSIP_REDIS_PREFIX=text) == (
-        f"GOSSIP_REDIS_PREFIX='{text}' must be at most 64 letters, digits and -_.:"
+        f"GOSSIP_REDIS_PREFIX='{text}' is invalid. It must be at most 64 characters long, and"
+        " contain only ASCII letters, digits, '-', '_', '.' and ':'."
     )
 
 
 def test_superuser_username_requires_password() -> None:
     line = refusal(DJANGO_SUPERUSER_USERNAME="operator")
-    assert line.startswith("DJANGO_SUPERUSER_USERNAME='operator' must come with")
+    assert line.startswith("DJANGO_SUPERUSER_USERNAME='operator' is set, but DJANGO_SUPERUSER_PASS")
     assert settings(DJANGO_SUPERUSER_PASSWORD="long enough").superuser is None
 
 
@@ -678,10 +708,11 @@ def test_network_reachable_node_warns_if_it_has_no_api_tokens(exposed: dict[str,
 
 def test_unknown_variable_warning_suggests_similar_name() -> None:
     node = settings(GOSSIP_FANOUTS="3", GOSSIP_ZZZ="1", P2P_PORTS="1", GOSSIP_EMPTY="", FANOUT="3")
+    unknown = "is not a variable of this node, so the node ignores it."
     assert node.warnings == (
-        "GOSSIP_FANOUTS is not a variable of this node: did you mean GOSSIP_FANOUT?",
-        "GOSSIP_ZZZ is not a variable of this node",
-        "P2P_PORTS is not a variable of this node: did you mean P2P_PORT?",
+        f"GOSSIP_FANOUTS {unknown} Did you mean GOSSIP_FANOUT?",
+        f"GOSSIP_ZZZ {unknown} Check its spelling in docs/reference/settings.md, or remove it.",
+        f"P2P_PORTS {unknown} Did you mean P2P_PORT?",
     )
 
 

@@ -105,13 +105,13 @@ def test_invalid_toml_in_tokens_file_gives_accurate_error(
 
 def test_error_hides_invalid_read_access_value(tmp_path: Path) -> None:
     said = complaints(tmp_path, {"GOSSIP_READ_ACCESS": "hunter"})
-    assert said == "GOSSIP_READ_ACCESS must be one of open, token"
+    assert said == "GOSSIP_READ_ACCESS is invalid. It must be 'open' or 'token'."
 
 
 def test_missing_file_error_shows_path_even_if_directory_looks_like_token(tmp_path: Path) -> None:
     (directory := tmp_path / TOKENS["hexadecimal"]).mkdir()
     file = directory / "secrets" / "cluster-2026.keys"
-    assert f"={file}: " in complaints(tmp_path, {"GOSSIP_CLUSTER_KEYS_FILE": str(file)})
+    assert f"={file} can't be used" in complaints(tmp_path, {"GOSSIP_CLUSTER_KEYS_FILE": str(file)})
 
 
 def links(service: str) -> dict[str, str]:
@@ -178,7 +178,10 @@ def test_environment_variable_overridden_by_gossip_dict_causes_warning(
     name: str, given: object, text: str
 ) -> None:
     assert load_given({name: given}, {name: text}, ROOT).warnings == (
-        f"the environment variable {name} is ignored, because the GOSSIP dictionary also sets it",
+        (
+            f"The environment variable {name} is ignored, because the GOSSIP dictionary also sets"
+            " it. Remove it from one of the two places."
+        ),
     )
 
 

@@ -77,4 +77,4 @@ def test_identity_command_rejects_node_id_invalid_in_members_file(
     unborn.settings["NODE_ID"] = "#7"
     status, output, errors = gossip(unborn, "identity")
     assert (status, output) == (1, b"")
-    assert errors.splitlines()[-1].endswith("no members file can name '#7': set another NODE_ID")
+    assert "The node ID '#7' can't be listed in a members file" in errors.splitlines()[-1]

@@ -366,7 +366,7 @@ LOGGING = {
         (CLOSED, None),
         (
             CLOSED.replace("IsAuthenticated", "DjangoModelPermissionsOrAnonReadOnly"),
-            "a different default",
+            "Remove that class from DEFAULT_PERMISSION_CLASSES",
         ),
     ],
 )

@@ -42,7 +42,7 @@ def test_every_server_rejects_invalid_setting_with_same_error_line(
     tmp_path: Path, launch: Launch
 ) -> None:
     line = _only_line(_node(tmp_path, launch, GOSSIP_FANOUT="0"))
-    assert line == "GOSSIP_FANOUT='0' must be an integer from 1 to 64\n"
+    assert line == "GOSSIP_FANOUT='0' is invalid. It must be an integer from 1 to 64.\n"
 
 
 def test_a_node_refuses_to_start_on_a_port_in_use(tmp_path: Path) -> None:
@@ -66,7 +66,7 @@ def test_invalid_members_file_error_includes_line_number(tmp_path: Path) -> None
     members = tmp_path / "members"
     members.write_text("node-1\n")
     line = _only_line(_node(tmp_path, GOSSIP_MEMBERS_FILE=str(members)))
-    assert line.startswith(f"GOSSIP_MEMBERS_FILE={members}: line 1 ")
+    assert line.startswith(f"GOSSIP_MEMBERS_FILE={members} can't be used. Line 1 ")
 
 
 def test_a_node_refuses_a_ca_file_that_it_cannot_read(tmp_path: Path) -> None:

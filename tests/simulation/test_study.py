@@ -287,15 +287,29 @@ def test_simulategossip_prints_statistics_and_writes_svg_chart(tmp_path: Path) -
         ("latency", -1.0, "--latency must be a number that is not negative"),
         ("churn", float("inf"), "--churn must be a number that is not negative"),
         ("kills", 99, "--kills 99 must leave two of 5 nodes"),
-        ("probe_interval", 9, "--probe-interval='9' must be an integer from 10 to 3600000"),
-        ("fanout", -1, "--fanout='-1' must be an integer from 1 to 64"),
+        (
+            "probe_interval",
+            9,
+            (
+                "--probe-interval='9' is invalid. It must be an integer from 10 to 3600000. The"
+                " value is in milliseconds, so write 60000 for 60 seconds, for example."
+            ),
+        ),
+        ("fanout", -1, "--fanout='-1' is invalid. It must be an integer from 1 to 64."),
         (
             *("heartbeat_interval", 30_000),
-            "--heartbeat-interval='30000' must be less than --suspicion-timeout (30000)",
+            (
+                "--heartbeat-interval='30000' must be less than --suspicion-timeout (30000), or"
+                " connections would time out between heartbeats. Lower the interval, or raise the"
+                " timeout."
+            ),
         ),
         (
             *("cleanup_timeout", 29_999),
-            "--cleanup-timeout='29999' must be no less than --suspicion-timeout (30000)",
+            (
+                "--cleanup-timeout='29999' must be at least as long as --suspicion-timeout"
+                " (30000). Raise the cleanup timeout, or lower the suspicion timeout."
+            ),
         ),
         ("picture", Path("/nowhere/x.svg"), "/nowhere/x.svg: cannot be written"),
     ],

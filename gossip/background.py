@@ -62,7 +62,10 @@ def run_in_background(job: J) -> J:
                     await asyncio.sleep(10)
     """
     if not inspect.iscoroutinefunction(job):
-        raise TypeError(f"{job!r} must be a coroutine function: what blocks cannot be stopped")
+        raise TypeError(
+            f"{job!r} must be a coroutine function, so that the node can cancel it at shutdown."
+            " Define it with `async def`, and run blocking code with sync_to_async()."
+        )
     _jobs.append(job)
     return job
 
@@ -123,7 +126,12 @@ async def keep_running(job: Job) -> None:
         except asyncio.CancelledError:
             if _is_cancelled():
                 raise
-            _log.warning("job_failed", job=name, detail="what it waited for was cancelled")
+            _log.warning(
+                "job_failed",
+                job=name,
+                detail="A task that the job was awaiting was cancelled, so the job will be"
+                " restarted. If that is expected, catch the CancelledError in the job.",
+            )
         except GossipError as error:
             _log.warning("job_failed", job=name, detail=str(error))
         except Exception as error:  # noqa: BLE001  # a project's job can raise anything

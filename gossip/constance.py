@@ -131,7 +131,10 @@ class GossipBackend(Backend):  # type: ignore[misc]  # constance has no types
         except Exception as error:  # noqa: BLE001  # the site's own decoders may raise anything
             if self._logged.get(key) != data:
                 self._logged[key] = data
-                detail = f"the setting has its default: {error!r:.200}"
+                detail = (
+                    f"The stored value can't be decoded ({error!r:.200}), so the setting uses its"
+                    " default. Save the setting again, or delete the key."
+                )
                 _log.error("constance_undecodable", key=PREFIX + key, detail=detail)
             return None
 

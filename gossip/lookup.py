@@ -150,8 +150,8 @@ class Lookup(registry.Fallback):
         # such a process, check that the node is really down before warning.
         if can_have_threads() or not (_may_run_elsewhere(node) or _responds(node)):
             detail = (
-                "reads use its database, and miss changes of peers;"
-                " check `manage.py rungossip --no-web`"
+                "The node isn't running, so reads use its database and don't see changes from"
+                " peers. Check that `manage.py rungossip --no-web` is running."
             )
             _log.warning("node_missing", data_dir=str(node.data_dir), detail=detail)
 

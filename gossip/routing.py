@@ -35,8 +35,9 @@ def websocket_application(
         _log.warning(
             "websocket_path_taken",
             path=public,
-            detail="the node takes this path, so the site's own WebSocket there is unreachable",
-            remedy="give GOSSIP_PUBLIC_URL another path, such as /gossip/ws",
+            detail="The node accepts its peers at this path, so the site's own WebSocket there is"
+            " unreachable.",
+            remedy="Give GOSSIP_PUBLIC_URL another path, such as /gossip/ws.",
         )
     prefixes = (re.escape(each.removesuffix("ws").lstrip("/")) for each in paths)
     peers = URLRouter([re_path(f"^{each}", URLRouter(websocket_urlpatterns)) for each in prefixes])

@@ -41,7 +41,11 @@ def make_first_user(name: str, password: str, email: str) -> None:
     except (TypeError, ValueError) as error:
         # A custom user model may require fields that the `DJANGO_SUPERUSER_*` variables don't
         # supply.
-        _log.warning("administrator_not_made", detail=f"{error}: run `manage.py createsuperuser`")
+        _log.warning(
+            "administrator_not_made",
+            detail=f"The first administrator couldn't be created ({error}). Run `manage.py"
+            " createsuperuser` instead.",
+        )
         return
     finally:
         connection.close()

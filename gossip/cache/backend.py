@@ -53,7 +53,10 @@ class GossipCache(BaseCache):
         try:
             services.checked_key(key)
         except services.EntryFault as fault:
-            raise InvalidCacheKey(f"Invalid cache key: {fault}") from None
+            raise InvalidCacheKey(
+                f"Invalid cache key: {fault}. Use a string of at most {services.LIMITS.key} bytes"
+                " in UTF-8, including the cache's prefix and version. Hash a longer key."
+            ) from None
 
     def get(self, key: Any, default: Any = None, version: int | None = None) -> Any:
         entry = services.get(self._key(key, version))
@@ -206,8 +209,9 @@ class GossipCache(BaseCache):
         found = encoding.namespace(self.key_prefix, self.make_key("key"))
         if found is None:
             raise ImproperlyConfigured(
-                "clear() would delete the state of the whole cluster. It needs a KEY_PREFIX, and a"
-                " KEY_FUNCTION must begin each key with it and '/' or ':'."
+                "clear() would delete all data in the cluster, not only this cache's keys. Set a"
+                " KEY_PREFIX for this cache in CACHES. If it has a KEY_FUNCTION, that function"
+                " must begin each key with the prefix and '/' or ':'."
             )
         return found
 
@@ -224,7 +228,9 @@ def _copies(options: Mapping[str, Any]) -> Copies | None:
     try:
         return checked_copies(options.get("copies", options.get("COPIES")))
     except services.EntryFault as fault:
-        raise ImproperlyConfigured(f"OPTIONS of GossipCache: {fault}") from None
+        raise ImproperlyConfigured(
+            f"The OPTIONS of GossipCache are invalid: {fault}. Correct them in CACHES."
+        ) from None
 
 
 def _wait(async_name: str, write: Write[T]) -> T:

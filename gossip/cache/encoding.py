@@ -5,7 +5,7 @@ from typing import Final
 
 from gossip.core.replica.canonical_json import MAX_SAFE_INTEGER
 from gossip.services import LIMITS, EntryFault
-from gossip.services.validation import value_text
+from gossip.services.validation import TOO_DEEP, value_text
 
 SEPARATOR: Final = "/"
 _SUPPORTED = "GossipCache stores JSON (None, bool, int, float, str, list, dict with str keys)"
@@ -57,7 +57,7 @@ def encode(value: object) -> bytes:
         return value_text(value)
     except EntryFault as fault:
         if fault.reason == "value-json":
-            raise TypeError(f"{_SUPPORTED}: {fault}") from None
+            raise TypeError(f"{_SUPPORTED}. {fault}") from None
         raise
 
 
@@ -66,13 +66,22 @@ def _check_round_trip(value: object, depth: int) -> None:
     # as its base type.
     if type(value) is list or type(value) is dict:
         if depth == 0:
-            raise EntryFault("depth", f"the value is nested deeper than {LIMITS.depth}")
+            raise EntryFault("depth", TOO_DEEP)
         if type(value) is dict and (others := [key for key in value if type(key) is not str]):
-            raise TypeError(f"{_SUPPORTED}, not a key of type {type(others[0]).__name__}")
+            raise TypeError(
+                f"{_SUPPORTED}, not a key of type {type(others[0]).__name__}. Convert the"
+                " dictionary's keys with str()."
+            )
         for item in value.values() if type(value) is dict else value:
             _check_round_trip(item, depth - 1)
     elif type(value) is int:
         if abs(value) > MAX_SAFE_INTEGER:
-            raise TypeError(f"{_SUPPORTED}, not an int beyond ±(2**53 - 1), which would be rounded")
+            raise TypeError(
+                f"{_SUPPORTED}, not an int beyond ±(2**53 - 1), which would be rounded. Store it"
+                " as a string."
+            )
     elif value is not None and type(value) not in (bool, float, str):
-        raise TypeError(f"{_SUPPORTED}, not {type(value).__name__}")
+        raise TypeError(
+            f"{_SUPPORTED}, not {type(value).__name__}. Convert the value first, or use another"
+            " cache backend for it."
+        )

@@ -106,7 +106,10 @@ async def incr(key: str, delta: int, copies: Copies | None) -> int:
             raise ValueError(f"Key '{key}' not found")
         number = entry.data
         if type(number) not in (int, float):
-            raise TypeError(f"The value of '{key}' is not a number")
+            raise TypeError(
+                f"The value of '{key}' is not a number, so it can't be incremented or decremented."
+                " Set it to a number first."
+            )
         total: int = number + delta
         # Keep the exact expiry time. Passing the remaining TTL instead would postpone the expiry on
         # every increment, by the time that the write takes.
@@ -152,4 +155,8 @@ async def _update(key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> 
                     raise
             longest = min(_FIRST_PAUSE * 2**number, _LONGEST_PAUSE)
             await asyncio.sleep(random.uniform(0, longest))  # noqa: S311  # jitter, no secret
-    raise WriteRefused("condition", f"other writes of {key!r} came first, {ATTEMPTS} times")
+    raise WriteRefused(
+        "condition",
+        f"The update of {key!r} failed {ATTEMPTS} times, because other writes changed the key"
+        " first. Nothing was changed. Try again, or spread the writes over several keys.",
+    )

@@ -58,12 +58,12 @@ def _set_in_vain(settings: Any, node: NodeSettings) -> Iterator[str]:
     setting instead of in the environment.
     """
     remedy = (
-        "set it as an environment variable before `GOSSIP = load(...)` in gossipnode/settings.py"
+        "Set it as an environment variable before `GOSSIP = load(...)` in gossipnode/settings.py."
     )
     for name in unread(os.environ, node):
-        yield f"{name} was set too late for the node: {remedy}"
+        yield (f"{name} was set too late for the node, so it has no effect. {remedy}")
     # Don't warn about generic names such as `HOST` and `PORT`, which projects often use for their
     # own Django settings.
     names = NAMES - STANDALONE_ONLY - {"HOST", "PORT"}
     for name in unread({name: getattr(settings, name, None) for name in names}, node):
-        yield f"{name} is a Django setting, which the node does not read: {remedy}"
+        yield (f"{name} is a Django setting, which the node does not read. {remedy}")

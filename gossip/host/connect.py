@@ -171,11 +171,17 @@ def attached(settings: NodeSettings, *, within: float = FIND_WITHIN) -> Iterator
         shared.run(shared.node.client.wait_connected(within))
         ours = None, shared.node, registry.development()
         if not registry.has_own_node() and registry.running() not in ours:
-            raise RuntimeError("this process is attached to another node already")
+            raise RuntimeError(
+                "This process is already attached to another node. Leave that attached() block"
+                " before you start a new one."
+            )
         yield
         return
     if foreign and registry.has_own_node():
-        raise RuntimeError("this process runs a node already, so it cannot attach to another")
+        raise RuntimeError(
+            "This process runs a node already, so it can't attach to another one. Use"
+            " gossipnode.client to call the other node over HTTP."
+        )
     connection = _Connection(settings, foreign=foreign)
     node = connection.node
     try:

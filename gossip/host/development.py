@@ -115,7 +115,11 @@ class _NodeThread(Thread):
             await asyncio.wait((running,), timeout=_POLL)
         if runner.started.is_set():
             # Log this as a warning, because a new Django project hides lower log levels.
-            detail = "DEBUG is on and no node runs, so this process runs one, without peers"
+            detail = (
+                "DEBUG is on and no node is running, so this process started a development node,"
+                " which has no peers. This is normal in development. To connect to peers, run"
+                " `manage.py rungossip`."
+            )
             _log.warning("development_node", data_dir=str(node.data_dir), detail=detail)
             lock = EngineLock(node.data_dir)
             before = lock.last_request()

@@ -31,9 +31,7 @@ GIVE_WAY_WITHIN: Final = 5.0
 
 The wait is limited because that node's process may be suspended.
 """
-RUNS_ELSEWHERE: Final = (
-    "another process runs the node, with the peers and other settings that it was given"
-)
+RUNS_ELSEWHERE: Final = "Another process runs the node, so its peers and other settings apply."
 
 _log = get_logger()
 
@@ -117,7 +115,8 @@ class _LockElection:
             # Poll, because a blocking `flock` call can't be cancelled.
             await asyncio.sleep(POLL_INTERVAL)
         detail = (
-            "it was replaced, or its lock deleted: restart this process, or it cannot take over"
+            "The data directory was replaced, or its lock file was deleted, so this process can"
+            " no longer take over the node. Restart this process."
         )
         _log.error("data_dir_lost", data_dir=str(self._settings.data_dir), detail=detail)
         # Keep running even though the data directory is gone. The operator may need this process's

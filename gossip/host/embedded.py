@@ -34,8 +34,9 @@ This is less than gunicorn's timeout of 30 seconds.
 """
 
 _NO_LIFESPAN: Final = (
-    "no ASGI lifespan has reached `gossip.embed`, so this process runs no node and gets no signals:"
-    " remove `--lifespan off`, or give Granian `--interface asgi`"
+    "The server didn't send an ASGI lifespan event to `gossip.embed`, so this process doesn't run"
+    " a node or receive its signals. Remove `--lifespan off` from the server's command, or start"
+    " Granian with `--interface asgi`."
 )
 
 _log = get_logger()

@@ -88,7 +88,11 @@ def _wait_for_project_database(settings: NodeSettings) -> None:
             _log.error("tables_left_behind", detail=str(error))
             refusals.append(error)
         except (DatabaseFailure, ImproperlyConfigured) as error:
-            _log.warning("project_database_unchecked", detail=str(error))
+            detail = (
+                "The project's database couldn't be checked, so the node is starting without it."
+                f" Check DATABASES and the database server. The error was: {error}"
+            )
+            _log.warning("project_database_unchecked", detail=detail)
         finally:
             connections.close_all()
 
@@ -99,14 +103,22 @@ def _wait_for_project_database(settings: NodeSettings) -> None:
     if refusals:
         raise refusals[0]
     if thread.is_alive():
-        _log.warning("project_database_unchecked", detail="it is slow, so the node starts first")
+        _log.warning(
+            "project_database_unchecked",
+            detail=f"The project's database didn't respond within {PROJECT_TIMEOUT:g} seconds, so"
+            " the node is starting without waiting for it. Check that the database is"
+            " running and reachable.",
+        )
 
 
 def _check_project_database(settings: NodeSettings) -> None:
     for left in left_behind(settings.database_alias):
         _log.warning("tables_left_behind", detail=left)
     if lacks_file("default"):
-        detail = f"`python manage.py migrate` creates {database_name()}"
+        detail = (
+            f"The project's database, {database_name()}, doesn't exist yet. Run `python manage.py"
+            " migrate` to create it."
+        )
         _log.warning("migrations_unapplied", detail=detail)
         return
     _make_first_user(settings)
@@ -119,7 +131,11 @@ def _make_first_user(settings: NodeSettings) -> None:
             make_first_user(*settings.superuser)
         except DatabaseFailure as error:
             # Only warn, because the user model's table may not have been migrated yet.
-            _log.warning("administrator_not_made", detail=str(error))
+            detail = (
+                f"The first administrator couldn't be created ({error}). Run `manage.py migrate`,"
+                " and then restart the node."
+            )
+            _log.warning("administrator_not_made", detail=detail)
 
 
 def _keep_files_private(settings: NodeSettings) -> None:

@@ -34,13 +34,17 @@ def check_same_node(node: NodeSettings, role: Role, taken: DirectoryTaken | None
     """
     advice = _port_advice(node, role)
     if taken is None and advice:
-        _log.warning("port_differs", detail=f"{advice}, unless a proxy forwards that port")
+        _log.warning(
+            "port_differs",
+            detail=f"{advice} If a proxy forwards the announced port to this process, ignore this"
+            " warning.",
+        )
     if taken is None or (holder := taken.holder) is None:
         return
     if advice and holder.endpoint != node.gossip_public_url:
         raise ConfigurationError(
             f"GOSSIP_DATA_DIR={node.data_dir} is in use: process {holder.pid} runs another node"
-            f" there; {advice}"
+            f" there. Each node needs its own data directory. {advice}"
         )
     if role is Role.SERVER and holder.web and holder.port == node.port:
         raise PortServed(f"process {holder.pid} serves port {holder.port}")
@@ -61,8 +65,8 @@ def _port_advice(node: NodeSettings, role: Role) -> str | None:
     if there.port == node.port or not (names_loopback(url) or there.host == node.host):
         return None
     return (
-        f"GOSSIP_PUBLIC_URL announces port {there.port}, but this process listens on"
-        f" {node.port}: set PORT={there.port}"
+        f"GOSSIP_PUBLIC_URL announces port {there.port}, but this process listens on {node.port}."
+        f" Set PORT={there.port}, or correct the URL."
     )
 
 
@@ -119,8 +123,9 @@ def _compare_urls(node: NodeSettings, role: Role, holder: LockHolder) -> None:
         return
     url, endpoint = ours if is_web else theirs
     detail = (
-        "peers may not reach the node while `rungossip` runs it: give both processes the same"
-        f" URLs, such as PUBLIC_URL={url} GOSSIP_PUBLIC_URL={endpoint or 'none'}"
+        "`rungossip` and the web server announce different URLs, so peers may not reach the node"
+        f" while `rungossip` runs it. Give both processes the same URLs, such as PUBLIC_URL={url}"
+        f" GOSSIP_PUBLIC_URL={endpoint or 'none'}"
     )
     _log.warning("urls_differ", detail=detail)
 

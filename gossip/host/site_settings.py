@@ -44,10 +44,14 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     given = getattr(settings, "GOSSIP", {})
     if not isinstance(given, Mapping):
         raise ImproperlyConfigured(
-            "GOSSIP must be a dict of variables: see docs/reference/settings.md"
+            f"GOSSIP must be a dict of variables, not {type(given).__name__}. For example, write"
+            f' GOSSIP = {{"GOSSIP_FANOUT": 3}}.'
         )
     if standalone_only := STANDALONE_ONLY & given.keys():
-        raise ImproperlyConfigured(f"GOSSIP: {min(standalone_only)} is for a node of its own")
+        raise ImproperlyConfigured(
+            f"GOSSIP: {min(standalone_only)} applies only to a standalone node. Remove it from the"
+            " GOSSIP dictionary. A site uses its own DATABASES, SECRET_KEY and users instead."
+        )
     environ = _without(os.environ, STANDALONE_ONLY)
     # The address that the running command listens on overrides the settings.
     environ |= address
@@ -63,7 +67,7 @@ def _load(settings: Any, address: Mapping[str, str]) -> NodeSettings:
     # remote requests to them.
     ours = launch().command in {"runserver", "rungossip"}
     misplaced = tuple(
-        f"{variable.name} is ignored as a top-level setting: move it into the GOSSIP dictionary"
+        f"{variable.name} is ignored as a top-level setting. Move it into the GOSSIP dictionary."
         for variable in VARIABLES
         if variable.name.startswith("GOSSIP_") and hasattr(settings, variable.name)
     )

@@ -95,7 +95,11 @@ class _Sender:
                 target=asyncio.run, args=[self._send()], name="gossip signals", daemon=True
             ).start()
         else:
-            detail = "they need a thread: not under gevent, and not in the master of uWSGI"
+            detail = (
+                "This process won't receive gossipnode's signals, because it can't start a thread"
+                " under gevent or eventlet, or in uWSGI's master process. Use sync or threaded"
+                " workers if you need the signals."
+            )
             _log.error("signals_unsupported", detail=detail)
             self._admitted.set()
 
@@ -130,7 +134,11 @@ async def _warn_without_node() -> None:
     # In development, `writer()` starts the node.
     node = registry.running() or registry.fallback().writer()
     if node is None or not node.port.ready:
-        detail = "signals begin once `manage.py rungossip` is ready, with the same settings"
+        detail = (
+            "No node is ready, so this process doesn't receive gossipnode's signals yet. They"
+            " begin once `manage.py rungossip` is ready. Run it with the same settings as this"
+            " process."
+        )
         _log.warning("node_missing", detail=detail)
 
 

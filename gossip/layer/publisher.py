@@ -67,7 +67,11 @@ async def publish_shared(prefixes: tuple[str, ...], topics: tuple[str, ...] = ()
         _log.warning("layer_missing", detail=str(error))
         return
     if layer is None:
-        _log.warning("layer_missing", detail="CHANNEL_LAYERS has no default: nothing is published")
+        _log.warning(
+            "layer_missing",
+            detail="CHANNEL_LAYERS has no default layer, so changes and messages aren't published"
+            " to consumers. Add a 'default' entry to CHANNEL_LAYERS.",
+        )
     elif not isinstance(layer, InMemoryChannelLayer):
         await publish(layer, prefixes, topics)
 
@@ -126,7 +130,12 @@ async def _publish(
                 await _forward(watch, groups)
         except WatchEnded as ended:
             if ended.reason == "slow":
-                _log.info("publishing_behind", detail="consumers miss changes")
+                _log.info(
+                    "publishing_behind",
+                    detail="The channel layer can't keep up with the node, so consumers miss"
+                    " changes. Check the layer's server, or publish fewer prefixes and"
+                    " topics.",
+                )
         except GossipError as error:
             # Retry later. For example, the node may still be catching up, or another process may be
             # taking it over.

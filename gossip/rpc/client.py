@@ -343,7 +343,10 @@ class RpcClient:
 
     def _log_outage(self) -> None:
         if self._outage:
-            self._outage.begin("the process that runs the node does not answer")
+            self._outage.begin(
+                "The process that runs the node isn't responding, so writes fail until it returns"
+                " or another process takes over. Check that it is running, and read its log."
+            )
 
     def _abort_all(self) -> None:
         for connection in tuple(self._open):

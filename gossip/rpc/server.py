@@ -176,9 +176,15 @@ class RpcServer:
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise ConfigurationError(
-                    f"GOSSIP_WORKER_HOST: cannot listen on {host}: {error}"
+                    f"The worker cannot listen on {host} ({error}). Set GOSSIP_WORKER_HOST to an"
+                    " address of this machine, and check GOSSIP_WORKER_PORT."
                 ) from error
-            _log.warning("worker_port_taken", port=port, detail=str(error))
+            detail = (
+                f"Port {port} is already in use, so the worker listens on a random port instead."
+                " If a firewall allows only that port, free it or change GOSSIP_WORKER_PORT, and"
+                " restart the worker."
+            )
+            _log.warning("worker_port_taken", port=port, detail=detail)
             self._server = await serve(self._serve, host, 0, **options)
         taken: int = next(iter(self._server.sockets)).getsockname()[1]
         return taken
@@ -395,7 +401,12 @@ async def serve_locally(server: RpcServer, data_dir: Path) -> AsyncIterator[None
         await server.open_socket(str(path))
         ours = path.stat()
     except OSError as error:
-        _log.warning("no_socket", path=str(path), detail=str(error))
+        detail = (
+            f"The node's socket couldn't be created ({error}), so shells and other processes can't"
+            " use it to reach the node. Set GOSSIP_DATA_DIR to a writable directory on a file"
+            " system that supports Unix sockets."
+        )
+        _log.warning("no_socket", path=str(path), detail=detail)
     try:
         yield
     finally:

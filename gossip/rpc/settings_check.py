@@ -30,7 +30,11 @@ from gossip.runtime.problems import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger
 
-_ADVICE: Final = "only the values of the process that runs the node apply: give all the same"
+_ADVICE: Final = (
+    "Two processes of this node have different values for these settings. Only the values of the"
+    " process that runs the node apply. Give all of its processes the same values, and restart"
+    " those that you change."
+)
 
 _log = get_logger()
 

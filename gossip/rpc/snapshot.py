@@ -91,7 +91,10 @@ async def take(port: NodePort, members: EncodedMembers | None = None) -> dict[st
 def parse(plain: object) -> ClusterSnapshot:
     """Validate and convert the result of `take`. Raises `ValueError` or `RecursionError`."""
     if not isinstance(plain, dict) or plain.get("release") != __version__:
-        raise ValueError("the view in the cache is not of this release")
+        raise ValueError(
+            f"The cluster snapshot in Redis wasn't written by gossipnode {__version__}, so it is"
+            " ignored. Run the same version in all processes of this node."
+        )
     snapshot = msgspec.convert(plain, ClusterSnapshot, dec_hook=_counter)
     if not (
         len(snapshot.members) <= _LIMITS.members
@@ -103,7 +106,10 @@ def parse(plain: object) -> ClusterSnapshot:
         )
         and all(map(_has_all_buckets, (snapshot.vitals.loop_lag, snapshot.vitals.commits)))
     ):
-        raise ValueError("the view in the cache has impossible values")
+        raise ValueError(
+            "The cluster snapshot in Redis has impossible values, so it is ignored. Check that no"
+            " other program writes to the keys under GOSSIP_REDIS_PREFIX."
+        )
     return snapshot
 
 

@@ -91,7 +91,12 @@ class Recorder:
         last = next((kind for kind in kinds if kind in {"started", "stopped"}), "stopped")
         detail = "" if last == "stopped" else "the time before, it ended without a stop"
         if detail:
-            _log.warning("was_not_stopped", detail=detail)
+            _log.warning(
+                "was_not_stopped",
+                detail="The node didn't shut down cleanly the last time. It may have been killed,"
+                " or restored from a backup. If you didn't expect that, check the system's"
+                " log for a crash or a lack of memory.",
+            )
         self.history.add(now.wall, "started", software, detail=detail)
 
     def end(self) -> None:

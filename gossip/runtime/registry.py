@@ -53,7 +53,11 @@ class Fallback:
 
     def why_no_node(self) -> str:
         """Return the error message for a call that found no node."""
-        return 'no node runs in this process, and Django has not loaded the app "gossip"'
+        return (
+            'There is no node to call, because Django has not loaded the app "gossip". Add it to'
+            " INSTALLED_APPS. In a script, also set DJANGO_SETTINGS_MODULE and call"
+            " django.setup() first. Without Django, use gossipnode.client instead."
+        )
 
 
 class _Lookup:
@@ -127,7 +131,10 @@ def why_given_up() -> str:
 def register(node: NodeHandle) -> None:
     """Make `running` return this node. Raises `RuntimeError` if one is already registered."""
     if _lookup.registered is not None:
-        raise RuntimeError("this process runs a node already")
+        raise RuntimeError(
+            "This process runs a node already, or is attached to one. Use that node through"
+            " gossip.services, or start the second node in a separate process."
+        )
     _lookup.registered = node
 
 

@@ -58,7 +58,9 @@ class Timers:
             self._warnings.warn(
                 "loop_held_up",
                 seconds=f"{late:.1f}",
-                detail="code has blocked the event loop, or the process was paused or overloaded",
-                remedy="to keep your code apart from the node, start `rungossip --no-web` first",
+                detail=f"The node couldn't run for {late:.1f} seconds. Either code blocked the"
+                " event loop, or the process was paused or overloaded.",
+                remedy="To run the node in a separate process from your code, start `manage.py"
+                " rungossip --no-web` before the web server.",
             )
         self._enqueue(TimerFired(effect.timer, effect.generation))

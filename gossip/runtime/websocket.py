@@ -104,7 +104,12 @@ class UnprovenInput:
         self._bytes_read += nbytes
         if self._proven or self._bytes_read <= UNPROVEN_LIMIT:
             return True
-        _warnings.warn("stranger_dropped", detail=f"it sent over {UNPROVEN_LIMIT} bytes, no proof")
+        _warnings.warn(
+            "stranger_dropped",
+            detail=f"Closed a connection that sent more than {UNPROVEN_LIMIT:,} bytes without"
+            " authenticating. If it is one of your nodes, check that it has the cluster"
+            " key.",
+        )
         return False
 
 

@@ -310,7 +310,10 @@ async def amembers(
         raise EntryFault("status", f"`status` must be one of {choices}, not {status!r:.80}")
     if isinstance(tag, Mapping):
         # Iterating over a mapping would use only its keys and silently ignore the values.
-        raise EntryFault("tag", '`tag` is "name=value" or a list of such texts, not a mapping')
+        raise EntryFault(
+            "tag",
+            '`tag` must be a string such as "role=web", or a list of such strings, not a mapping.',
+        )
     # Treat anything but a collection as one filter, so that a wrong type raises `EntryFault`.
     is_one = isinstance(tag, str | Promise) or not isinstance(tag or (), Iterable)
     texts: Any = [tag] if is_one else tag or ()

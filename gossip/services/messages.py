@@ -628,7 +628,11 @@ def _send(instead: str, messages: list[user_messages.Outgoing]) -> None:
 
 def _reply_to(message: Message, value: object) -> user_messages.Outgoing:
     if message.reply is None:
-        raise EntryFault("reply", "the message is no query: nobody waits for a reply")
+        raise EntryFault(
+            "reply",
+            "You can't reply to this message, because it isn't a query. Reply only if"
+            " `message.reply` isn't None, or send the message with ask() instead of send().",
+        )
     return checked_message(message.reply, value, message.sender)
 
 
@@ -649,12 +653,20 @@ def _outgoing(message: Any, to: str | None) -> Outgoing:
     """Convert an item of `send_many` to an `Outgoing` with its recipient, or raise `EntryFault`."""
     if hasattr(message, "topic"):
         if to is not None and message.to not in (None, to):
-            raise EntryFault("to", "a message has another addressee than `to`")
+            raise EntryFault(
+                "to",
+                f"A message is addressed to {message.to!r:.80}, but `to` is {to!r:.80}. Name the"
+                " recipient in only one of those places.",
+            )
         return Outgoing(message.topic, message.value, message.to if to is None else to)
     match message:
         case (str(topic), value):
             return Outgoing(topic, value, to)
-    raise EntryFault("batch", "a message is an `Outgoing`, or a pair of topic and value")
+    raise EntryFault(
+        "batch",
+        "Each message must be an `Outgoing`, or a (topic, value) pair whose topic is a string,"
+        f" but this {type(message).__name__} is neither.",
+    )
 
 
 def _topics(prefix: str, *, internal: bool = False) -> Topics:

@@ -8,7 +8,7 @@ import sys
 import warnings
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
-from datetime import timedelta
+from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from numbers import Real
@@ -31,6 +31,10 @@ LIMITS = Limits()
 """The size limits that the node enforces, such as `LIMITS.key` and `LIMITS.value` in bytes."""
 LONGEST_TTL = 3_155_760_000
 """The largest `ttl` that you can pass, in seconds. This is 100 years."""
+TOO_DEEP = (
+    f"The value is nested deeper than {LIMITS.depth} levels. Flatten it, and check that it doesn't"
+    " contain itself."
+)
 _COLLECTIONS = (AbstractSet, list, tuple)
 """The types that are accepted as a collection in a condition.
 
@@ -130,8 +134,20 @@ def _checked_name(what: str, name: str) -> str:
     except UnicodeEncodeError:
         raise EntryFault(what, f"the {what} is not valid Unicode") from None
     if not 1 <= size <= LIMITS.key:
-        raise EntryFault(what, f"a {what} has 1 to {LIMITS.key} bytes, this one {size}")
+        fault = EntryFault(what, f"a {what} has 1 to {LIMITS.key} bytes, this one {size}")
+        advice = f"Use a shorter {what}, such as a hash." if size else f"The {what} can't be empty."
+        raise _with_advice(fault, advice)
     return name
+
+
+def _with_advice(fault: EntryFault, advice: str) -> EntryFault:
+    """Add advice that Python prints in the traceback, below the exception's message.
+
+    Use this if an HTTP request can cause the same error. The message is then part of the HTTP API,
+    so its wording can't change.
+    """
+    fault.add_note(advice)
+    return fault
 
 
 def value_text(value: object) -> bytes:
@@ -144,11 +160,23 @@ def value_text(value: object) -> bytes:
     if isinstance(value, msgspec.Raw):
         return normalise(bytes(value), LIMITS)
     given = _json(value)
-    text = normalise(given, LIMITS)
+    try:
+        text = normalise(given, LIMITS)
+    except EntryFault as fault:
+        if fault.reason == "value-size":
+            _with_advice(
+                fault,
+                f"This value has {len(given):,} bytes as JSON. Split it over several keys or"
+                " messages, or keep it in a file or a model and pass only a reference.",
+            )
+        raise
     if losses(given, text):
         # Leave the number out of the message. Python remembers every distinct warning message, so
         # including it would leak memory.
-        _warn_caller("an integer beyond 2^53 is rounded: write it as text")
+        _warn_caller(
+            "The value contains an integer beyond 2^53, which is rounded when it is stored. To"
+            " keep every digit, store it as a string."
+        )
     return text
 
 
@@ -190,7 +218,8 @@ def lifetime(ttl: float | None) -> int | None:
     if ttl is None:
         return None
     if not 0 < checked_seconds("ttl", ttl) <= LONGEST_TTL:
-        raise EntryFault("ttl", f"a ttl is more than 0 and at most {LONGEST_TTL:,} seconds")
+        fault = EntryFault("ttl", f"a ttl is more than 0 and at most {LONGEST_TTL:,} seconds")
+        raise _with_advice(fault, "Pass a number in that range, or None to disable expiry.")
     return max(1, round(ttl * 1000))
 
 
@@ -218,7 +247,11 @@ def checked_condition(
     """
     if if_absent or if_version is not None:
         if only_if is not None:
-            raise EntryFault("condition", "`only_if` excludes `if_absent` and `if_version`")
+            raise EntryFault(
+                "condition",
+                "You can't combine `only_if` with `if_absent` or `if_version`. Pass only one of"
+                " them.",
+            )
         return _version_condition(if_version, if_absent=if_absent)
     if only_if is None:
         return None
@@ -226,8 +259,9 @@ def checked_condition(
     if not isinstance(parts, _COLLECTIONS) or not all(map(_is_simple, parts)):
         raise EntryFault(
             "condition",
-            "`only_if` is Absent(), Present(), AtVersion(integer) or OneOf(set of tags), or"
-            f" All(tuple of these) for several; not {reprlib.repr(only_if)}",
+            "`only_if` must be Absent(), Present(), AtVersion(integer) or OneOf(set of tags), not"
+            f" {reprlib.repr(only_if)}. To require several conditions, pass a tuple of them to"
+            " All().",
         )
     return All(tuple(map(_copy, parts))) if isinstance(only_if, All) else _copy(*parts)
 
@@ -244,9 +278,17 @@ def _copy(condition: Simple) -> Simple:
 def _version_condition(if_version: object, *, if_absent: bool) -> Condition:
     version = 0 if if_version is None else if_version
     if type(version) is not int or not 0 <= version <= MAX_VERSION:
-        raise EntryFault("condition", f"`if_version` must be an integer from 0 to {MAX_VERSION}")
+        raise EntryFault(
+            "condition",
+            f"`if_version` must be an integer from 0 to {MAX_VERSION}, not"
+            f" {reprlib.repr(version)}. Pass the `version` of the entry that you read.",
+        )
     if if_absent and version:
-        raise EntryFault("condition", "`if_absent` and `if_version` cannot both hold")
+        raise EntryFault(
+            "condition",
+            f"`if_absent` requires that the key doesn't exist, but `if_version={version}` requires"
+            " that it does. Pass only one of them.",
+        )
     return AtVersion(version) if version else Absent()
 
 
@@ -280,9 +322,16 @@ def _json(value: object) -> bytes:
             " as JSON. Convert it first, for example with str() or float().",
         ) from None
     except UnicodeEncodeError:
-        raise EntryFault("value-json", "a text of the value is not valid Unicode") from None
+        raise EntryFault(
+            "value-json",
+            "The value contains a string that is not valid Unicode, because it has a lone"
+            " surrogate. Remove that character, or encode the string, for example in Base64.",
+        ) from None
     except OverflowError:
-        raise EntryFault("value-json", "a number of the value is out of range") from None
+        raise EntryFault(
+            "value-json",
+            "The value contains a number that is out of range for JSON. Store it as a string.",
+        ) from None
 
 
 def _refuse_non_json(value: object, depth: int) -> None:
@@ -292,16 +341,44 @@ def _refuse_non_json(value: object, depth: int) -> None:
             return
         case float():
             if not math.isfinite(value):
-                raise EntryFault("value-json", f"JSON cannot say {value}")
+                raise EntryFault(
+                    "value-json",
+                    f"The number {value} can't be stored as JSON. Use None or a string instead.",
+                )
         case list() | tuple() | dict() if depth == 0:
-            raise EntryFault("depth", f"the value is nested deeper than {LIMITS.depth}")
+            raise EntryFault("depth", TOO_DEEP)
         case list() | tuple():
             for item in value:
                 _refuse_non_json(item, depth - 1)
         case dict():
             for key, item in value.items():
                 if not isinstance(key, str):
-                    raise EntryFault("value-json", f"{key!r} is no text, as keys in JSON are")
+                    raise EntryFault(
+                        "value-json",
+                        f"The value contains a dictionary with the key {reprlib.repr(key)}, but"
+                        " keys in JSON must be strings. Convert the keys with str().",
+                    )
                 _refuse_non_json(item, depth - 1)
         case _:
-            raise EntryFault("value-json", f"JSON cannot say a {type(value).__name__}")
+            raise EntryFault(
+                "value-json",
+                f"An object of type {type(value).__name__} can't be stored as JSON. Convert it"
+                f" first, for example {_conversion(value)}.",
+            )
+
+
+def _conversion(value: object) -> str:
+    """Return a suggestion for how to convert an object into something that JSON supports."""
+    match value:
+        case date() | time():
+            return "with isoformat()"
+        case timedelta():
+            return "with total_seconds()"
+        case bytes() | bytearray():
+            return "with decode() or base64"
+        case AbstractSet():
+            return "with list()"
+        case Decimal() | UUID() | Promise():
+            return "with str()"
+        case _:
+            return "to a dict, a list or a string"

@@ -178,8 +178,12 @@ class _Port(InProcessPort):
 
 
 async def _refuse_dial(dial: Dial, hub: Hub) -> None:  # noqa: ARG001
-    raise DialRefused("a node in memory dials nobody")
+    raise DialRefused(
+        "The in-memory test node can't connect to peers. To test a cluster, run real nodes."
+    )
 
 
 async def _refuse_fetch(fetch: Fetch) -> bytes:  # noqa: ARG001
-    raise FetchRefused("a node in memory fetches nothing")
+    raise FetchRefused(
+        "The in-memory test node can't download data from peers. To test a cluster, run real nodes."
+    )

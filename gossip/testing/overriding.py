@@ -99,7 +99,10 @@ class override_entries:  # noqa: N801  (named as those of Django and its package
 
     def _decorate_class(self, case: type) -> None:
         if not issubclass(case, TestCase):
-            raise TypeError(f"{case.__name__} is no TestCase: decorate its methods")
+            raise TypeError(
+                f"override_entries() can't decorate the class {case.__name__}, because it isn't a"
+                " subclass of unittest.TestCase. Decorate its methods instead."
+            )
         inherited = getattr(case, _ENTRIES, None)
         # Merge the entries with those of a decorated parent class. For a key that both set, the
         # subclass's value wins, even if its `setUpClass` calls the parent's.

@@ -106,7 +106,7 @@ async def test_incr_gives_up_after_max_conflicting_attempts(
     monkeypatch.setattr(writes, "ATTEMPTS", 3)
     await cache.aset("k", 1)
     port.refusal = services.WriteRefused("condition")
-    with pytest.raises(services.WriteRefused, match="came first, 3 times"):
+    with pytest.raises(services.WriteRefused, match="failed 3 times, because other writes"):
         await cache.aincr("k")
 
 

@@ -158,7 +158,7 @@ def test_invalid_gossip_prefixed_variable_is_rejected(environment: pytest.Monkey
         ({"FANOUT": 5}, "'FANOUT' is not a variable of a node: did you mean GOSSIP_FANOUT?"),
         ({"GOSSIP_FANOUT": "many"}, "GOSSIP_FANOUT='many' must be an integer from 1 to 64"),
         ({"PUBLIC_URL": "/static"}, "PUBLIC_URL='/static' must be a URL"),
-        ({"DATABASE_URL": "postgres://db/x"}, "DATABASE_URL is for a node of its own"),
+        ({"DATABASE_URL": "postgres://db/x"}, "DATABASE_URL applies only to a standalone node"),
         (["GOSSIP_FANOUT"], "GOSSIP must be a dict"),
     ],
 )

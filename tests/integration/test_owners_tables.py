@@ -304,7 +304,7 @@ def test_upgrade_from_0_7_moves_project_rows_out_of_node_sqlite_file(tmp_path):
     left = "auth_user (auth.User), shop_order (shop.Order) have rows in the node's database"
     with shop:
         assert left in shop.log()
-        assert "migrate` creates" in shop.log()
+        assert "migrate` to create it" in shop.log()
     assert left in shop.manage("migrate")
     shop.shell("Order.objects.create(item='new')")
     assert left in shop.manage("migrate")

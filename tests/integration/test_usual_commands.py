@@ -249,7 +249,7 @@ def test_public_url_with_different_port_gives_advice_to_set_port(clone, first):
         said = clone.run(f"GOSSIP_BOOTSTRAP_PEERS=ws://localhost:{port}/ws {second}", status=1)
     else:
         [said] = clone.start(second).lines("port_differs")
-    assert f"set PORT={other}" in said
+    assert f"Set PORT={other}" in said
 
 
 def test_rungossip_becomes_standby_for_daphne_behind_local_proxy(clone):

@@ -69,7 +69,7 @@ def test_override_with_invalid_entry_raises_and_changes_nothing(
 
 
 def test_decorating_non_test_case_class_raises_type_error() -> None:
-    with pytest.raises(TypeError, match="Plain is no TestCase"):
+    with pytest.raises(TypeError, match="class Plain, because it isn't a subclass"):
 
         @override_entries({"a": 1})
         class Plain:

@@ -32,7 +32,11 @@ def worker_hosts(settings: NodeSettings) -> tuple[str, str]:
         if settings.worker_port and _is_loopback_only_here(name, address):
             return _EVERYWHERE, name
         return address, address
-    raise ConfigurationError("no name in GOSSIP_REDIS_URL leads anywhere")
+    names = " or ".join(name for name, _ in redis.hosts)
+    raise ConfigurationError(
+        f"Can't resolve or find a route to {names}, the host in GOSSIP_REDIS_URL. Check its"
+        " spelling, and this machine's DNS and network settings."
+    )
 
 
 def _is_loopback_only_here(name: str, address: str | None) -> bool:

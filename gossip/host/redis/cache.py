@@ -20,7 +20,10 @@ class NodeRedisCache(RedisCache):
 
     def clear(self) -> NoReturn:
         """Raise an error, because clearing would flush the Redis database, including all leases."""
-        raise NotImplementedError("clear() would delete the node's lease too: delete single keys")
+        raise NotImplementedError(
+            "clear() is disabled for this cache, because it would also delete the node's lease in"
+            " Redis. Use delete() or delete_many() instead."
+        )
 
 
 class JsonSerializer:
@@ -41,12 +44,18 @@ class JsonSerializer:
 def _as_json(value: object) -> msgspec.Raw:
     if isinstance(value, EncodedMembers):
         return msgspec.Raw(value.json)
-    raise TypeError(f"a value in the cache must be JSON, not {type(value).__name__}")
+    raise TypeError(
+        f"A value in this cache must be JSON, not {type(value).__name__}. Convert it first, or use"
+        " another cache."
+    )
 
 
 def _bounded(data: bytes) -> bytes:
     if len(data) > LARGEST:
-        raise ValueError(f"a value in the cache has at most {LARGEST} bytes, not {len(data)}")
+        raise ValueError(
+            f"A value in this cache can have at most {LARGEST:,} bytes, but this one has"
+            f" {len(data):,}. Store a smaller value, or use another cache."
+        )
     return data
 
 

@@ -66,7 +66,11 @@ class Script:
                 # a generic one.
                 await self._redis.connection_pool.disconnect()
                 if isinstance(error, NoPermissionError) or "unknown command" in str(error):
-                    why = f"Redis must let a worker run scripts on the node's keys: {error}"
+                    why = (
+                        "Redis must let a worker run scripts on the node's keys. Give the user in"
+                        " GOSSIP_REDIS_URL the permission +@scripting and access to those keys,"
+                        f" and don't rename the scripting commands. Redis responded with: {error}"
+                    )
                     raise RedisUnfit(why) from error
                 raise
 

@@ -245,8 +245,9 @@ class Lease:
             node_id = "unknown"
         if node_id != self._node_id:
             raise ConfigurationError(
-                f"GOSSIP_REDIS_PREFIX={self._prefix!r} is in use by node {node_id!r}:"
-                " set another one, or, for a worker of that node, its GOSSIP_DATA_DIR"
+                f"GOSSIP_REDIS_PREFIX={self._prefix!r} is in use by node {node_id!r}. If this is a"
+                " separate node, give it another prefix. If it is a standby worker for that node,"
+                " give it that node's GOSSIP_DATA_DIR."
             )
 
 

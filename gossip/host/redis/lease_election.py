@@ -117,7 +117,10 @@ class LeaseElection:
             raise ConfigurationError(str(error)) from error
         except RedisUnavailable as error:
             self._outage.begin(error)
-            self.why_lost = f"no worker can take the node over until Redis works ({error})"
+            self.why_lost = (
+                f"No worker can take the node over until Redis works ({error}). Check that Redis"
+                " is running, and that GOSSIP_REDIS_URL is correct."
+            )
             return False
         if won:
             self._won()
@@ -281,7 +284,11 @@ class StandbyMonitor:
             and now - (self._seen or 0) > STANDBY_TIMEOUT_TERMS * self._lease.term * 1000
         ):
             self._since = None
-            _log.warning("standby_lost")
+            detail = (
+                "The standby worker has stopped responding, so nothing would take over if this"
+                " worker failed. Start another `manage.py rungossip --no-web`."
+            )
+            _log.warning("standby_lost", detail=detail)
         return self._since
 
     @property
@@ -306,7 +313,11 @@ async def _epoch_holds(epoch: int, alias: str) -> bool:
         try:
             return await in_thread(lambda: _stored_epoch(alias)) == epoch
         except DatabaseFailure as error:
-            _log.warning("epoch_unknown", detail=str(error))
+            detail = (
+                "This worker can't check whether another one has taken over, and will keep"
+                f" trying. Check the node's database, which failed with: {error}"
+            )
+            _log.warning("epoch_unknown", detail=detail)
             await asyncio.sleep(POLL_INTERVAL)
 
 

@@ -143,8 +143,9 @@ class WorkerCheck:
             return
         if match is Match.UNKNOWN:
             detail = (
-                "this process can't read its database, so it uses the worker without knowing"
-                " whether they belong to the same node; it will check when the database responds"
+                "This process can't read its database, so it is using the worker without knowing"
+                " whether they belong to the same node. It will check when the database responds."
+                " Make sure that the database is running and reachable."
             )
             _log.warning("store_unchecked", detail=detail)
             return

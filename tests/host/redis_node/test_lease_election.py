@@ -137,7 +137,7 @@ async def test_lost_election_reports_whether_cause_is_other_worker_or_redis(
 ) -> None:
     settings = load({"GOSSIP_REDIS_PREFIX": "p", "GOSSIP_REDIS_URL": server.url}, tmp_path)
     async with open_layer(settings) as layer, open_redis(f"unix://{tmp_path}/none") as down:
-        for redis, why in (world.redis, "another process runs"), (down, "Redis"):
+        for redis, why in (world.redis, "Another process runs"), (down, "Redis"):
             election = LeaseElection(settings, redis, layer, "me")
             assert not await election.campaign()
             assert why in election.why_lost

@@ -134,7 +134,7 @@ def _has_ended(process: int) -> bool:
 
 async def test_data_directory_too_long_for_socket_path_is_rejected(tmp_path: Path) -> None:
     directory = tmp_path / ("d" * LONGEST_PATH)
-    with pytest.raises(ConfigurationError, match="set a shorter GOSSIP_DATA_DIR"):
+    with pytest.raises(ConfigurationError, match="Set a shorter GOSSIP_DATA_DIR"):
         async with local_redis(directory):
             pass
     assert not directory.exists()

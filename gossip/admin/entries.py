@@ -33,6 +33,7 @@ from gossip.admin.entry_list import (
     has_caught_up,
 )
 from gossip.admin.entry_value import for_editing
+from gossip.admin.hints import explain
 from gossip.admin.live import NO_NODE, GossipAdmin, member_names
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.core.replica.entries import Entry
@@ -56,6 +57,14 @@ class _Unchanged(Exception):
     def __init__(self, key: str) -> None:
         super().__init__(key)
         self.key = key
+
+
+class _Unreadable(services.Unavailable):
+    """The node's database doesn't have a usable row for a key. `reason` selects the hint."""
+
+    def __init__(self, reason: str, message: str) -> None:
+        super().__init__(message)
+        self.reason = reason
 
 
 class EntryAdmin(GossipAdmin):
@@ -147,10 +156,10 @@ class EntryAdmin(GossipAdmin):
             raise PermissionDenied
         dispatch.check_store()
         if _is_damaged(literal(object_id)):
-            raise services.Unavailable(f"the stored entry of {object_id!r} is damaged")
+            raise _Unreadable("damaged", f"the stored entry of {object_id!r} is damaged")
         row = super().get_object(request, literal(object_id), from_field)
         if row is None and not has_caught_up():
-            raise services.Unavailable(NOT_CAUGHT_UP)
+            raise _Unreadable("behind", NOT_CAUGHT_UP)
         if row is not None:
             row.key, row.value = alias(row.key), row.value and in_text(row.value)
         return row
@@ -292,7 +301,7 @@ class EntryAdmin(GossipAdmin):
         for loss in form.lost:
             messages.warning(request, in_line(loss.message))
         if form.unconfirmed is not None:
-            messages.warning(request, in_line(str(form.unconfirmed)))
+            messages.warning(request, explain(form.unconfirmed))
         if not change:
             obj.key = alias(obj.key)
         if form.unchanged:
@@ -339,7 +348,7 @@ class EntryAdmin(GossipAdmin):
         # the write. In both cases the write may have been stored, as the error's message explains.
         maybe_stored = isinstance(error, WriteUnanswered | services.WriteUnconfirmed)
         prefix = "" if maybe_stored else "Nothing was changed: "
-        messages.error(request, in_line(f"{prefix}{error}"))
+        messages.error(request, explain(error, prefix))
         return self._redirect_to_list(request)
 
     def _redirect_to_list(self, request: HttpRequest) -> HttpResponse:

@@ -12,6 +12,7 @@ from django import forms
 
 from gossip import services
 from gossip.admin.entry_value import explain_invalid, for_editing
+from gossip.admin.hints import explain
 from gossip.admin.live import member_names
 from gossip.core.errors import (
     EntryFault,
@@ -121,7 +122,7 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         try:
             return services.checked_key(self.cleaned_data["key"])
         except EntryFault as fault:
-            raise forms.ValidationError(str(fault)) from None
+            raise forms.ValidationError(f"This key can't be used: {fault}.") from None
 
     def clean_value(self) -> str:
         """Return the value as normalized JSON if it is valid."""
@@ -154,9 +155,9 @@ class EntryForm(forms.ModelForm):  # type: ignore[type-arg]  # not generic at ru
         except WriteUnconfirmed as warning:
             self.unconfirmed = warning
         except WriteUnanswered as unknown:
-            raise forms.ValidationError(str(unknown)) from None
+            raise forms.ValidationError(explain(unknown)) from None
         except GossipError as error:
-            raise forms.ValidationError(in_line(f"Nothing was changed: {error}")) from None
+            raise forms.ValidationError(explain(error, "Nothing was changed: ")) from None
         return cleaned
 
     def validate_unique(self) -> None:

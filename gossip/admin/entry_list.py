@@ -13,11 +13,12 @@ from django.http import HttpRequest, HttpResponse
 from gossip import services
 from gossip.admin import changelist
 from gossip.admin.changelist import MAX_ROWS, alias
+from gossip.admin.hints import explain
 from gossip.admin.live import GossipAdmin
 from gossip.core.errors import GossipError
 from gossip.models import EntryRow
 from gossip.stores.sync_status import stored_sync_status
-from gossip.utils.escaping import in_line, literal
+from gossip.utils.escaping import literal
 
 NOT_CAUGHT_UP: Final = "this node has not caught up with its cluster"
 COLUMN_FILTERS: Final = (changelist.StateFilter, changelist.WrittenFilter, changelist.WriterFilter)
@@ -139,7 +140,7 @@ def delete_selected(
                 deleted += 1
     except GossipError as error:
         deleted += isinstance(error, services.WriteUnconfirmed)
-        messages.error(request, in_line(f"The deletion stopped at “{row}”: {error}"))
+        messages.error(request, explain(error, f"The deletion stopped at “{row}”: "))
     else:
         if not deleted:
             messages.info(request, "The selected entries are already deleted.")

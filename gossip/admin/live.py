@@ -16,6 +16,7 @@ from django.utils.cache import add_never_cache_headers
 from django.utils.html import format_html
 
 from gossip import services
+from gossip.admin.hints import hint
 from gossip.core.stats import MemberView
 from gossip.dashboard import summaries
 from gossip.dashboard.rows import display_name, moment, with_this_node
@@ -170,7 +171,7 @@ class GossipAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # not generic at
     ) -> TemplateResponse:
         """Return a 503 page that shows `error`. The caller must check the user's permission."""
         title = str(self.opts.verbose_name_plural).capitalize()
-        message = with_code(str(error))
-        response = self.page(request, "no_node", 503, title=title, message=message, **context)
+        texts = {"message": with_code(str(error).removesuffix(".")), "hint": hint(error)}
+        response = self.page(request, "no_node", 503, title=title, **texts, **context)
         add_never_cache_headers(response)
         return response

@@ -19,6 +19,7 @@ from django.utils.html import format_html, format_html_join
 from gossip import services
 from gossip.admin import live
 from gossip.admin.changelist import alias
+from gossip.admin.hints import explain
 from gossip.admin.read_only import MemoryListAdmin, badge, column, fieldset, with_note
 from gossip.core.errors import GossipError
 from gossip.core.members.record import PeerRecord
@@ -215,7 +216,7 @@ class MemberAdmin(MemoryListAdmin):
             except GossipError as error:
                 # The node is down or isn't responding, so skip the remaining members. Each further
                 # attempt could wait for a timeout.
-                messages.error(request, in_line(str(error)))
+                messages.error(request, explain(error))
                 break
             else:
                 forgotten[node_id] = names.get(node_id) or rows.short_id(node_id)

@@ -16,6 +16,7 @@ from gossip.conf.loading import load
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.runtime.ports import Unavailable
 from gossip.stores.rows import upsert_peers
+from gossip.utils.reasons import HINTS, hint_for
 from tests.support.fake_port import ME, NOW, FakePort
 from tests.support.forms import link, messages, open_form, read_form
 
@@ -115,6 +116,17 @@ def test_entry_form_shows_write_rejection_and_keeps_input(
     page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
     assert "Nothing was changed: the words of the node" in page
     assert "12345</textarea>" in page
+    assert HINTS[reason] in unescape(page)
+
+
+def test_rejected_write_shows_message_as_text_and_hint_for_full_disk(
+    client: Client, port: FakePort
+) -> None:
+    port.refusal = WriteRefused("journal", "<b>`x`</b>: database or disk is full")
+    form = {"key": "k", "value": "1", "seen": "0"}
+    page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
+    assert "&lt;b&gt;`x`&lt;/b&gt;: database or disk is full. " in page
+    assert hint_for("journal", "database or disk is full") in unescape(page)
 
 
 def test_all_dead_members_can_be_removed_with_one_form(client: Client, port: FakePort) -> None:
@@ -144,6 +156,7 @@ def test_pages_return_503_while_node_is_unavailable(
     answer = client.get(path)
     assert answer.status_code == 503
     assert "There is nothing to show: the &lt;view&gt; does not answer." in answer.text
+    assert HINTS["unavailable"] in unescape(answer.text)
 
 
 def test_forget_reports_unavailable_node_once_and_changes_nothing(
@@ -281,6 +294,7 @@ def test_under_replicated_write_shows_warning_and_is_recorded_in_admin_log(
     form = {"key": "k", "value": "1", "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form, follow=True).content.decode()
     assert "he write has too few copies" in page
+    assert HINTS["unconfirmed"].replace("`", "") in unescape(strip_tags(page))
     assert "Nothing was changed" not in page
     assert LogEntry.objects.get().is_addition()
 

@@ -1,0 +1,29 @@
+"""Adds advice to the errors that the admin shows, using the same hints as the HTTP API."""
+
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from gossip import services
+from gossip.dashboard.texts import with_code
+from gossip.utils.escaping import in_line
+from gossip.utils.reasons import hint_for
+
+
+def hint(error: Exception) -> SafeString:
+    """Return the advice for a failed read or write as HTML, or "" if there is none."""
+    match error:
+        case services.EntryFault():
+            # The API's hint explains how to format a request, which wouldn't help with a form.
+            return SafeString()
+        case services.WriteUnconfirmed():
+            reason = "unconfirmed"
+        case services.WriteUnanswered():
+            reason = "unanswered"
+        case _:
+            reason = getattr(error, "reason", "unavailable")
+    return with_code(hint_for(reason, str(error)))
+
+
+def explain(error: Exception, prefix: str = "") -> SafeString:
+    """Return `prefix`, the error's message and its advice as HTML."""
+    return format_html("{}. {}", in_line(f"{prefix}{error}").removesuffix("."), hint(error))

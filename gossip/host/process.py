@@ -251,7 +251,10 @@ def accepted_sockets(wanted: int) -> int:
     needed = wanted + OTHERS
     limit = raise_limit(needed)
     if limit < needed:
-        _log.warning("few_descriptors", limit=limit, wanted=needed, remedy="raise `ulimit -n`")
+        remedy = (
+            f"Raise the limit to {needed} with `ulimit -n`, or with LimitNOFILE in a systemd unit."
+        )
+        _log.warning("few_descriptors", limit=limit, wanted=needed, remedy=remedy)
     return min(wanted, limit - min(OTHERS, limit // 3))
 
 

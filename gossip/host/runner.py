@@ -64,7 +64,7 @@ from gossip.conf.loading import unread_dotenv
 from gossip.conf.tokens import tokens_file
 from gossip.core.errors import ConfigurationError, GossipError
 from gossip.core.stats import MemberView
-from gossip.host import connect, process
+from gossip.host import announcing, connect, process
 from gossip.host.builder import EngineBuilder
 from gossip.host.election import Election, by_lock
 from gossip.host.launch import Role
@@ -204,6 +204,7 @@ class Runner:
             # Raise the file descriptor limit, even under `rungossip --no-web`. That process needs a
             # socket for each watcher in the node's web processes.
             process.raise_limit()
+            announcing.announce_start(self._settings, self._role)
         if not self._settings.embedded and (unread := unread_dotenv(os.environ, Path.cwd())):
             _log.warning("dotenv_ignored", detail=unread)
         task = asyncio.create_task(self._main())
@@ -223,7 +224,10 @@ class Runner:
             await asyncio.wait((task,), timeout=STOP_WITHIN)
         if not task.done():
             task.cancel()
-            raise NodeFailed(f"the node did not stop within {STOP_WITHIN:g} seconds")
+            raise NodeFailed(
+                f"The node did not stop within {STOP_WITHIN:g} seconds, so its shutdown was cut"
+                " short. Check whether its disk, its database or Redis has stopped responding."
+            )
         task.result()
 
     async def _hand_over_tags(self) -> None:
@@ -237,7 +241,13 @@ class Runner:
                 while not (self._server_stopping or self._tags is None or self._tags.release()):  # noqa: ASYNC110  # `_tags` can change
                     await asyncio.sleep(0.05)
         except TimeoutError:
-            _log.warning("tags_not_carried", detail="no other process of the node has started")
+            detail = (
+                "The server is replacing this process, but no other process of the node started"
+                f" within {REPLACED_WITHIN:g} seconds. The tags that were set at run time are lost,"
+                " so set them again. To keep them in future, run `manage.py rungossip --no-web`"
+                " next to the server."
+            )
+            _log.warning("tags_not_carried", detail=detail)
 
     async def _main(self) -> None:
         async with self._outer:
@@ -250,7 +260,10 @@ class Runner:
         try:
             await self._run_once()
         except PortServed as served:
-            detail = f"{served}, so this one is a standby worker, as with `rungossip --no-web`"
+            detail = (
+                f"This node's web server is already running ({served}). This process therefore runs"
+                " as a standby worker, as it would with `rungossip --no-web`."
+            )
             _log.info("running_as_worker", detail=detail)
             self._role, self._server = Role.WORKER, nullcontext()
             await self._run_once()
@@ -383,8 +396,14 @@ class Runner:
                 publishing.start(publisher.publish_shared(*self._published))
             self._backoff = MIN_BACKOFF
             self._admit_requests()
+            reporting = Tasks()
+            held.push_async_callback(reporting.stop)
+            announcing.follow(engine, self._settings, reporting)
             await self._wait(engine.wait_failed())
-            raise NodeFailed("the node failed and is stopped; the log says why")
+            raise NodeFailed(
+                "The node stopped because of an error. Look for node_failed earlier in the log to"
+                " find the cause, and then start the node again."
+            )
 
     @property
     def _published(self) -> tuple[tuple[str, ...], tuple[str, ...]]:

@@ -1,6 +1,7 @@
 """Structured logs: one line of `key=value` pairs for each event that matters, on standard error.
 
 In a standalone node, our own events and the messages of libraries get the same format by default.
+If standard error is a terminal, the log has the format of `gossip.runtime.console` instead.
 """
 
 import logging
@@ -10,8 +11,9 @@ from typing import Any, Final
 from django.conf import settings
 
 from gossip.core.effects import Notice, NoticeKind
+from gossip.runtime.console import ConsoleHandler
 from gossip.utils.log import NAME, get_logger, logfmt
-from gossip.utils.stderr import unblocked, without_waiting
+from gossip.utils.stderr import STDERR, unblocked, without_waiting
 
 _log = get_logger()
 _WARNINGS = frozenset(
@@ -20,6 +22,7 @@ _WARNINGS = frozenset(
         NoticeKind.INPUT_REFUSED,
         NoticeKind.LINK_FAULTED,
         NoticeKind.BOOTSTRAP_SILENT,
+        NoticeKind.CLOCK_DIFFERS,
         NoticeKind.ID_TAKEN,
         NoticeKind.SHARED_URL,
         NoticeKind.FETCH_FAILED,
@@ -114,6 +117,8 @@ def _configure_embedded(level: str) -> None:
 
 
 def _handler() -> logging.Handler:
+    if unblocked() is STDERR and STDERR.isatty():
+        return ConsoleHandler()
     handler = logging.StreamHandler(unblocked())
     handler.setFormatter(_Formatter())
     return handler

@@ -8,6 +8,7 @@ the record. We never load structlog ourselves, because it loads Twisted, Rich an
 """
 
 import logging
+import os
 import sys
 from collections import Counter
 from collections.abc import Mapping
@@ -22,6 +23,11 @@ from gossip.utils.escaping import in_line
 NAME: Final = "gossip"
 WARN_EVERY: Final = 60.0
 """The minimum number of seconds between two throttled warnings with the same event name."""
+TZ_AT_START: Final = os.environ.get("TZ", "")
+"""The user's time zone, for the log on a terminal.
+
+It is read here because a standalone node imports this module before Django overwrites `TZ`.
+"""
 _LEVELS: Final = {
     "debug": logging.DEBUG,
     "info": logging.INFO,

@@ -16,7 +16,7 @@ import select
 import sys
 import threading
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import UTC, datetime
@@ -58,6 +58,8 @@ class Stderr(TextIOBase):
     """
 
     def __init__(self) -> None:
+        self.describe_dropped: Callable[[int], str] = _dropped_as_logfmt
+        """Returns the line that reports a number of dropped lines, in the format of the log."""
         self._reset()
         atexit.register(self.wait)
         # Reset after a fork. The child has no writer thread, and must not repeat the parent's
@@ -86,9 +88,17 @@ class Stderr(TextIOBase):
         return os.isatty(_DESCRIPTOR)
 
     def write(self, text: str) -> int:
-        """Queue the text for the writer thread, and wait at most `WRITE_TIMEOUT` for the write."""
-        if not (data := for_stream(text, self).encode(errors="backslashreplace")):
-            return 0
+        """Write the text. On a terminal, its control characters are escaped."""
+        self.write_escaped(for_stream(text, self))
+        return len(text)
+
+    def write_escaped(self, text: str) -> None:
+        """Queue the text for the writer thread, and wait at most `WRITE_TIMEOUT` for the write.
+
+        The text is written as it is, so the caller must have escaped any text from other sources.
+        """
+        if not (data := text.encode(errors="backslashreplace")):
+            return
         with self._changed:
             self._flows |= not self._unwritten
             while self._queue and self._unwritten + len(data) > QUEUED:
@@ -104,7 +114,6 @@ class Stderr(TextIOBase):
             if self._flows and _waits.get():
                 self.wait(WRITE_TIMEOUT)
                 self._flows = not self._unwritten
-        return len(text)
 
     def wait(self, within: float = AT_EXIT) -> None:
         with self._changed:
@@ -115,7 +124,9 @@ class Stderr(TextIOBase):
             with self._changed:
                 self._changed.wait_for(lambda: self._queue)
                 data, dropped = self._queue.popleft(), self.dropped
-            if written := _write(_notice(dropped - self._reported) + data):
+            unreported = dropped - self._reported
+            notice = f"{self.describe_dropped(unreported)}\n" if unreported else ""
+            if written := _write(notice.encode() + data):
                 self._reported = dropped
             with self._changed:
                 self.dropped += 0 if written else data.count(b"\n")
@@ -123,11 +134,9 @@ class Stderr(TextIOBase):
                 self._changed.notify_all()
 
 
-def _notice(count: int) -> bytes:
-    if not count:
-        return b""
+def _dropped_as_logfmt(count: int) -> str:
     now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
-    return f"timestamp={now} level=warning event=log_lines_dropped count={count}\n".encode()
+    return f"timestamp={now} level=warning event=log_lines_dropped count={count}"
 
 
 def _write(data: bytes) -> bool:

@@ -254,7 +254,8 @@ def test_with_redis_option_is_rejected_if_redis_url_is_set(directory: Path, redi
     settings = {"GOSSIP_REDIS_URL": redis.url, "GOSSIP_DATA_DIR": str(directory / "data")}
     code, error = Alone(free_port(), directory / "worker", settings=settings).fail_to_start()
     assert code == 1
-    assert error.startswith("gossipnode: GOSSIP_REDIS_URL names another Redis")
+    assert error.startswith("gossipnode: --with-redis uses the Redis server at unix://")
+    assert "Either unset GOSSIP_REDIS_URL, or leave out --with-redis." in error
 
 
 def test_active_worker_listens_on_configured_worker_port(directory: Path, redis: Valkey) -> None:

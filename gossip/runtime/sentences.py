@@ -1,0 +1,165 @@
+"""Describes the node's log events in sentences, for a person who reads them on a terminal.
+
+An event that has a `detail` field usually needs no entry here, because that field already says what
+happened. A test checks that every event has an entry or a `detail`.
+"""
+
+from collections.abc import Mapping
+from string import Formatter
+from typing import Final
+
+from gossip.utils.log import logfmt
+
+SENTENCES: Final = {
+    # Members. `{peer}` is the name of the member that the event is about.
+    "peer_joined": "{peer} joined.",
+    "peer_suspected": "{peer} is suspected of having failed.",
+    "peer_refuted": "{peer} is active again.",
+    "peer_left": "{peer} left.",
+    "peer_removed": "{peer} hasn't responded, and is now considered lost.",
+    "peer_updated": "{peer} changed its tags: {detail}",
+    "input_refused": "Rejected input from {peer}.",
+    "link_faulted": "Disconnected {peer}.",
+    "own_url": "{subject} is this node's own URL.",
+    "fetch_failed": "Can't download the data of {peer}.",
+    "not_admitted": "Can't authenticate with {peer}.",
+    "dial_failed": "Can't connect to {url}.",
+    "dialer_failed": "An unexpected error occurred while connecting to {url}.",
+    "fetch_refused": "Didn't download {url}.",
+    "fetcher_failed": "An unexpected error occurred while downloading {url}.",
+    "rules_changed": "Reloaded the cluster keys and the list of allowed members.",
+    "tls_reloaded": "Reloaded the TLS certificates.",
+    # Starting and stopping
+    "node": "This node's ID is {node_id} (from {id_from}). It runs in process {pid}.",
+    "database": "The node's database is {name}.",
+    "listening": "Status page: {url}/",
+    "ready": "Ready.",
+    "stopping": "Stopping.",
+    "stopped": "Stopped.",
+    "node_failed": "The node failed.",
+    "task_failed": "The background task {task} failed.",
+    "job_failed": "The job {job} failed.",
+    "site_startup_failed": "The site's own startup code failed.",
+    "paused": (
+        "This process didn't run for {seconds} seconds. Its machine may have been suspended or"
+        " overloaded."
+    ),
+    "few_descriptors": (
+        "This process can open only {limit} files, so the node accepts fewer connections."
+    ),
+    "loop_held_up": "The node couldn't run for {seconds} seconds.",
+    "log_lines_dropped": "Dropped {count} lines of the log, because nothing was reading it.",
+    # The node's other processes
+    "standing_by": "This process is a standby worker.",
+    "forwarding": "This process forwards requests to the node's worker.",
+    "lease_taken": "This process was elected as the node's worker.",
+    "taking_over": "This process is taking over the node.",
+    "standby_found": "A standby worker is running.",
+    "standby_lost": "The standby worker is gone. Start another worker.",
+    "carrying_tags": "This process has a copy of the tags that were set at run time.",
+    "redis_started": "Started Redis on {socket}, as process {pid}.",
+    "store_checked": "This process uses the same database as the worker.",
+    "request_failed": "A request from another of the node's processes failed.",
+    "worker_failing": "Can't reach the node's worker.",
+    "worker_recovered": "The node's worker is reachable again.",
+    "node_connection_failing": "Can't reach the node.",
+    "node_connection_recovered": "The node is reachable again.",
+    "lease_failing": "The election of the worker can't use Redis.",
+    "lease_recovered": "The election of the worker can use Redis again.",
+    "layer_failing": "The channel layer is failing.",
+    "layer_recovered": "The channel layer works again.",
+    "publishing_failing": "Can't publish changes on the channel layer.",
+    "publishing_recovered": "Changes are being published on the channel layer again.",
+    "view_failing": "Can't save the summary of the cluster in Redis.",
+    "view_recovered": "The summary of the cluster is being saved in Redis again.",
+    # Storage
+    "journal_recovered": "The node can write to its database again.",
+    "journal_stuck": (
+        "The database didn't respond within {seconds} seconds, so the node stopped without saving"
+        " {learned_lost} updates from its peers. Check the disk or the database server."
+    ),
+    "row_damaged": "The stored copy of the key {key} is damaged.",
+    "node_id_changed": "This node's ID changed from {before} to {now}.",
+    "database_not_durable": (
+        "PostgreSQL has synchronous_commit={synchronous_commit} and fsync={fsync}, so a crash can"
+        " lose confirmed writes. Turn both settings on."
+    ),
+    # Clients
+    "request": "{method} {path} {status}",
+    "administrator_made": "Created the admin user {name}.",
+    "admin_login_failed": "A login to the admin from {address} failed.",
+    "tokens_changed": "Reloaded the token file. The number of tokens is now {tokens}.",
+    "long_path": (
+        "API requests pass through all of the project's middleware, because of these settings:"
+        " {because}."
+    ),
+    "not_http": "{by} sent a request that isn't HTTP.",
+    "answer_broken_off": "A response was cut short: {error}",
+    "sockets_refused": "Rejected a connection, because {held} connections are already open.",
+    "slow_readers_dropped": "Disconnected clients that had stopped reading their responses.",
+    "watcher_dropped": "Disconnected a watcher that read its events too slowly.",
+    "listener_dropped": "Disconnected a listener that read its messages too slowly.",
+    "query_expired": (
+        "A listener skipped a query on the topic {topic}, because the sender had stopped waiting."
+        " Give the sender a longer timeout, or make the listener faster."
+    ),
+}
+"""Maps an event to its sentence. The placeholders are the names of the event's fields."""
+
+_WITHOUT_DETAIL: Final = {
+    "peer_joined",
+    "peer_suspected",
+    "peer_refuted",
+    "peer_left",
+    "peer_removed",
+    "own_url",
+    "standing_by",
+    "forwarding",
+}
+"""The events whose `detail` is left out, because it adds little to the sentence."""
+
+
+def describe(fields: Mapping[str, object]) -> str:
+    """Return an event's sentence, followed by its `detail` and `remedy` fields.
+
+    If the event has no usable sentence, the result also lists the fields whose values the text
+    doesn't mention. The result isn't escaped, and may contain text from a peer.
+    """
+    event = str(fields["event"])
+    template = SENTENCES.get(event, "")
+    if not placeholders(template) <= fields.keys():
+        template = ""
+    used = placeholders(template) | ({"detail"} if event in _WITHOUT_DETAIL else set())
+    notes = [
+        str(fields[name]).strip() for name in ("detail", "remedy") if name in fields.keys() - used
+    ]
+    notes = [note for note in notes if note]
+    if template:
+        return " ".join([template.format_map(fields), *map(_as_sentence, notes)])
+    text = " ".join(map(_as_sentence, notes or [event.replace("_", " ")]))
+    hidden = {"event", "detail", "remedy"}
+    if "peer" in fields:
+        # This is a notice from the core. Its `detail` names the peer, if it is about a peer.
+        hidden |= {"peer", "subject", "name"}
+    if fields.get("count") == 1:
+        hidden.add("count")
+    others = {
+        name: value
+        for name, value in fields.items()
+        if name not in hidden and str(value) not in text
+    }
+    return f"{text} ({logfmt(others)})" if others else text
+
+
+def placeholders(template: str) -> set[str]:
+    """Return the names of the fields that a sentence uses."""
+    return {name for _, name, _, _ in Formatter().parse(template) if name}
+
+
+def _as_sentence(text: str) -> str:
+    """Add a capital letter and a full stop to a text that lacks them, such as a library's error."""
+    if text.endswith((".", "?", "!")):
+        return text
+    # Only change an ordinary word. An address or an identifier must keep its spelling.
+    first = text.partition(" ")[0]
+    return f"{text[0].upper()}{text[1:]}." if first.isalpha() and first.islower() else f"{text}."

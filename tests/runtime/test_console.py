@@ -1,0 +1,121 @@
+"""The log's format on a terminal. Each test runs a process on a real pseudo-terminal."""
+
+import re
+import sys
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from gossip.runtime.console import MAX_NAMES
+from tests.support.process import clean_environment
+from tests.support.terminal import COLOR, OnTerminal
+
+HEAD = """
+import logging
+from gossip.core.effects import Notice, NoticeKind
+from gossip.runtime import logs
+from gossip.utils.log import get_logger
+log = get_logger()
+"""
+ID = "0x" + "0123456789abcdef" * 4
+HOSTILE = "a\x1b[2J\x9b\r\n\u202eb"
+ESCAPED = r"a\u001b[2J\u009b\u000d\u000a\u202eb"
+
+
+def run(code, setup="logs.configure('info')", **variables):
+    usual = {"DJANGO_SETTINGS_MODULE": "gossipnode.settings", "TERM": "xterm", "NO_COLOR": ""}
+    command = [sys.executable, "-c", f"{HEAD}{setup}\n{code}"]
+    with OnTerminal(command, clean_environment() | usual | variables) as terminal:
+        assert terminal.wait() == 0, terminal.raw
+        return terminal.raw
+
+
+def lines(code, **options):
+    """Return the lines that the code logs, without their times and colors."""
+    return re.sub(r"(?m)^\d\d:\d\d:\d\d ", "", COLOR.sub("", run(code, **options))).splitlines()
+
+
+def test_peers_are_called_by_name_even_in_events_that_have_only_their_id():
+    assert lines(
+        f"refused = Notice(NoticeKind.INPUT_REFUSED, {ID!r}, 'The key is too long.')\n"
+        "logs.log_notice(refused)\n"
+        f"logs.log_notice(Notice(NoticeKind.PEER_JOINED, {ID!r}, 'ws://a/ws', 'web-1'))\n"
+        "logs.log_notice(refused)"
+    ) == [
+        "WARNING Rejected input from 0x01234567…abcdef. The key is too long. [input_refused]",
+        "INFO    web-1 joined.",
+        "WARNING Rejected input from web-1. The key is too long. [input_refused]",
+    ]
+
+
+def test_oldest_name_is_forgotten_when_limit_is_exceeded():
+    *_, forgotten, remembered = lines(
+        f"for at in range({MAX_NAMES + 1}):\n"
+        "    log.info('peer_joined', subject=at, name=f'web-{at}')\n"
+        "log.info('peer_left', subject=0); log.info('peer_left', subject=1)"
+    )
+    assert (forgotten, remembered) == ("INFO    0 left.", "INFO    web-1 left.")
+
+
+def test_control_characters_from_peers_and_libraries_are_escaped():
+    output = run(
+        f"text = {HOSTILE!r}\n"
+        "logs.log_notice(Notice(NoticeKind.PEER_UPDATED, 'a', text, text))\n"
+        "log.warning(text, field=text); logging.getLogger(text).error(text)\n"
+        "log.info('listening', url=text)\n"
+        "from gossip.runtime.console import console\n"
+        "console().show(logging.WARNING, text, text, text)\n"
+        "try: raise ValueError(text)\n"
+        "except ValueError: log.exception('node_failed')",
+        NO_COLOR="1",
+    )
+    assert all(character.isprintable() or character == "\n" for character in output)
+    assert f"{ESCAPED} changed its tags: {ESCAPED}\n" in output
+    assert f"ERROR   {ESCAPED} [{ESCAPED}]\n" in output
+    _, traceback = output.split("The node failed. [node_failed]\n")
+    assert "ValueError" in traceback
+    assert all(line.startswith("    ") for line in traceback.splitlines())
+
+
+@pytest.mark.parametrize(
+    ("variables", "has_color"), [({}, True), ({"NO_COLOR": "1"}, False), ({"TERM": "dumb"}, False)]
+)
+def test_color_is_used_unless_turned_off(variables, has_color):
+    output = run("log.warning('standby_lost')", **variables)
+    assert ("\x1b[33mWARNING\x1b[0m" in output, "\x1b" in output) == (has_color, has_color)
+
+
+def test_time_is_in_users_time_zone_although_django_uses_utc():
+    zone = "Asia/Kathmandu"
+    began = datetime.now(ZoneInfo(zone))
+    output = run("log.info('stopped')", TZ=zone, NO_COLOR="1")
+    moments = (began + timedelta(seconds=seconds) for seconds in range(120))
+    assert output in {f"{moment:%H:%M:%S} INFO    Stopped.\n" for moment in moments}
+
+
+def test_routine_startup_events_are_shown_only_at_debug_level():
+    code = "log.info('database', name='a.sqlite3')"
+    assert lines(code) == []
+    debug = "logs.configure('debug')"
+    assert lines(code, setup=debug) == ["INFO    The node's database is a.sqlite3."]
+
+
+def test_dropped_lines_are_reported_in_terminal_format():
+    [notice, _] = lines("logs.STDERR.dropped = 3; log.info('stopped')")
+    assert notice.startswith("WARNING Dropped 3 lines of the log")
+
+
+@pytest.mark.parametrize(
+    "setup",
+    [
+        "logs.settings.LOGGING_CONFIG = None; logs.configure('info')",
+        "logs.settings.LOGGING = {'root': {'handlers': ['own']}}; logs.configure('info')",
+        "logs.configure('info', embedded=True)",
+    ],
+)
+def test_owners_handler_is_kept_on_terminal(setup):
+    own = "logging.basicConfig(format='own: %(message)s')"
+    assert lines("log.warning('standby_lost')", setup=f"{own}; {setup}") == [
+        "own: event=standby_lost"
+    ]

@@ -153,10 +153,10 @@ def test_errors_include_pid_of_suspended_shell_that_runs_node(laptop: Project) -
     with laptop.shell() as first, laptop.shell() as second:
         first(WRITE.format(1))
         suspend(first.process.pid)
-        advice = f"process {first.process.pid} runs this node since"
+        advice = f"process {first.process.pid} runs this node, and started at"
         code, output = laptop.fail_to_start()
         for line in output.splitlines()[-1], second(WRITE.format(2)):
-            assert (code, advice in line, line.endswith("; stop it")) == (1, True, True), line
+            assert (code, advice in line, "Stop that process" in line) == (1, True, True), line
         first.process.send_signal(signal.SIGCONT)
 
 

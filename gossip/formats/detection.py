@@ -51,7 +51,7 @@ def recognize(scanner: Scanner) -> Format:
     opening = scanner.peek()
     if opening not in {"[", "{"}:
         first = scanner.value()
-        problem = f"expecting a JSON object or array, not {first.text[:20]!r}"
+        problem = f"expected a JSON object or array, not {first.text[:20]!r}"
         refuse(first.line, problem, UnknownFormat)
     return _of_array(scanner) if opening == "[" else _of_object(scanner)
 
@@ -78,7 +78,8 @@ def _list_unless_base64(first: dict[str, Any]) -> Format:
         value = ""
     if "version" not in first and isinstance(value, str) and _is_base64(value):
         raise ArchiveFault(
-            "its values may be texts or Base64: say which with --format list or --format consul"
+            "Its values could be plain strings or Base64. Pass --format list to import them as they"
+            " are, or --format consul to decode them"
         )
     return Format.LIST
 
@@ -94,12 +95,13 @@ def _of_object(scanner: Scanner) -> Format:
         return _list_unless_base64(first)
     if {"key", "value"} <= names <= ENTRY_FIELDS | {"flags"}:
         raise ArchiveFault(
-            "it may be one entry or several keys: say which with --format list, consul or object"
+            "It could be a single entry or an object of several keys. Pass --format list or"
+            " --format consul to import one entry, or --format object to import each field as a key"
         )
     if _is_of_etcd(first):
-        raise UnknownFormat("it looks like the output of etcdctl, which can't be imported")
+        raise UnknownFormat("It looks like the output of etcdctl, which can't be imported")
     if _is_of_etcd_v2(first):
-        raise UnknownFormat("it looks like a response of etcd's v2 API, which can't be imported")
+        raise UnknownFormat("It looks like a response of etcd's v2 API, which can't be imported")
     return _of_response(first) or Format.OBJECT
 
 
@@ -121,7 +123,10 @@ def _of_response(first: dict[str, Any]) -> Format | None:
     """Return the format if this is a saved `/gossip/data` or `/gossip/state` response."""
     success = first.get("success")
     if success is False and "message" in first:
-        raise ArchiveFault(f"it is a saved error of a node: {str(first['message'])[:200]!r}")
+        raise ArchiveFault(
+            f"It contains an error response from a node ({str(first['message'])[:200]!r}) instead"
+            " of keys. Fix that error, and download the data again"
+        )
     for name, found in (("data", Format.DATA), ("state", Format.STATE)):
         # A node's response has `"success": true`. If a tool has sorted the fields, `success` comes
         # after the entries, which may be too long for the preview to get past. So also assume a

@@ -17,6 +17,8 @@ LONGEST: Final = 4_000_000
 A longer value may be rejected. The limit is 30 times the size of the largest value that a node
 accepts, to leave room for indentation and escapes.
 """
+INCOMPLETE: Final = "Check that the file was written and copied completely"
+"""Advice for a file that ends too early."""
 _TOKEN: Final = 16
 """A syntax error this close to the end of the buffer (in characters) may only mean that the buffer
 ends in the middle of a token.
@@ -27,7 +29,10 @@ _after_space = re.compile(r"[^ \t\r\n\ufeff]").search
 
 
 class ArchiveFault(GossipError):
-    """The import file is malformed or incomplete, or has an invalid entry. Nothing is written."""
+    """The import file is malformed or incomplete, or has an invalid entry. Nothing is written.
+
+    The message has no final period, because callers add further sentences.
+    """
 
 
 class UnknownFormat(ArchiveFault):
@@ -36,7 +41,7 @@ class UnknownFormat(ArchiveFault):
 
 def refuse(line: int, problem: str, kind: type[ArchiveFault] = ArchiveFault) -> NoReturn:
     """Raise `ArchiveFault`, or the subclass `kind`, with the line number in its message."""
-    raise kind(f"line {line} cannot be taken: {problem}")
+    raise kind(f"Error on line {line}: {problem}")
 
 
 class _NoNumber(Exception):
@@ -108,11 +113,11 @@ class Scanner:
         except json.JSONDecodeError as error:
             self._malformed(error)
         except _NoNumber as number:
-            refuse(line, f"JSON cannot say {number}")
+            refuse(line, f"{number} isn't valid in JSON. Replace it with null or a string")
         except RecursionError:
-            refuse(line, "the value is nested too deep")
+            refuse(line, "the value is nested too deeply. Flatten it, or store it as a string")
         except ValueError:
-            refuse(line, "a number is out of range")
+            refuse(line, "a number is out of range. Put it in quotes to store it as a string")
         return Value(data, self._text[start : self._at], line)
 
     def values(self) -> Iterator[Value]:
@@ -150,9 +155,13 @@ class Scanner:
     def _malformed(self, error: json.JSONDecodeError) -> NoReturn:
         cut = error.msg.startswith("Unterminated") or error.pos > len(self._text) - _TOKEN
         if cut and not self._ended:
-            refuse(self.line, f"the value has more than {LONGEST:,} characters")
+            refuse(
+                self.line,
+                f"the value has more than {LONGEST:,} characters. Check for a missing closing quote"
+                " or bracket, or split the value into several keys",
+            )
         if error.msg.startswith("Unterminated"):
-            refuse(self.line, "the file breaks off inside a text")
+            refuse(self.line, f"the file ends in the middle of a string. {INCOMPLETE}")
         # If a line is missing its closing bracket, the error is detected only on the next line. So
         # also report the line on which the value began.
         began, self._at = self.line, error.pos
@@ -165,15 +174,19 @@ class Scanner:
     def _invalid(self, problem: str, where: str = "") -> NoReturn:
         found = self._text[self._at : self._at + 20]
         if not found:
-            refuse(self.line, f"the file breaks off here{where}")
+            refuse(self.line, f"the file ends unexpectedly{where}. {INCOMPLETE}")
         if "\0" in found:
-            refuse(self.line, "it holds a NUL, as UTF-16 without a byte-order mark does")
+            refuse(
+                self.line,
+                "the file contains a NUL character, so it may be UTF-16 without a byte-order mark."
+                " Save it as UTF-8",
+            )
         if found.startswith(("//", "/*", "#")):
-            problem = "a comment"
+            problem = "comments aren't allowed"
         elif found[0] in ",]}" and self._text[: self._at + 1].rstrip("]} \t\r\n").endswith(","):
-            problem = "a comma too many"
+            problem = "there is an extra comma"
         shown = found[0] + found[1:].partition("\n")[0]
-        refuse(self.line, f"it is not JSON: {problem} at {shown!r}{where}", UnknownFormat)
+        refuse(self.line, f"invalid JSON at {shown!r}{where} ({problem})", UnknownFormat)
 
     def _fill(self) -> None:
         """Discard the consumed text, and fill the buffer to at least `2 * LONGEST` characters.

@@ -24,11 +24,20 @@ from gossip.core.wire.decoding import CAUSES
 from gossip.core.wire.export_lines import NO_VALUE, check_names, decode_line
 from gossip.formats import export
 from gossip.formats.detection import ACCEPTED_FORMATS, Format, recognize
-from gossip.formats.json_scanner import ArchiveFault, Scanner, UnknownFormat, Value, refuse
+from gossip.formats.json_scanner import (
+    INCOMPLETE,
+    ArchiveFault,
+    Scanner,
+    UnknownFormat,
+    Value,
+    refuse,
+)
 from gossip.formats.keys import NamedKeys
 
 NumberedEntry: TypeAlias = tuple[int, Entry]
 """The number of the line on which an entry begins, and the entry."""
+
+_CHECK_FORMAT = "Check that --format matches the file"
 
 _has_surrogate = re.compile(r"[\ud800-\udfff]").search
 
@@ -61,7 +70,7 @@ class Reader:
         self._latest = latest
         self._prefix = prefix
         if not self._scanner.peek():
-            raise ArchiveFault("it is empty")
+            raise ArchiveFault("It is empty. Check the command that produced it")
         with _listing_accepted_formats():
             self.format = known or recognize(self._scanner)
         self.left_out = Counter[str]()
@@ -102,13 +111,18 @@ class Reader:
             if self._wants(key := _key(_object(item), item.line), item.line):
                 yield item.line, self._versioned(key, item)
         raise ArchiveFault(
-            f"it breaks off after {count} entries: line {self._scanner.line} should be their count"
+            f"The export ends after {count} entries, without the final count that should be on line"
+            f" {self._scanner.line}. {INCOMPLETE}"
         )
 
     def _list(self) -> Iterator[NumberedEntry]:
         for item in self._scanner.values():
             if _is_last(item):
-                refuse(item.line, "it ends an export, but the first line of that is missing")
+                refuse(
+                    item.line,
+                    "this is the last line of an export, but the export's first line is missing."
+                    " Restore the first line, or remove this one",
+                )
             if self._wants(key := _key(_object(item), item.line), item.line):
                 _check_names(key, item, strict=True)
                 if "value" not in item.data and item.data.get("deleted") is not True:
@@ -118,7 +132,10 @@ class Reader:
     def _object(self) -> Iterator[NumberedEntry]:
         yield from self._members()
         if self._scanner.peek():
-            refuse(self._scanner.line, "it comes after the end of the object")
+            refuse(
+                self._scanner.line,
+                "there is more text after the end of the JSON object. Put all keys into one object",
+            )
 
     def _data(self) -> Iterator[NumberedEntry]:
         # The file may contain several responses in a row, one for each page of results.
@@ -166,7 +183,12 @@ class Reader:
             item = self._scanner.value()
             if self._wants(key, item.line):
                 if not _object(item).keys() & {"value", "version"}:
-                    _refuse_key(item, key, "it has neither `value` nor `version`")
+                    _refuse_key(
+                        item,
+                        key,
+                        "the entry has neither `value` nor `version`",
+                        "Add a `value` field",
+                    )
                 _check_names(key, item, strict=False)
                 yield item.line, self._described(key, item)
 
@@ -186,9 +208,11 @@ class Reader:
                 found = True
                 yield name
             else:
-                refuse(scanner.line, f"`{name}` is no object of keys")
+                refuse(
+                    scanner.line, f"`{name}` must be an object of keys and values. {_CHECK_FORMAT}"
+                )
         if not found:
-            refuse(line, f"the object has no member `{wanted[-1]}`")
+            refuse(line, f"the object has no `{wanted[-1]}` field. {_CHECK_FORMAT}")
 
     # Helpers that validate and build a single entry
 
@@ -196,7 +220,11 @@ class Reader:
         if not key.startswith(self._prefix):
             return False
         if _has_surrogate(key) or not fields.is_text(key, self._limits.key):
-            refuse(line, f"the key {key[:40]!r} must be 1 to {self._limits.key} bytes of Unicode")
+            refuse(
+                line,
+                f"the key {key[:40]!r} must be 1 to {self._limits.key} bytes of valid UTF-8. Rename"
+                " or remove it",
+            )
         return True
 
     def _versioned(self, key: str, item: Value) -> Entry:
@@ -205,8 +233,8 @@ class Reader:
         except EntryFault as fault:
             _refuse_key(item, key, str(fault))
         if entry.version > self._latest:
-            problem = f"version {entry.version} lies too far ahead of this machine's clock"
-            _refuse_key(item, key, problem)
+            problem = f"version {entry.version} is too far ahead of this machine's clock"
+            _refuse_key(item, key, problem, "Check the clocks here and on the exporting node")
         if entry.value is not None:
             self._note_losses(key, _value_text(key, item), entry.value)
         return entry
@@ -248,22 +276,25 @@ def _listing_accepted_formats() -> Iterator[None]:
 
 def _object(item: Value) -> dict[str, Any]:
     if not isinstance(item.data, dict):
-        refuse(item.line, f"an entry is a JSON object, not {item.text[:20]!r}", UnknownFormat)
+        refuse(item.line, f"an entry must be a JSON object, not {item.text[:20]!r}", UnknownFormat)
     return item.data
 
 
 def _key(entry: dict[str, Any], line: int) -> str:
     if not isinstance(key := entry.get("key"), str):
-        refuse(line, "it has no `key` that is a text", UnknownFormat)
+        refuse(line, "the entry needs a `key` field that is a string", UnknownFormat)
     return key
 
 
 def _check_first(first: Value | None) -> None:
     if first is None or _object(first).get("format") != export.FORMAT:
-        raise ArchiveFault("it does not begin as `gossip export` writes it")
+        raise ArchiveFault(f"It doesn't begin with the first line of an export. {_CHECK_FORMAT}")
     if (release := first.data.get("release")) != export.RELEASE:
         shown = json.dumps(release)[:20]
-        raise ArchiveFault(f"its format is release {shown}; this is for {export.RELEASE}")
+        raise ArchiveFault(
+            f"It uses release {shown} of the export format, but this version of gossipnode reads"
+            f" only release {export.RELEASE}. Import it with the version that exported it"
+        )
 
 
 def _is_last(item: Value) -> bool:
@@ -272,9 +303,17 @@ def _is_last(item: Value) -> bool:
 
 def _check_last(last: Value, count: int, rest: Iterator[Value]) -> None:
     if (said := last.data["entries"]) != count:
-        refuse(last.line, f"the file holds {count} entries and says {json.dumps(said)[:20]}")
+        refuse(
+            last.line,
+            f"the export has {count} entries, but this line gives their number as"
+            f" {json.dumps(said)[:20]}. If you edited the file, correct the number. Otherwise,"
+            " export the keys again",
+        )
     for item in rest:
-        refuse(item.line, "it comes after the last one")
+        refuse(
+            item.line,
+            "there is more text after the export's last line. Import each export separately",
+        )
 
 
 def _check_names(key: str, item: Value, *, strict: bool) -> None:
@@ -294,14 +333,23 @@ def _value_text(key: str, item: Value) -> bytes:
 def _consul_text(key: str, pair: dict[str, Any], item: Value) -> str:
     """Decode the Base64 value of a Consul key-value pair, which must be UTF-8 text."""
     if "value" not in pair:
-        _refuse_key(item, key, "it has no `value`")
+        _refuse_key(item, key, "the entry has no `value`", "Add a `value` field")
     try:
         return b64decode("" if pair["value"] is None else pair["value"], validate=True).decode()
     except UnicodeDecodeError:
-        _refuse_key(item, key, "the value is binary, and a node holds only text")
+        _refuse_key(
+            item, key, "the value is binary, but a node can store only text", "Remove the entry"
+        )
     except (TypeError, ValueError):
-        _refuse_key(item, key, "the value is not Base64")
+        _refuse_key(
+            item,
+            key,
+            "the value is not Base64",
+            "If the file isn't from Consul, pass --format list",
+        )
 
 
-def _refuse_key(item: Value, key: str, problem: str) -> NoReturn:
-    refuse(item.line, f"{problem} (key {key!r})")
+def _refuse_key(
+    item: Value, key: str, problem: str, advice: str = "Correct or remove the entry"
+) -> NoReturn:
+    refuse(item.line, f"{problem} (key {key!r}). {advice}")

@@ -51,7 +51,11 @@ class Spool:
         before, *fields = self._database.execute(query, (entry.key,)).fetchone()
         held = Entry(*fields)
         if not by_version and entry != held:
-            refuse(line, f"line {before} has the key {entry.key!r} too, with another value")
+            refuse(
+                line,
+                f"the key {entry.key!r} already has a different value on line {before}. Remove one"
+                " of the two",
+            )
         if entry.supersedes(held):
             self._database.execute(_INSERT.format("REPLACE"), row)
 

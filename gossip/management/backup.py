@@ -38,7 +38,9 @@ def back_up(directory: str) -> str:
     """
     target = Path(directory)
     if target.exists():
-        raise ConfigurationError(f"{target} exists: name a new directory for each backup")
+        raise ConfigurationError(
+            f"{target} already exists. Choose a new directory for each backup."
+        )
     target.parent.mkdir(parents=True, exist_ok=True)
     try:
         # Check before copying. If the node catches up during the copy, a later check would wrongly
@@ -63,9 +65,15 @@ def back_up(directory: str) -> str:
         sync_path(target.parent)
     copied = f"copied {settings.GOSSIP.data_dir} to {target}"
     if damage:
-        raise ConfigurationError(f"{copied}, but {damage}; restart the node and back it up again")
+        raise ConfigurationError(
+            f"{copied}, but {damage}. Restart the node so that it repairs its data from its peers,"
+            " and then make another backup."
+        )
     if why:
-        raise ConfigurationError(f"{copied}, but entries may be missing: {why}")
+        raise ConfigurationError(
+            f"{copied}, but entries may be missing: {why.rstrip('.')}. Keep your older backups,"
+            " and back up another node."
+        )
     return copied
 
 
@@ -106,16 +114,21 @@ def _copy(node: NodeSettings, target: Path) -> None:
     database = connections.settings[node.database_alias]
     if not database["ENGINE"].endswith("sqlite3"):
         raise ConfigurationError(
-            "the state of this node is on a database server: copy it with the tools of that, or by"
-            " `gossip export`"
+            "This command works only with SQLite, but this node's data is on a database server. Use"
+            " pg_dump for a backup, or `manage.py gossip export` to save only the keys."
         )
     file = Path(database["NAME"]).absolute()
     if not file.exists():
-        raise ConfigurationError(f"there is no {file}: set GOSSIP_DATA_DIR as the node has it")
+        raise ConfigurationError(
+            f"The database {file} doesn't exist. Set GOSSIP_DATA_DIR to the node's data directory."
+        )
     try:
         _copy_files(file, node.data_dir, target)
     except (OSError, sqlite3.Error) as error:
-        raise ConfigurationError(f"{node.data_dir} cannot be copied: {error}") from error
+        raise ConfigurationError(
+            f"{node.data_dir} cannot be copied: {error}. Check that this user can read it, and that"
+            f" {target.parent} has enough free space."
+        ) from error
 
 
 def _copy_files(database_file: Path, data_dir: Path, target: Path) -> None:

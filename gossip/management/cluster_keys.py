@@ -71,7 +71,11 @@ def _over_http(missing: GossipError) -> list[KeyHolder]:
     except (OSError, HTTPException, ValueError):
         raise missing from None
     if not listed.get("success"):
-        raise GossipError(f"the node does not say: {listed.get('message')}")
+        raise GossipError(
+            f"The node on port {settings.GOSSIP.port} refused to list its members"
+            f" ({listed.get('message')}). Run this command with the same settings and API tokens as"
+            " the node."
+        )
     # Earlier releases reject `status=absent`, so that response may have no `peers`.
     peers = [*listed["peers"], *(peer | {"status": ABSENT} for peer in absent.get("peers", ()))]
     return [

@@ -45,9 +45,10 @@ If the node's tables are in the same database, these commands first check that i
 Without the check, Django would print its advice about unapplied migrations before our error.
 """
 HARMS: Final = {
-    "flush": "`flush` deletes the node's keys and members, with the users and all other rows",
-    "loaddata": "rows of the app `gossip` in a fixture replace the node's keys, also at its peers:"
-    " `--exclude gossip` skips them",
+    "flush": "`flush` deletes the node's keys and members, as well as the users and all other"
+    " rows.",
+    "loaddata": "If the fixture has rows of the app `gossip`, they replace the keys on this node"
+    " and on its peers. Pass `--exclude gossip` to skip those rows.",
 }
 """Warnings for Django commands that can damage the node's data in the `default` database."""
 
@@ -97,7 +98,10 @@ def run(arguments: list[str]) -> None:
             launch(arguments).settle(os.environ)
         commands.execute()
         if name == "test" and not has_added_app():
-            _print_stderr("this runs the tests of your apps; run ours with `pytest` or `make test`")
+            _print_stderr(
+                "This command runs only the tests of your own apps. To test gossipnode itself, run"
+                " `pytest` or `make test`."
+            )
     except (DatabaseFailure, GossipError) as error:
         is_ours = isinstance(error, GossipError) or _shares_database()
         is_owners = commands.runs_owners_code or (name == "migrate" and _has_added_migrations())

@@ -24,7 +24,9 @@ tags = []    # names of tags that it may set
 def token_name(given: str) -> str:
     """Validate a token name for argparse. Raises `ArgumentTypeError` if it is invalid."""
     if not _NAME.fullmatch(given):
-        raise ArgumentTypeError("it must be 1 to 64 ASCII letters, digits, `-` or `_`")
+        raise ArgumentTypeError(
+            "A token's name must be 1 to 64 ASCII letters, digits, `-` or `_`, such as web-1."
+        )
     return given
 
 

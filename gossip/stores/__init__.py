@@ -12,6 +12,7 @@ Start with `journal`, which performs the writes of a running node, and then read
 | `archive` | export and import |
 | `sqlite` | the connection class for SQLite |
 | `location`, `errors` | records which database the node uses, and explains database errors |
+| `full_disk` | recognizes a full disk, and checks whether it has free space again |
 | `pinned_file` | detects that the SQLite file was deleted or replaced |
 | `project_tables` | finds rows that are in the wrong one of two databases |
 | `files`, `lock`, `identity` | the data directory, its lock, and the node's ID and private key |

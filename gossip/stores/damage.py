@@ -19,7 +19,7 @@ from django.db.models import Exists, OuterRef, QuerySet
 
 from gossip.core.replica.entries import Entry
 from gossip.models import DamagedRow, EntryRow
-from gossip.stores.errors import explaining_errors
+from gossip.stores.errors import REPLACE_FILE, explaining_errors, read_error
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, delete_row, select_after, select_keys
 from gossip.stores.rows import upsert_entries
@@ -100,14 +100,20 @@ def repair_index(alias: str) -> None:
         [verdict] = cursor.execute("PRAGMA integrity_check(gossip_entry)").fetchone()
         if verdict == "ok":
             return
-        log.error("index_damaged", detail=" ".join(verdict.split())[:200])
+        detail = (
+            "The table of keys is damaged, so the node is rebuilding it. Check the disk for errors."
+            f" SQLite reported: {' '.join(verdict.split())[:200]}"
+        )
+        log.error("index_damaged", detail=detail)
         cursor.execute("CREATE TABLE gossip_copy AS SELECT * FROM gossip_entry NOT INDEXED")
         [copied] = cursor.execute("SELECT count(*) FROM gossip_copy").fetchone()
         # Count the rows in the index too, to detect rows that the table has lost. SQLite uses the
         # index for `count(*)`, because it is smaller than the table.
         [indexed] = cursor.execute("SELECT count(*) FROM gossip_entry").fetchone()
         if copied < indexed:
-            raise DatabaseError(f"the file is malformed: {indexed - copied:,} rows are missing")
+            raise DatabaseError(
+                f"the file is malformed, and {indexed - copied:,} rows are missing. {REPLACE_FILE}"
+            )
         # Empty the table before refilling it from the copy. This works despite the damage, because
         # a `DELETE` without `WHERE` doesn't look up each row in the index.
         cursor.execute("DELETE FROM gossip_entry")
@@ -128,7 +134,11 @@ def _entry_or_quarantine(alias: str, row: Row) -> Entry | None:
         problem = str(damage)
     key = key_of(row)
     DamagedRow.objects.using(alias).create(key=key, problem=problem, content=ascii(tuple(row)))
-    log.error("row_damaged", key=key, detail=problem)
+    detail = (
+        f"The stored row of this key is damaged ({problem}). The node downloads the key again if a"
+        " peer has it. Otherwise, write the key again or restore it from a backup. Check the disk."
+    )
+    log.error("row_damaged", key=key, detail=detail)
     return None
 
 
@@ -145,7 +155,7 @@ def gap(prefix: str = "", after: str = "", *, key: str | None = None, alias: str
     Raises:
         ConfigurationError: The database can't be read.
     """
-    with explaining_errors(alias):
+    with explaining_errors(alias, read_error):
         if not is_complete(alias):
             return _BEHIND
         with connections[alias].cursor() as cursor:
@@ -174,7 +184,10 @@ def export_gap(alias: str) -> str | None:
             return None
         sync_status = stored_sync_status(alias)
         if sync_status.shortfall:
-            return "the node is behind: its quota has refused entries of its peers"
+            return (
+                "the node is behind, because keys from its peers didn't fit into its storage quota"
+                " (GOSSIP_MAX_STATE_BYTES)"
+            )
         return _unrepaired(list(damaged_keys(alias))) if sync_status.complete else _BEHIND
 
 

@@ -1,33 +1,95 @@
-"""Errors that say in one line why a database cannot be used, and what to do."""
+"""Errors that say in one line why a database cannot be used, and what to do.
+
+The manual tells users to search for "the database … cannot be used", so every error begins with
+those words.
+"""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
 from django.db import Error as DatabaseFailure
 
 from gossip.core.errors import ConfigurationError
+from gossip.stores.full_disk import error_code, full_disk_advice, is_full_disk
 from gossip.stores.location import database_name
+
+REPLACE_FILE: Final = (
+    "Stop the node, and move the file and any -wal and -shm files elsewhere. Keep them, because"
+    " other nodes have no copy of your users and tables. Then start the node with"
+    " GOSSIP_BOOTSTRAP_PEERS set to a running node, so that it downloads the keys again. If no"
+    " other node has the keys, restore a backup."
+)
+"""Advice for a SQLite file that is damaged beyond repair."""
+_SAME_USER: Final = "Run this command as the user who owns the file and its directory."
+_DAMAGED: Final = f"The file is damaged. {REPLACE_FILE}"
+_MIGRATE: Final = "Its tables are missing or outdated, so run `python manage.py migrate` first."
+_ADVICE: Final = {
+    "SQLITE_BUSY": "Another process is writing to it. Try again when that process has finished.",
+    "SQLITE_READONLY": _SAME_USER,
+    "SQLITE_ERROR": "Its tables may be missing or outdated. To update them, start the node first.",
+    "SQLITE_NOTADB": _DAMAGED,
+    "SQLITE_CORRUPT": _DAMAGED,
+    "SQLITE_IOERR": "Check the disk and the system log for errors.",
+    # PostgreSQL's codes for a missing table and a missing column. Its messages can't be matched,
+    # because they may be in any language.
+    "42P01": _MIGRATE,
+    "42703": _MIGRATE,
+}
+"""Maps each database error code to advice for its most likely cause."""
+_CHECK_SERVER: Final = (
+    "Check that PostgreSQL is running, and that the host, port, database name, user and password in"
+    " DATABASE_URL or DATABASES are correct."
+)
 
 _START_FIRST: Final = "start the node first, or set GOSSIP_DATA_DIR and PORT as the node has them"
 _FOREIGN: Final = "run this as the user that runs the node"
-_REMEDIES: Final = {
-    "SQLITE_BUSY": "another process is writing to it, try again",
-    "SQLITE_READONLY": _FOREIGN,
-    "SQLITE_ERROR": "start the node first, which brings the tables up to date",
-    # PostgreSQL's codes for a missing table and a missing column. Its messages can't be matched,
-    # because they may be in any language.
-    "42P01": "run `python manage.py migrate` first",
-    "42703": "run `python manage.py migrate` first",
+_READ_ADVICE: Final = {
+    "SQLITE_BUSY": "; another process is writing to it, try again",
+    "SQLITE_READONLY": f"; {_FOREIGN}",
+    "SQLITE_ERROR": "; start the node first, which brings the tables up to date",
+    "42P01": "; run `python manage.py migrate` first",
+    "42703": "; run `python manage.py migrate` first",
 }
-"""Maps each database error code to advice for its most likely cause."""
+"""The advice of `read_error`, whose wording is part of the HTTP API."""
+
+
+def database_error(alias: str, problem: object) -> ConfigurationError:
+    """Return a one-line error with the database's name, the problem and any known remedy."""
+    code = error_code(problem)
+    if isinstance(problem, DatabaseFailure) and is_full_disk(alias, problem):
+        advice = full_disk_advice(alias)
+    elif code == "SQLITE_CANTOPEN":
+        return open_error(alias)
+    elif _cannot_connect(alias, problem):
+        advice = _CHECK_SERVER
+    else:
+        advice = _for_code(_ADVICE, code)
+    cause = _one_line(problem)
+    return _refusal(alias, f"{cause.rstrip('.')}. {advice}" if advice else cause)
+
+
+def read_error(alias: str, problem: object) -> ConfigurationError:
+    """Return the error for a failed read of keys.
+
+    While the worker is down, this text becomes the `message` of an HTTP response. Programs may
+    compare that message, so its wording must not change.
+    """
+    if (code := error_code(problem)) != "SQLITE_CANTOPEN":
+        return _refusal(alias, _one_line(problem) + _for_code(_READ_ADVICE, code))
+    if _is_forbidden(alias):
+        return _refusal(alias, f"it is not open to you; {_FOREIGN}")
+    migrate = "run `manage.py migrate` or " if alias == DEFAULT_DB_ALIAS else ""
+    return _refusal(alias, f"there is none; {migrate}{_START_FIRST}")
 
 
 @contextmanager
-def explaining_errors(alias: str) -> Iterator[None]:
+def explaining_errors(
+    alias: str, explain: Callable[[str, object], ConfigurationError] = database_error
+) -> Iterator[None]:
     """Convert database errors in the block to a one-line `ConfigurationError`.
 
     After an error, this closes the connection, because it may be broken.
@@ -36,31 +98,43 @@ def explaining_errors(alias: str) -> Iterator[None]:
         yield
     except DatabaseFailure as error:
         connections[alias].close()
-        raise database_error(alias, error) from error
-
-
-def database_error(alias: str, problem: object) -> ConfigurationError:
-    """Return a one-line error with the database's name, the problem and any known remedy."""
-    cause = getattr(problem, "__cause__", None)
-    code = getattr(cause, "sqlite_errorname", None) or getattr(cause, "sqlstate", None) or ""
-    if code == "SQLITE_CANTOPEN":
-        return open_error(alias)
-    remedy = next((f"; {text}" for known, text in _REMEDIES.items() if code.startswith(known)), "")
-    return _refusal(alias, " ".join(str(problem).split()) + remedy)
+        raise explain(alias, error) from error
 
 
 def open_error(alias: str) -> ConfigurationError:
     """Return the error for a SQLite file that is missing, or that this user may not open."""
-    file = Path(connections[alias].settings_dict["NAME"])
-    # Use `os.access`, because `Path.exists` raises an error if the directory is inaccessible.
-    exists = os.access(file, os.F_OK)
-    closed = os.access(file.parent, os.F_OK) and not os.access(file.parent, os.W_OK | os.X_OK)
-    if exists or closed:
-        return _refusal(alias, f"it is not open to you; {_FOREIGN}")
+    if _is_forbidden(alias):
+        return _refusal(alias, f"you don't have permission to open it. {_SAME_USER}")
     # Suggest `migrate` only for the default database, because without `--database` it doesn't
     # create the node's separate database.
     migrate = "run `manage.py migrate` or " if alias == DEFAULT_DB_ALIAS else ""
-    return _refusal(alias, f"there is none; {migrate}{_START_FIRST}")
+    return _refusal(
+        alias,
+        f"the file doesn't exist. To create it, {migrate}start the node first. If the node has run"
+        " before, set GOSSIP_DATA_DIR and PORT to the values that it was started with.",
+    )
+
+
+def _is_forbidden(alias: str) -> bool:
+    """Return True if a SQLite file that can't be opened exists, or is in a closed directory."""
+    file = Path(connections[alias].settings_dict["NAME"])
+    # Use `os.access`, because `Path.exists` raises an error if the directory is inaccessible.
+    closed = os.access(file.parent, os.F_OK) and not os.access(file.parent, os.W_OK | os.X_OK)
+    return closed or os.access(file, os.F_OK)
+
+
+def _cannot_connect(alias: str, problem: object) -> bool:
+    # The PostgreSQL driver's errors have no code if it couldn't reach the server or log in.
+    is_server = connections[alias].vendor == "postgresql"
+    return is_server and isinstance(problem, OperationalError) and not error_code(problem)
+
+
+def _for_code(advice: Mapping[str, str], code: str) -> str:
+    return next((text for known, text in advice.items() if code.startswith(known)), "")
+
+
+def _one_line(problem: object) -> str:
+    return " ".join(str(problem).split())
 
 
 def _refusal(alias: str, reason: str) -> ConfigurationError:

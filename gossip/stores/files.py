@@ -1,13 +1,18 @@
 """File helpers: the data directory, `fsync`, atomic creation and private permissions."""
 
+import errno
 import fcntl
 import os
 import stat
 import tempfile
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
 from gossip.core.errors import ConfigurationError
+
+NO_SPACE: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
+"""The error numbers for a full disk and an exhausted disk quota."""
 
 
 def prepare_directory(data_dir: Path) -> None:
@@ -24,10 +29,19 @@ def prepare_directory(data_dir: Path) -> None:
         with tempfile.TemporaryFile(dir=data_dir):
             pass
     except OSError as error:
+        advice = write_advice(
+            error, "Let this user create and write to that directory, or choose another one."
+        )
         raise ConfigurationError(
-            f"GOSSIP_DATA_DIR={data_dir} cannot be written ({error.strerror}): "
-            "name a directory that this user may create or write"
+            f"GOSSIP_DATA_DIR={data_dir} cannot be written ({error.strerror}). {advice}"
         ) from error
+
+
+def write_advice(
+    error: OSError, otherwise: str = "Check that this user can write to the data directory."
+) -> str:
+    """Return what to do about a failed write, which is `otherwise` unless the disk is full."""
+    return "The disk is full, so free some space on it." if error.errno in NO_SPACE else otherwise
 
 
 def sync(descriptor: int) -> None:

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.serialization import (
 from gossip.core.errors import ConfigurationError
 from gossip.core.limits import Limits
 from gossip.core.members.record import NodeKey, bound_id
-from gossip.stores.files import create_once
+from gossip.stores.files import create_once, write_advice
 from gossip.stores.location import KEY_FILE
 from gossip.utils.secrecy import named_file
 from gossip.utils.texts import Undecodable, utf8
@@ -64,7 +64,8 @@ def _from_state_file(path: Path, node_id: str | None, key: NodeKey) -> Identity:
     _check_text(path, "publicKey", state.public_key, limits.text)
     if node_id is not None and node_id != state.node_id:
         raise ConfigurationError(
-            f"NODE_ID={node_id} differs from nodeId in NODE_STATE_FILE={path}: set one of the two"
+            f"NODE_ID={node_id} differs from nodeId in NODE_STATE_FILE={path}. Unset one of the"
+            " two variables, or give both the same ID."
         )
     return Identity(
         node_id=state.node_id, public_key=state.public_key, key=key, source="NODE_STATE_FILE"
@@ -77,12 +78,12 @@ def _read_state_file(path: Path) -> _StateFile:
     except OSError as error:
         problem = f"cannot be read ({error.strerror})"
     except msgspec.ValidationError as error:
-        problem = f"does not fit ({error})"
+        problem = f"has a missing or invalid field ({error})"
     except (msgspec.DecodeError, Undecodable) as error:
         problem = f"is not JSON ({error})"
     raise ConfigurationError(
-        f"{named_file('NODE_STATE_FILE', path)} {problem}: name a JSON file with nodeId and"
-        " publicKey as text"
+        f"{named_file('NODE_STATE_FILE', path)} {problem}. Set NODE_STATE_FILE to a JSON file"
+        " that has the string fields nodeId and publicKey."
     )
 
 
@@ -90,7 +91,8 @@ def _check_text(path: Path, field: str, text: str, limit: int) -> None:
     size = len(text.encode())
     if not 1 <= size <= limit:
         raise ConfigurationError(
-            f"NODE_STATE_FILE={path}: {field} must have 1 to {limit} bytes, not {size}"
+            f"NODE_STATE_FILE={path} is invalid: {field} must have 1 to {limit} bytes, not {size}."
+            " Correct that field."
         )
 
 
@@ -105,8 +107,9 @@ def _own_key(path: Path) -> Ed25519PrivateKey:
         # file first.
         pem = path.read_bytes()
     except OSError as error:
+        advice = write_advice(error, "Run the node as the user who owns the data directory.")
         raise ConfigurationError(
-            f"the node's key {path} cannot be read or made ({error.strerror})"
+            f"The node's private key {path} can't be read or created ({error.strerror}). {advice}"
         ) from error
     return _parse_key(path, pem)
 
@@ -118,7 +121,8 @@ def _parse_key(path: Path, pem: bytes) -> Ed25519PrivateKey:
         key = None
     if not isinstance(key, Ed25519PrivateKey):
         raise ConfigurationError(
-            f"the node's key {path} is not an Ed25519 key in PEM: "
-            "restore it, or remove it and the node gets a new id"
+            f"The node's private key {path} is not an Ed25519 key in PEM format. Restore the file"
+            " from a backup, or delete it to generate a new key. Unless NODE_ID is set, a new key"
+            " gives the node a new ID."
         )
     return key

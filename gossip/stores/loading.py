@@ -5,7 +5,7 @@ query the database close the thread's connection, and raise a one-line `Configur
 database can't be read or an entry's row is damaged.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import takewhile
 from pathlib import Path
@@ -15,6 +15,7 @@ from django.db import Error as DatabaseFailure
 from django.db import connections, transaction
 from msgspec.structs import replace
 
+from gossip.core.errors import ConfigurationError
 from gossip.core.events import Restored
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
@@ -23,7 +24,7 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import HistoryRow, NodeRow, PeerRow
 from gossip.runtime.history import Record
 from gossip.stores.damage import damaged_keys, note_repairs, quarantine, repair_index
-from gossip.stores.errors import database_error, explaining_errors
+from gossip.stores.errors import database_error, explaining_errors, read_error
 from gossip.stores.integrity import Row, RowDamaged, entry_from_row, key_of
 from gossip.stores.row_scan import LocatedRow, select_after, select_keys, select_rows
 from gossip.stores.rows import PEER_COLUMNS, peer_from_row
@@ -71,7 +72,7 @@ def contents(*, alias: str = "default") -> Contents:
 
     The connection stays open.
     """
-    with explaining_errors(alias):
+    with explaining_errors(alias, read_error):
         if "gossip_peer" not in table_names(alias):
             return Contents()
         with connections[alias].cursor() as cursor:
@@ -162,7 +163,7 @@ def load_entries(
 
 def load_entry(key: str, *, alias: str = "default") -> Entry | None:
     """Return the entry of this key, which may be a tombstone. The connection stays open."""
-    with explaining_errors(alias):
+    with explaining_errors(alias, read_error):
         return next((_entry(row, alias) for _, row in select_keys(alias, [key])), None)
 
 
@@ -217,11 +218,17 @@ def begin_epoch(
             write_sync_status(alias, sync_status)
     if forgotten:
         detail = (
-            "NODE_ID, identity.pem or GOSSIP_CLUSTER has changed; only bootstrap peers are dialed"
+            "The node discarded its saved list of members, because NODE_ID, identity.pem or"
+            " GOSSIP_CLUSTER has changed since its last start. To rejoin a cluster, set"
+            " GOSSIP_BOOTSTRAP_PEERS to the URL of one of its nodes."
         )
         log.warning("members_forgotten", count=forgotten, detail=detail)
     if before.node_id != node_id:
-        log.warning("node_id_changed", before=before.node_id, now=node_id)
+        detail = (
+            "This database was last used by a node with a different ID. If you didn't intend that,"
+            " check NODE_ID and GOSSIP_DATA_DIR, and whether identity.pem was replaced."
+        )
+        log.warning("node_id_changed", before=before.node_id, now=node_id, detail=detail)
     return Epoch(incarnation, epoch, sync_status)
 
 
@@ -244,7 +251,7 @@ def _intact_after(
 
 
 def _batch(prefix: str, after: str, most: int, size: int, alias: str) -> tuple[Entry, ...]:
-    with _reading(alias):
+    with _reading(alias, read_error):
         clauses = "WHERE key >= %s AND key > %s ORDER BY key"
         rows = select_rows(alias, clauses, (prefix, after), most, size=size)
     # The rows are sorted by key and begin at `prefix`, so stop at the first key without it.
@@ -256,7 +263,7 @@ def _entry(row: Row, alias: str) -> Entry:
     try:
         return entry_from_row(row)
     except RowDamaged as damage:
-        raise database_error(
+        raise read_error(
             alias,
             f"the row of key {key_of(row)!r} is damaged ({damage}); restart the node, which then"
             " fetches the key from its peers",
@@ -264,10 +271,12 @@ def _entry(row: Row, alias: str) -> Entry:
 
 
 @contextmanager
-def _reading(alias: str) -> Iterator[None]:
+def _reading(
+    alias: str, explain: Callable[[str, object], ConfigurationError] = database_error
+) -> Iterator[None]:
     try:
         yield
     except (DatabaseFailure, ValueError) as error:
-        raise database_error(alias, error) from error
+        raise explain(alias, error) from error
     finally:
         connections[alias].close()

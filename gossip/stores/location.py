@@ -15,6 +15,7 @@ from typing import Any, Final
 from django.db import connections
 
 from gossip.core.errors import ConfigurationError
+from gossip.stores.files import write_advice
 
 SQLITE_FILE: Final = "gossip.sqlite3"
 KEY_FILE: Final = "identity.pem"
@@ -71,14 +72,15 @@ def outdated_sqlite(data_dir: Path, alias: str) -> str | None:
         return None
     if alias == "default":
         return (
-            f"the state of this node is in {server}, and DATABASE_URL is not set: set it, in single"
-            f" quotes where a shell reads it; or remove {data_dir / ELSEWHERE_FILE} to go back to"
-            " SQLite, which lacks the keys, the users and all other rows of that server"
+            f"This node's data is in {server}, but DATABASE_URL is not set. Set DATABASE_URL, and"
+            " put its value in single quotes in a shell. To go back to SQLite instead, remove"
+            f" {data_dir / ELSEWHERE_FILE}. The keys, users and other rows on the server won't be"
+            " copied to SQLite."
         )
     return (
-        f"the state of this node is in gossip_entry and the other tables gossip_* of {server}, and"
-        f" DATABASES[{alias!r}] is SQLite: move the state as {MOVE_GUIDE} says; a node on several"
-        " machines stays on PostgreSQL, by `node_url`"
+        f"This node's data is in gossip_entry and the other gossip_* tables of {server}, but"
+        f" DATABASES[{alias!r}] is SQLite. Move the data as described in {MOVE_GUIDE}. If the node"
+        " runs on several machines, keep it on PostgreSQL by passing `node_url` to `separate()`."
     )
 
 
@@ -94,7 +96,9 @@ def keep_location(data_dir: Path, *, alias: str = "default") -> None:
         file.touch(mode=0o600)
         file.write_text(f"{database_name(alias)}\n")
     except OSError as error:
-        raise ConfigurationError(f"{file} cannot be written ({error.strerror})") from error
+        raise ConfigurationError(
+            f"{file} cannot be written ({error.strerror}). {write_advice(error)}"
+        ) from error
 
 
 def unused_state(data_dir: Path, *, alias: str = "default") -> str | None:
@@ -103,9 +107,10 @@ def unused_state(data_dir: Path, *, alias: str = "default") -> str | None:
     if _may_be(file, alias) or not _has_entries(file):
         return None
     return (
-        f"{file} holds a state that is not used, because the node's database is"
-        f" {database_name(alias)}: move the file to another directory, from where `gossip export`"
-        " reads it, and keep it for the users and other tables in it"
+        f"{file} contains keys that are not used, because the node's database is"
+        f" {database_name(alias)}. Move the file to another directory. If you need its keys, pass"
+        " that directory to `manage.py gossip import`. Keep the file, because it may also contain"
+        " users and other tables."
     )
 
 

@@ -20,6 +20,7 @@ from weakref import WeakSet
 import msgspec
 
 from gossip.core.errors import ConfigurationError
+from gossip.stores.files import write_advice
 
 NO_PORT = 0
 """A placeholder port number in the lock file, for a process that doesn't serve the node's API.
@@ -27,6 +28,7 @@ NO_PORT = 0
 It is written by `rungossip --no-web` without Redis, and by the node that a site starts
 automatically in development.
 """
+_STOP_OR_MOVE = "Stop that process, or set another GOSSIP_DATA_DIR."
 
 
 class LockHolder(msgspec.Struct, frozen=True):
@@ -102,9 +104,13 @@ class EngineLock:
             _held.add(self)
         except OSError as error:
             self.release()
+            advice = write_advice(
+                error,
+                "Check that this user can write to it, and that the disk supports file locks.",
+            )
             raise ConfigurationError(
-                f"GOSSIP_DATA_DIR={self.path.parent}: {self.path.name} cannot be locked "
-                f"({error.strerror})"
+                f"The file {self.path.name} in GOSSIP_DATA_DIR={self.path.parent} cannot be locked"
+                f" ({error.strerror}). {advice}"
             ) from error
 
     def release(self) -> None:
@@ -152,24 +158,23 @@ class EngineLock:
             holder = msgspec.json.decode(text, type=LockHolder)
         except (msgspec.DecodeError, UnicodeDecodeError):
             # The other process has the lock, but has not written to the file yet.
-            line = f"{directory} is in use by another process: set another GOSSIP_DATA_DIR"
+            line = f"{directory} is in use by another process. {_STOP_OR_MOVE}"
             return DirectoryTaken(line, None)
+        taken = f"{directory} is in use: process {holder.pid}"
         if holder.shared:
             return DirectoryTaken(
-                f"{directory} is in use: process {holder.pid} is a worker of this node since"
-                f" {holder.since}; stop the workers, or set GOSSIP_REDIS_URL as they do,"
-                " or another GOSSIP_DATA_DIR",
+                f"{taken} is a worker of this node, started at {holder.since}. To add a process to"
+                " that node, set the same GOSSIP_REDIS_URL as its workers. Otherwise, stop the"
+                " workers, or set another GOSSIP_DATA_DIR.",
                 holder,
             )
         if holder.port == NO_PORT:
-            line = (
-                f"{directory} is in use: process {holder.pid} runs this node since {holder.since}"
-            )
-            return DirectoryTaken(line + ("; stop it" if holder.development else ""), holder)
+            line = f"{taken} runs this node, and started at {holder.since}. {_STOP_OR_MOVE}"
+            return DirectoryTaken(line, holder)
         return DirectoryTaken(
-            f"{directory} is in use: process {holder.pid} runs this node on port {holder.port} "
-            f"since {holder.since}; use http://localhost:{holder.port}, "
-            "or add a worker with `rungossip --no-web`. For a second node, set the variable PORT "
-            "to a free port; it uses data/<PORT>, unless you set another GOSSIP_DATA_DIR",
+            f"{taken} runs this node on port {holder.port}, and started at {holder.since}. You can"
+            f" use that node at http://localhost:{holder.port}, or add a worker to it with"
+            " `rungossip --no-web`. To start a second node, set the variable PORT to a free port,"
+            " and set another GOSSIP_DATA_DIR (the default is data/<PORT>).",
             holder,
         )

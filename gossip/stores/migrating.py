@@ -94,9 +94,19 @@ def _check_server(connection: BaseDatabaseWrapper) -> None:
     if encoding != "UTF8":
         # Other encodings can't represent every key, and one such key would fail a whole
         # transaction.
-        raise database_error(connection.alias, f"its encoding is {encoding} and must be UTF8")
+        raise database_error(
+            connection.alias,
+            f"its encoding is {encoding} and must be UTF8. Create a database with"
+            " `createdb --encoding=UTF8 --template=template0`, and use that one.",
+        )
     if "off" in {synchronous, fsync}:
-        log.warning("database_not_durable", synchronous_commit=synchronous, fsync=fsync)
+        detail = (
+            "A crash of the PostgreSQL server can lose confirmed writes. Turn on both fsync and"
+            " synchronous_commit in its configuration."
+        )
+        log.warning(
+            "database_not_durable", synchronous_commit=synchronous, fsync=fsync, detail=detail
+        )
 
 
 def _migrate(connection: BaseDatabaseWrapper) -> None:
@@ -109,13 +119,15 @@ def _migrate(connection: BaseDatabaseWrapper) -> None:
     if not pending.ours and "gossip_node" not in tables:
         # Django records a migration as applied even if a database router has skipped its tables.
         raise database_error(
-            alias, "it lacks the node's tables: have the settings lost `separate`?"
+            alias,
+            "it lacks the node's tables, although their migrations are recorded as applied. If you"
+            " removed the `separate()` call from your settings, put it back.",
         )
     if pending.ours and connection.vendor != "sqlite":
         command = "python manage.py migrate"
         if alias != DEFAULT_DB_ALIAS:
             command += f" --database {alias}"
-        raise database_error(alias, f"run `{command}` first: it lacks migrations")
+        raise database_error(alias, f"it has unapplied migrations. Run `{command}` first.")
     migrate = partial(call_command, "migrate", database=alias, interactive=False, verbosity=0)
     if pending.ours and not pending.others and router.allow_migrate(alias, "auth"):
         # Use the full `migrate` command here, because it also creates the permissions.
@@ -204,4 +216,5 @@ def warn_of_unapplied(migrations: list[tuple[str, str]]) -> None:
     """Log a warning that lists the migrations that the user has to apply, if there are any."""
     if migrations:
         names = ", ".join(f"{app}.{name}" for app, name in migrations)
-        log.warning("migrations_unapplied", detail=f"`python manage.py migrate` applies {names}")
+        detail = f"Run `python manage.py migrate` to apply these pending migrations: {names}"
+        log.warning("migrations_unapplied", detail=detail)

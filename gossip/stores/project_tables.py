@@ -20,7 +20,11 @@ _MADE_BY_DJANGO: Final = frozenset({"auth_permission", "django_content_type", "d
 """Tables whose rows are safe to lose, because `migrate` or a login recreates them."""
 _SET_BY_LOGIN: Final = frozenset({"last_login", "password"})
 """The columns that a login updates. It updates `password` to upgrade an outdated password hash."""
-_DISCARDED: Final = "rungossip --offline serves a temporary copy, and takes no writes"
+_DISCARDED: Final = (
+    "This change was not saved, because rungossip --offline serves a temporary copy. Make the"
+    " change on a node that runs without --offline."
+)
+"""The error of the triggers. It is part of an SQL string, so it must not contain an apostrophe."""
 
 
 def left_behind(alias: str) -> Iterator[str]:
@@ -38,7 +42,7 @@ def _rows_left_behind(alias: str) -> str | None:
         return None
     return (
         f"{_names(left)} have rows in the node's database {database_name(alias)}, where nothing"
-        f" uses them: move or drop them as {MOVE_GUIDE} says"
+        f" uses them. Move them to your project's database or drop them, as {MOVE_GUIDE} describes."
     )
 
 
@@ -56,14 +60,14 @@ def _state_left_behind(alias: str) -> str | None:
         return None
     if not (left := _filled("default", belonging_in=alias)):
         return None
-    found = f"your database still has the node's rows in {_names(left)}"
+    found = f"database still has the node's rows in {_names(left)}"
     if contents().entries and not contents(alias=alias).entries:
         raise ConfigurationError(
-            f"{database_name(alias)} has no keys, and {found}: move them, or drop those tables if"
-            " you have moved them before or have restored your database from a backup, as"
-            f" {MOVE_GUIDE} says"
+            f"The node's database {database_name(alias)} has no keys, and your {found}. Move the"
+            f" keys as {MOVE_GUIDE} describes. If you have already moved them, or have restored"
+            " your database from a backup, drop those tables instead."
         )
-    return f"{found}: end the move as {MOVE_GUIDE} says"
+    return f"Your {found}. To finish the move, drop those tables as {MOVE_GUIDE} describes."
 
 
 def _filled(alias: str, *, belonging_in: str) -> set[type[Model]]:

@@ -59,7 +59,11 @@ def begin_sync_status(alias: str, before: NodeRow, incarnation: int) -> SyncStat
     try:
         sync_status = _load(alias, before)
     except msgspec.DecodeError as error:
-        log.warning("standing_damaged", detail=str(error))
+        detail = (
+            f"The node's record of its last sync is damaged ({error}), so it syncs with its peers"
+            " again. Check the disk for errors."
+        )
+        log.warning("standing_damaged", detail=detail)
         sync_status = UNREADABLE
     write_sync_status(alias, sync_status)
     _write(alias, incarnation=incarnation)

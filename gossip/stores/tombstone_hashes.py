@@ -95,7 +95,11 @@ def hashes_after(alias: str, last: int) -> tuple[Restored, int] | None:
     records, lines = list[bytes](), list[bytes]()
     for number, signed, content in blocks:
         if content is None:
-            detail = f"this node no longer knows up to {_RECORDS:,} old deletes"
+            detail = (
+                f"The node has forgotten up to {_RECORDS:,} old deletes, because their record is"
+                " damaged. Those keys could return if you import an old export or start a node"
+                " that was offline for a long time. Check the disk for errors."
+            )
             log.warning("hashes_damaged", block=number, detail=detail)
         elif signed:
             lines += content.splitlines()

@@ -113,36 +113,36 @@ def test_format_option_resolves_ambiguous_file() -> None:
 @pytest.mark.parametrize(
     ("given", "expected"),
     [
-        (" \n", "it is empty"),
-        ("a=1", "line 1 .* not JSON: expecting value at 'a=1'"),
-        ("\n5", "line 2 .* object or array"),
-        ('{\n"a": 1,\n}', "line 3 .* a comma too many"),
-        ('{\n// why\n"a": 1}', "line 2 .* a comment"),
-        ('{"a": 1,\n"b": NaN}', "line 2 .* cannot say NaN"),
-        ('{"a": 1}\n{"b": 1}', "line 2 .* after the end"),
-        ('{"a": 1,\n"": 1}', "line 2 .* 1 to 512 bytes"),
-        ('{"\\ud800": 1}', "line 1 .* bytes of Unicode"),
-        ('{"a": "\\ud800"}', r"line 1 .* not valid JSON.* \(key 'a'\)"),
+        (" \n", "It is empty"),
+        ("a=1", "line 1: invalid JSON at 'a=1' .expecting value"),
+        ("\n5", "line 2: .*object or array"),
+        ('{\n"a": 1,\n}', "line 3: .* an extra comma"),
+        ('{\n// why\n"a": 1}', "line 2: .*comments aren't allowed"),
+        ('{"a": 1,\n"b": NaN}', "line 2: NaN isn't valid"),
+        ('{"a": 1}\n{"b": 1}', "line 2: .*after the end"),
+        ('{"a": 1,\n"": 1}', "line 2: .*1 to 512 bytes"),
+        ('{"\\ud800": 1}', "line 1: .*bytes of valid UTF-8"),
+        ('{"a": "\\ud800"}', r"line 1: .*not valid JSON.* \(key 'a'\)"),
         pytest.param(json.dumps({"a": "x" * 131_071}), "larger than 131072", id="large"),
         pytest.param('{"a":' + "[" * 33 + "]" * 33 + "}", "deeper than 32", id="deep"),
         pytest.param('{"a":' + "[" * 10**6, "nested too deep", id="deeper"),
         pytest.param('{"a":' + "1" * 5_000 + "}", "out of range", id="digits"),
-        (text(LISTED) + '{"key": "c"\n{}', "line 4 .* begins at line 3"),
-        (text(LISTED) + '{"key": "c", "value": 1, "ttl": 5}', "line 3 .* `ttl` is no field"),
-        (text(LISTED) + '{"key": "c", "value": 1, "expiresAt": "x"}', "line 3 .* `expiresAt`"),
-        (text([*LISTED, {"entries": 2}]), "line 3 .* first line of that is missing"),
-        (text([FIRST, {"key": "a", "value": 1}]), "line 2 .* `version` must be"),
-        ('[{"key":"a","flags":0,"value":"/w=="}]', r"line 1 .* binary.* \(key 'a'\)"),
-        ('[{"key":"a","flags":0,"value":"a b"}]', "line 1 .* not Base64"),
-        ('[{"key": "a", "value": "dGV4dA=="}]', "--format list or --format consul"),
-        ('{"key": "a", "value": "dGV4dA=="}\n' * 2, "--format list or --format consul"),
-        ('[{"key":"a/","value":null},{"key":"b","value":"eA=="}]', "list or --format consul"),
-        ('{"key": "a", "value": 1}', "one entry or several keys"),
-        ('{"success":false,"message":"Unauthorized"}', "saved error of a node: 'Unauthorized'"),
-        ('{"success":true,"data":5}', "`data` is no object"),
+        (text(LISTED) + '{"key": "c"\n{}', "line 4: .*begins at line 3"),
+        (text(LISTED) + '{"key": "c", "value": 1, "ttl": 5}', "line 3: .*`ttl` is no field"),
+        (text(LISTED) + '{"key": "c", "value": 1, "expiresAt": "x"}', "line 3: .*`expiresAt`"),
+        (text([*LISTED, {"entries": 2}]), "line 3: .*first line is missing"),
+        (text([FIRST, {"key": "a", "value": 1}]), "line 2: .*`version` must be"),
+        ('[{"key":"a","flags":0,"value":"/w=="}]', r"line 1: .*binary.* \(key 'a'\)"),
+        ('[{"key":"a","flags":0,"value":"a b"}]', "line 1: .*not Base64"),
+        ('[{"key": "a", "value": "dGV4dA=="}]', "--format list .* or --format consul"),
+        ('{"key": "a", "value": "dGV4dA=="}\n' * 2, "--format list .* or --format consul"),
+        ('[{"key":"a/","value":null},{"key":"b","value":"eA=="}]', "list .* or --format consul"),
+        ('{"key": "a", "value": 1}', "single entry or an object of several keys"),
+        ('{"success":false,"message":"Unauthorized"}', r"error response .*\('Unauthorized'\)"),
+        ('{"success":true,"data":5}', "`data` must be an object"),
         ('{"header": {}, "kvs": []}', "etcdctl"),
         ('{"header":{"cluster_id":1,"member_id":2,"revision":1,"raft_term":2}}', "etcdctl"),
-        (text([FIRST, LISTED[0] | {"expires_at": 5}]), "line 2 .* did you mean `expiresAt`"),
+        (text([FIRST, LISTED[0] | {"expires_at": 5}]), "line 2: .*did you mean `expiresAt`"),
         ('{"success":true,"state":{"data":{"a":{"value":1,"ttl":5}}}}', "mean `expiresAt`"),
         ('{"a": 1}'.encode("utf-16-le"), "UTF-16 without a byte-order mark"),
         ('{"a": 1}'.encode("utf-16-be"), "UTF-16 without a byte-order mark"),
@@ -175,7 +175,7 @@ def test_unsupported_file_is_refused_with_list_of_accepted_formats(kind: str) ->
 
 
 def test_syntax_error_after_first_entry_does_not_list_formats() -> None:
-    with pytest.raises(ArchiveFault, match=r"line 2 .* at 'oops}'$"):
+    with pytest.raises(ArchiveFault, match=r"line 2: .*at 'oops}' .expecting value.$"):
         read('{"a": 1,\n"b": oops}')
 
 
@@ -195,13 +195,13 @@ def test_values_and_line_numbers_are_correct_across_buffer_refills() -> None:
     saved = text([{"success": True, "data": many}], indent=1, sort_keys=True)
     assert read(saved) == (Format.DATA, many)
     line = saved.count("\n", 0, saved.index('"key/77"')) + 1
-    with pytest.raises(ArchiveFault, match=f"line {line} "):
+    with pytest.raises(ArchiveFault, match=f"line {line}: "):
         read(saved.replace('"key/77"', "key/77"))
 
 
 @pytest.mark.usefixtures("short_sight")
 def test_value_longer_than_buffer_is_rejected() -> None:
-    with pytest.raises(ArchiveFault, match=r"line 2 .* more than 200 characters"):
+    with pytest.raises(ArchiveFault, match=r"line 2: .*more than 200 characters"):
         read('{"a": 1,\n"b": "%s"}' % ("x" * 500))
 
 
@@ -225,11 +225,13 @@ DUMPED_ROWS = [{"model": "auth.group", "pk": pk, "fields": {"name": "a"}} for pk
 
 @pytest.mark.parametrize("given", [json.dumps(DUMPED_ROWS), '["a", "b"]'])
 def test_dumpdata_output_or_other_array_is_rejected_with_list_of_formats(given):
-    with pytest.raises(ArchiveFault, match=r"^line 1 .*must be JSON in one of these formats"):
+    with pytest.raises(
+        ArchiveFault, match=r"^Error on line 1: .*must be JSON in one of these formats"
+    ):
         read(given)
 
 
 def test_missing_key_in_later_entry_is_reported_without_list_of_formats():
-    with pytest.raises(ArchiveFault, match=r"^line 3 .*`key`") as raised:
+    with pytest.raises(ArchiveFault, match=r"^Error on line 3: .*`key`") as raised:
         read(text([*LISTED, {"value": 1}]))
     assert "formats" not in str(raised.value)

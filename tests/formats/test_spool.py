@@ -39,5 +39,5 @@ def test_duplicate_key_keeps_greatest_version(spool: Spool) -> None:
 def test_conflicting_duplicate_key_error_includes_both_line_numbers(spool: Spool) -> None:
     spool.add(Entry("a", 1, b"1"), 3, by_version=False)
     spool.add(Entry("a", 1, b"1"), 4, by_version=False)
-    with pytest.raises(ArchiveFault, match=r"line 9 .* line 3 has the key 'a' too"):
+    with pytest.raises(ArchiveFault, match=r"line 9: the key 'a' .* different value on line 3"):
         spool.add(Entry("a", 1, b"2"), 9, by_version=False)

@@ -64,7 +64,7 @@ def test_import_and_export_errors_are_one_line(other: NodeProcess, tmp_path: Pat
     missing = tmp_path / "missing"
     for arguments, reason in (
         (("import", str(missing)), f"{missing}: No such file or directory"),
-        (("import", "-"), "-: it is empty"),
+        (("import", "-"), "Nothing was imported from standard input. It is empty"),
         (("export", str(missing / "file")), f"{missing / 'file'}: No such file or directory"),
     ):
         status, _, errors = gossip(other, *arguments)
@@ -93,6 +93,6 @@ def test_failed_export_leaves_existing_file_unchanged(other: NodeProcess, tmp_pa
     file.write_text("before")
     status, _, errors = gossip(other, "export", str(file))
     assert status == 1
-    assert "there is none" in errors
+    assert "the file doesn't exist" in errors
     assert file.read_text() == "before"
     assert [path.name for path in tmp_path.iterdir() if path.is_file()] == [file.name]

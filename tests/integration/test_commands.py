@@ -69,7 +69,7 @@ def test_permission_error_advises_running_as_node_user(tmp_path: Path) -> None:
                 {"GOSSIP_DATA_DIR": str(tmp_path)}, *command, prefix=WITHOUT_PRIVILEGE
             )
             assert status == 1
-            assert line.endswith("run this as the user that runs the node")
+            assert "Run this command as the user who owns the file" in line
     finally:
         tmp_path.chmod(0o700)
 
@@ -123,7 +123,7 @@ def test_node_moved_to_postgres_does_not_start_without_database_url(
     del node.settings["DATABASE_URL"]
     code, errors = node.fail_to_start()
     assert code == 1
-    refusal = f"the state of this node is in postgres://{address}, and DATABASE_URL is not set: "
+    refusal = f"This node's data is in postgres://{address}, but DATABASE_URL is not set. "
     assert refusal in errors.splitlines()[-1]
     for command in (EXPORT, ("migrate",)):
         status, output, [line] = manage({"GOSSIP_DATA_DIR": str(node.data_dir)}, *command)
@@ -149,7 +149,7 @@ def test_node_on_postgres_warns_about_unused_sqlite_data(
     assert node.client.data() == {}
     node.stop()
     file = node.data_dir / "gossip.sqlite3"
-    expected = f"{file} holds a state that is not used"
+    expected = f"{file} contains keys that are not used"
     assert expected in node.tail()
     variables = settings | {"GOSSIP_DATA_DIR": str(node.data_dir)}
     status, _, errors = manage(variables, *EXPORT)

@@ -45,7 +45,7 @@ def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) 
     old.write_text("last night")
     refused = script("export", old.name, *options)
     assert (refused.code, old.read_text()) == (code, "last night")
-    assert "name a new file" in refused.errors
+    assert "choose a new file name" in refused.errors
     saved = script("export", new.name, *options)
     assert (saved.code, "may be missing" in saved.errors) == (code, True)
     assert f'{{"key":"{key}"' in new.read_text()

@@ -38,7 +38,7 @@ def test_startup_logs_pending_project_migration_without_applying_it(tmp_path, da
     shop.add_migration(DRAFT)
     with shop:
         assert shop.orders() == ["tea"]
-        assert "migrate` applies shop.0002_step" in shop.log()
+        assert "pending migrations: shop.0002_step" in shop.log()
 
 
 def test_startup_applies_gossip_migrations_but_not_pending_project_migration(tmp_path):

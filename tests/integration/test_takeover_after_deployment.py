@@ -47,6 +47,6 @@ def test_daphne_takes_over_when_new_migration_needs_new_code(tmp_path, settings,
             if migrated:
                 assert "migrations_unapplied" not in web.log()
             else:
-                eventually(lambda: "migrate` applies shop.0002_step" in web.log())
+                eventually(lambda: "pending migrations: shop.0002_step" in web.log())
     finally:
         worker.kill()

@@ -94,26 +94,26 @@ def test_many_entries_are_exported_in_batches(alias: str) -> None:
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        (lambda lines: [], "it is empty"),
-        (lambda lines: lines[1:], "does not begin"),
-        (lambda lines: [b"\xff\n", *lines[1:]], "line 1 cannot be taken: it is not JSON"),
+        (lambda lines: [], "It is empty"),
+        (lambda lines: lines[1:], "doesn't begin"),
+        (lambda lines: [b"\xff\n", *lines[1:]], "line 1: invalid JSON"),
         (lambda lines: [lines[0].replace(b":1", b":2"), *lines[1:]], "release 2"),
-        (lambda lines: lines[:-1], "breaks off after 3 entries"),
-        (lambda lines: [*lines[:-2], lines[-1]], "holds 2 entries and says 3"),
-        (lambda lines: [*lines[:-1], lines[-1][:-3]], "line 5 cannot be taken"),
+        (lambda lines: lines[:-1], "ends after 3 entries"),
+        (lambda lines: [*lines[:-2], lines[-1]], "has 2 entries, but .* number as 3"),
+        (lambda lines: [*lines[:-1], lines[-1][:-3]], "line 5: "),
         (
             lambda lines: [lines[0], lines[1][:20], *lines[2:]],
-            "line 2 cannot be taken: it is not JSON",
+            "line 2: invalid JSON",
         ),
-        (lambda lines: [*lines, lines[1]], "line 6 cannot be taken"),
-        (lambda lines: [*lines[:2], b"\n", b"-", *lines[2:]], "line 4 cannot be taken"),
+        (lambda lines: [*lines, lines[1]], "line 6: "),
+        (lambda lines: [*lines[:2], b"\n", b"-", *lines[2:]], "line 4: "),
         (
             lambda lines: [lines[0], b'{"key":"a","valeu":1,"version":9}', *lines[1:]],
-            "line 2 cannot be taken: `valeu` is no field of an entry",
+            "line 2: `valeu` is no field of an entry",
         ),
         (
             lambda lines: [lines[0], b'{"key":"x","value":1,"version":%d}' % (LATEST + 1)],
-            f"version {LATEST + 1} lies too far ahead",
+            f"version {LATEST + 1} is too far ahead",
         ),
     ],
 )
@@ -153,7 +153,7 @@ def test_exporting_a_missing_database_fails_and_does_not_create_it(
     tmp_path: Path, django_db_blocker: DjangoDbBlocker
 ) -> None:
     file = tmp_path / "missing.sqlite3"
-    missing = pytest.raises(ConfigurationError, match="there is none")
+    missing = pytest.raises(ConfigurationError, match="the file doesn't exist")
     with django_db_blocker.unblock(), database_at(file, tables=False) as alias, missing:
         exported(alias)
     assert not file.exists()

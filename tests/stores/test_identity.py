@@ -105,11 +105,11 @@ def test_an_id_of_1_to_256_bytes_is_accepted(tmp_path: Path, size: int) -> None:
 @pytest.mark.parametrize(
     ("content", "complaint"),
     [
-        ([], "does not fit"),
-        ({}, "does not fit"),
-        ({"nodeId": "a"}, "does not fit .*publicKey"),
-        (GIVEN | {"nodeId": 5}, "does not fit"),
-        (GIVEN | {"publicKey": None}, "does not fit"),
+        ([], "missing or invalid field"),
+        ({}, "missing or invalid field"),
+        ({"nodeId": "a"}, "missing or invalid field .*publicKey"),
+        (GIVEN | {"nodeId": 5}, "missing or invalid field"),
+        (GIVEN | {"publicKey": None}, "missing or invalid field"),
         (GIVEN | {"nodeId": ""}, "nodeId must have 1 to 256 bytes"),
         (GIVEN | {"nodeId": "n" * 257}, "nodeId must have 1 to 256 bytes, not 257"),
         (GIVEN | {"nodeId": "ä" * 129}, "nodeId must have 1 to 256 bytes, not 258"),
@@ -175,11 +175,11 @@ def test_a_key_other_than_ed25519_is_refused(tmp_path: Path) -> None:
 def test_an_unreadable_key_stops_the_start(tmp_path: Path) -> None:
     (tmp_path / KEY_FILE).mkdir()
     with pytest.raises(
-        ConfigurationError, match=r"identity\.pem cannot be read or made \(Is a directory\)"
+        ConfigurationError, match=r"identity\.pem can't be read or created \(Is a directory\)"
     ):
         resolve(None, None, tmp_path)
 
 
 def test_a_key_that_cannot_be_created_stops_the_start(tmp_path: Path) -> None:
-    with pytest.raises(ConfigurationError, match=r"cannot be read or made \(No such file"):
+    with pytest.raises(ConfigurationError, match=r"can't be read or created \(No such file"):
         resolve(None, None, tmp_path / "none")

@@ -97,7 +97,7 @@ def test_releasing_a_lock_that_is_not_held_does_nothing(tmp_path: Path) -> None:
 
 def test_a_lock_file_that_cannot_be_opened_stops_the_start(tmp_path: Path) -> None:
     (tmp_path / "engine.lock").mkdir()
-    with pytest.raises(ConfigurationError, match=r"^GOSSIP_DATA_DIR=.* \(Is a directory\)$"):
+    with pytest.raises(ConfigurationError, match=r"GOSSIP_DATA_DIR=.* \(Is a directory\)\. Check"):
         EngineLock(tmp_path).acquire(4001)
 
 
@@ -125,7 +125,7 @@ def test_exclusive_lock_fails_while_workers_hold_shared_lock(tmp_path: Path) -> 
     first.acquire(4001, shared=True)
     second.acquire(4001, shared=True)
     for worker in (first, second):
-        with pytest.raises(ConfigurationError, match=r"is a worker .* set GOSSIP_REDIS_URL"):
+        with pytest.raises(ConfigurationError, match=r"is a worker .* the same GOSSIP_REDIS_URL"):
             EngineLock(tmp_path).acquire(4002)
         worker.release()
     EngineLock(tmp_path).acquire(4002)

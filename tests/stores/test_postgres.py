@@ -310,7 +310,7 @@ def test_a_server_database_without_tables_is_refused_until_it_is_migrated(
             prepare_database(alias=alias)
         assert str(refusal.value) == (
             f"the database postgres://127.0.0.1:{postgres_server.port}/postgres cannot be used:"
-            " run `python manage.py migrate --database node` first: it lacks migrations"
+            " it has unapplied migrations. Run `python manage.py migrate --database node` first."
         )
         assert connections[alias].introspection.table_names() == []
 

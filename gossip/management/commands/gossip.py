@@ -19,6 +19,7 @@ from gossip.management.transfer.options import (
     add_export_options,
     add_import_options,
 )
+from gossip.stores.files import write_advice
 from gossip.utils.escaping import for_stream
 
 BACKUP = (
@@ -112,13 +113,16 @@ class Command(BaseCommand):
         except BrokenPipeError as error:
             raise CommandError(error.strerror) from error
         except OSError as error:
-            raise CommandError(for_stream(f"{file}: {error.strerror}", self.stderr)) from error
+            advice = write_advice(error, "Check the path and its permissions.")
+            line = f"{file}: {error.strerror}. {advice}"
+            raise CommandError(for_stream(line, self.stderr)) from error
 
     def _warn_if_url_is_set(self) -> None:
         if os.environ.get("GOSSIP_URL"):
             self.stderr.write(
-                "gossipnode: GOSSIP_URL is set, but without `gossipnode --url` this command uses"
-                f" the local node of {settings.GOSSIP.data_dir}",
+                "gossipnode: GOSSIP_URL is set, but this command ignores it and uses the local node"
+                f" in {settings.GOSSIP.data_dir}. To use the node at that URL, run the `gossipnode`"
+                " command with --url.",
                 self.style.WARNING,
             )
 
@@ -130,7 +134,8 @@ class Command(BaseCommand):
     def _print_token(self, name: str) -> None:
         if self._has_one_file():
             raise GossipError(
-                "the token would be stored beside its hash: redirect only standard output"
+                "Standard output and standard error go to the same place, so the secret token would"
+                " end up in the tokens file. Redirect only standard output, without `2>&1`."
             )
         token, table = new_token(name)
         self._print(table)

@@ -135,22 +135,33 @@ class Command(BaseCommand):
             try:
                 options["picture"].write_text(picture(plan, result))
             except OSError as error:
-                raise CommandError(f"{options['picture']}: {error.strerror}") from error
+                raise CommandError(
+                    f"Can't save the chart to {options['picture']} ({error.strerror}). Pass another"
+                    " path to --picture."
+                ) from error
 
 
 def _plan(options: dict[str, Any]) -> StudyPlan:
     preset = PRESETS[options["preset"]]
     for name in ("latency", "jitter", "churn", "quiet_seconds", "writes", "kills"):
         if options[name] is not None and not 0 <= options[name] < math.inf:
-            raise CommandError(f"{_flag(name)} must be a number that is not negative")
+            raise CommandError(
+                f"{_flag(name)} must be a finite number of at least 0, not {options[name]}."
+            )
     if not 3 <= options["nodes"] <= Limits().members:
-        raise CommandError(f"--nodes must be 3 to {Limits().members}")
+        raise CommandError(f"--nodes must be 3 to {Limits().members}, not {options['nodes']}.")
     if not 0 <= options["loss"] < 1:
-        raise CommandError("--loss must be at least 0 and less than 1")
+        raise CommandError(
+            f"--loss must be at least 0 and less than 1, not {options['loss']}. For example, use"
+            " 0.05 for a loss of 5%."
+        )
     most = options["nodes"] - 2
     kills = min(StudyPlan().kills, most) if options["kills"] is None else options["kills"]
     if kills > most:
-        raise CommandError(f"--kills {kills} must leave two of {options['nodes']} nodes")
+        raise CommandError(
+            f"--kills {kills} is too many, because two of the {options['nodes']} nodes must remain."
+            f" Use at most {most}, or raise --nodes."
+        )
     _check_picture(options["picture"])
     latency, jitter = options["latency"], options["jitter"]
     return StudyPlan(
@@ -173,7 +184,9 @@ def _plan(options: dict[str, Any]) -> StudyPlan:
 def _check_picture(path: Path | None) -> None:
     """Raise `CommandError` before the simulation starts if there is no write access to `path`."""
     if path is not None and not os.access(path if path.exists() else path.parent, os.W_OK):
-        raise CommandError(f"{path}: cannot be written")
+        raise CommandError(
+            f"Can't save the chart to {path}. Check that its directory exists and is writable."
+        )
 
 
 def _settings(options: dict[str, Any]) -> dict[str, Any]:

@@ -69,11 +69,13 @@ def plan_import(file: str, options: Options) -> Iterator[ImportPlan]:
             yield _plan(file, options, spool)
     except sqlite3.Error as error:
         raise GossipError(
-            f"the temporary copy of {file} failed ({error}): TMPDIR needs room for twice its size"
+            f"Can't make a temporary copy of {file} ({error}). Set TMPDIR to a directory that has"
+            " free space of twice the file's size."
         ) from error
 
 
 def _plan(file: str, options: Options, spool: Spool) -> ImportPlan:
+    source_name = "standard input" if file == STDIO else file
     try:
         if file != STDIO and (database := database_of(Path(file))):
             plan = _of_backup(database, options, spool)
@@ -81,15 +83,25 @@ def _plan(file: str, options: Options, spool: Spool) -> ImportPlan:
             with _reading(file) as source, closing(lines(source, _PART)) as parts:
                 plan = _of_text(parts, options, spool)
     except (ArchiveFault, Undecodable) as fault:
-        raise GossipError(f"{file}: {fault}; nothing was imported") from fault
+        raise GossipError(f"Nothing was imported from {source_name}. {_sentence(fault)}") from fault
     if options.prefix and not (spool or plan.left_out or plan.damaged_in_source.count):
-        raise GossipError(f"{file}: no key begins with {options.prefix!r}; nothing was imported")
+        raise GossipError(
+            f"Nothing was imported from {source_name}, because no key begins with"
+            f" {options.prefix!r}. Check the value of --prefix."
+        )
     return plan
+
+
+def _sentence(fault: Exception) -> str:
+    text = str(fault)
+    return f"{text[0].upper()}{text[1:].rstrip('.')}."
 
 
 def _of_backup(database: Path, options: Options, spool: Spool) -> ImportPlan:
     if options.format:
-        raise ArchiveFault("it is a backup, which has no --format")
+        raise ArchiveFault(
+            "It is a backup, and --format applies only to JSON files. Omit the option"
+        )
     plan = ImportPlan(spool, options, "a backup", merges=False)
     for found in Progress("read").through(backup_entries(database, options.prefix)):
         if isinstance(found, Damaged):
@@ -127,7 +139,10 @@ def database_of(path: Path) -> Path | None:
     """
     if path.is_dir():
         if not (path / SQLITE_FILE).exists():
-            raise ArchiveFault(f"it is a directory, but no backup: it has no {SQLITE_FILE}")
+            raise ArchiveFault(
+                f"It is a directory without {SQLITE_FILE}, so it isn't a backup. Pass a directory"
+                " that `gossipnode backup` created, or a JSON file"
+            )
         return path / SQLITE_FILE
     # Don't inspect a pipe, because the bytes that we read here couldn't be read again.
     if not path.is_file():
@@ -149,7 +164,10 @@ def backup_entries(file: Path, prefix: str) -> Iterator[Entry | Damaged]:
                 if found.key is None or found.key.startswith(prefix):
                     yield found
     except sqlite3.Error as error:
-        raise ArchiveFault(f"its entries cannot be read ({error})") from error
+        raise ArchiveFault(
+            f"Its entries cannot be read ({error}). Check that it is a complete backup of a node,"
+            " or use another backup"
+        ) from error
 
 
 def _checked(row: Row) -> Entry | Damaged:
@@ -204,7 +222,10 @@ def would_replace(file: str) -> bool:
 
 def not_replaced(file: str, why: object) -> str:
     """Return the error message for an existing file that an incomplete export didn't replace."""
-    return f"{file} was not replaced: {why}; name a new file to save what the node has"
+    return (
+        f"{file} was not replaced: {str(why).rstrip('.')}. Export from another node, or choose a"
+        " new file name to save the keys that this node has."
+    )
 
 
 def writer(target: BinaryIO) -> Callable[[bytes], object]:

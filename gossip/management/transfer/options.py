@@ -150,7 +150,7 @@ def _describe(parser: ArgumentParser, description: str, notes: str) -> None:
 def prefix(given: str) -> str:
     """Validate `--prefix`. Reject "", so that an unset shell variable doesn't select every key."""
     if not given:
-        raise ArgumentTypeError("it is empty: leave the option out to import every key")
+        raise ArgumentTypeError("The prefix is empty. To import every key, leave the option out.")
     return text(given)
 
 

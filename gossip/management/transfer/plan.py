@@ -20,7 +20,7 @@ PROGRESS_INTERVAL: Final = 1.0
 _ENDED: Final = "deleted or expired keys"
 _OWNED: Final = "keys that only their own node may write"
 _LOSSES: Final[dict[Reason, str]] = {
-    "rounded": "integers beyond 2^53 are rounded, unless you write them as text",
+    "rounded": "integers beyond 2^53 are rounded, unless you put them in quotes",
     "repeated_name": "a name that is repeated in an object keeps only its last value",
 }
 
@@ -144,7 +144,11 @@ class ImportPlan:
             return self._result(f"wrote {counted(changed)} from {self._source}", *self._notes())
         if changed < len(self.spool):
             # Print this hint before the summary, so that scripts find the result on the last line.
-            sys.stderr.write("gossipnode: a merge undoes no later write or delete: see --restore\n")
+            sys.stderr.write(
+                "gossipnode: Some entries were skipped, because the node has the same or a newer"
+                " version. To undo later deletes, use --restore. To undo later writes too, use"
+                " --overwrite.\n"
+            )
         return f"imported {len(self.spool):,} entries: {changed:,} were newer than what was here"
 
     def _result(self, *parts: str) -> str:
@@ -170,4 +174,4 @@ class ImportPlan:
 def warn_of_changes(changed: Mapping[Reason, NamedKeys]) -> None:
     """Print a warning that names keys whose values a node can't store exactly."""
     for reason, keys in changed.items():
-        sys.stderr.write(f"gossipnode: warning: {_LOSSES[reason]}: {keys}\n")
+        sys.stderr.write(f"gossipnode: warning: {_LOSSES[reason]}. This affects {keys}.\n")

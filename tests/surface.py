@@ -29,6 +29,7 @@ from django.core.management import BaseCommand, get_commands, load_command_class
 import gossip
 from gossip.api.schema import document
 from gossip.conf.variables import VARIABLES
+from gossip.utils.reasons import EFFECTS, Effect
 from gossipnode.cli.main import application
 
 Parts: TypeAlias = dict[str, str | None]
@@ -46,7 +47,7 @@ MODULES = (
 
 def present() -> Surface:
     """Return the public surface of the current code. Django must already be set up."""
-    kinds = (_python(), _settings(), _commands(), _http(), _metrics(), _make_targets())
+    kinds = (_python(), _settings(), _commands(), _http(), _errors(), _metrics(), _make_targets())
     surface: Surface = {}
     for kind in kinds:
         for name, parts in kind:
@@ -201,6 +202,15 @@ def _fields(schema: Any, schemas: dict[str, Any]) -> Iterator[str]:
     for inner in (*nested, *schema.get("oneOf", ()), *schema.get("allOf", ())):
         if isinstance(inner, dict):
             yield from _fields(inner, schemas)
+
+
+def _errors() -> Names:
+    from tests import surface_errors
+
+    yield "error effects", dict.fromkeys(typing.get_args(Effect), "")
+    yield from ((f"error reason {reason}", {"effect": it}) for reason, it in EFFECTS.items())
+    yield from ((f"error message {text}", {}) for text in surface_errors.messages())
+    yield from surface_errors.responses()
 
 
 def _metrics() -> Names:

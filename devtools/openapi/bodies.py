@@ -2,7 +2,7 @@
 
 # ruff: noqa: N815  (the fields have the names of the JSON)
 
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 from drf_spectacular.utils import (
     OpenApiExample,
@@ -16,8 +16,11 @@ from rest_framework import serializers
 from gossip.api.serializers import CountField, StatsSerializer, TimeField
 from gossip.core.replica.entries import MAX_VERSION
 from gossip.services import LIMITS, LONGEST_TTL, LONGEST_WAIT
+from gossip.utils.reasons import HINTS, Effect
 
 WARNING_REASONS: Final = ("rounded", "repeated_name")
+ERROR_EFFECTS: Final = get_args(Effect)
+_REASONS: Final = ", ".join(f"`{reason}`" for reason in sorted(HINTS))
 
 
 @extend_schema_field({"type": "boolean", "const": True})
@@ -99,23 +102,37 @@ class AnnotatedStatsSerializer(StatsSerializer):
     pass
 
 
-class ErrorSerializer(serializers.Serializer[Any]):
+class _ExplainedSerializer(serializers.Serializer[Any]):
     success = FalseField()
     message = serializers.CharField()
-    key = serializers.CharField(required=False, help_text="The key that caused the error")
+    # These fields are optional, because nodes before version 0.10 usually omit them. The reasons
+    # aren't an `enum`, because a generated client would then reject one that is added later.
     reason = serializers.CharField(
         required=False,
-        help_text="Why a write or read was refused, such as `condition`, `quota` or `damaged`",
+        help_text=f"A stable code for the cause. Later releases may add to these: {_REASONS}",
     )
+    effect = serializers.ChoiceField(
+        ERROR_EFFECTS,
+        required=False,
+        help_text=(
+            "Whether the request changed anything. Treat it as `unknown` if `message` says that"
+            " `the write may still happen`"
+        ),
+    )
+    hint = serializers.CharField(
+        required=False, help_text="Advice for people. Its wording can change in any release"
+    )
+
+
+class ErrorSerializer(_ExplainedSerializer):
+    key = serializers.CharField(required=False, help_text="The key that caused the error")
 
 
 class NotReadySerializer(ErrorSerializer):
     reasons = serializers.ListField(child=serializers.CharField())
 
 
-class UnconfirmedSerializer(serializers.Serializer[Any]):
-    success = FalseField()
-    message = serializers.CharField()
+class UnconfirmedSerializer(_ExplainedSerializer):
     copies = serializers.IntegerField(
         min_value=1, help_text="The number of nodes known to have stored the write"
     )

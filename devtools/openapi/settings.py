@@ -45,6 +45,7 @@ SPECTACULAR_SETTINGS = {
         "MemberStatus": "gossip.api.serializers.MEMBER_STATUSES",
         "HealthStatus": "gossip.api.serializers.HEALTH_STATUSES",
         "WarningReason": "devtools.openapi.bodies.WARNING_REASONS",
+        "ErrorEffect": "devtools.openapi.bodies.ERROR_EFFECTS",
         "EndReason": "devtools.openapi.events.END_REASONS",
     },
     "ENUM_GENERATE_CHOICE_DESCRIPTION": False,

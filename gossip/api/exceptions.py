@@ -2,6 +2,7 @@
 
 from typing import Any, ClassVar, cast
 
+from django.core.exceptions import RequestDataTooBig, TooManyFieldsSent
 from django.http import HttpRequest, HttpResponse
 from django.template import TemplateDoesNotExist
 from django.template.loader import get_template
@@ -32,6 +33,7 @@ from gossip.services import (
     UnknownMember,
     WatchRefused,
 )
+from gossip.utils.reasons import Effect
 
 RETRY_AFTER = {"Retry-After": "1"}
 """The header that tells the client to retry after one second.
@@ -52,6 +54,14 @@ _BY_REASON = {
     "tags": 413,
 }
 """The refusal reasons that have a fixed HTTP status, and need no special message or headers."""
+
+_BY_CLASS = {
+    UnknownKey: "missing-key",
+    UnknownMember: "missing-member",
+    ForgetRefused: "member-running",
+    WriteUnanswered: "unanswered",
+}
+"""The reasons of the exceptions that have no `reason` attribute, if the status doesn't give one."""
 
 
 class BodyTooLarge(APIException):
@@ -117,19 +127,27 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
             status, headers = 503, RETRY_AFTER
         case _:
             return None
-    return failure(status, message[:1].upper() + message[1:], headers=headers, **_fields(error))
+    fields = _fields(error)
+    if isinstance(error, getattr(context.get("view"), "inconclusive_errors", ())):
+        fields["effect"] = "unknown"
+    return failure(status, message[:1].upper() + message[1:], headers=headers, **fields)
 
 
 def _fields(error: Exception) -> dict[str, object]:
     """Return the extra fields of an error response, such as `copies`, `key` and `reason`."""
     if isinstance(error, WriteUnconfirmed):
         changed = error.field if isinstance(error, warnings.Unconfirmed) else {}
-        return {"copies": error.copies, **changed}
+        return {"copies": error.copies, **changed, "reason": "unconfirmed"}
     fields: dict[str, object] = {}
     if isinstance(error, EntryFault | WriteRefused | OutOfScope) and error.key is not None:
         fields["key"] = error.key
-    if isinstance(error, WriteRefused | Unavailable) and hasattr(error, "reason"):
+    if isinstance(error, WriteRefused | SendRefused | Unavailable) and hasattr(error, "reason"):
         fields["reason"] = error.reason
+    for kind, reason in _BY_CLASS.items():
+        if isinstance(error, kind):
+            fields["reason"] = reason
+    if isinstance(error, UnknownKey):
+        fields["effect"] = error.effect
     return fields
 
 
@@ -143,14 +161,16 @@ def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
         return defaults.bad_request(request, exception)
     # Show the exception's text only for the node's own views. Errors from other views may reveal
     # file paths on the server.
-    return failure(400, (_is_for_node(request) and str(exception)) or "Bad request")
+    message = (_is_for_node(request) and str(exception)) or "Bad request"
+    return failure(400, message, effect=_effect_of_django_error(request, exception))
 
 
 def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
     """Respond to a request for an unknown path. Use this view as `handler404` in a URLconf."""
     if _has_page(request, "404.html"):
         return defaults.page_not_found(request, exception)
-    return failure(404, f"Cannot {request.method} {request.path}")
+    message = f"Cannot {request.method} {request.path}"
+    return failure(404, message, effect=_effect_of_django_error(request, exception))
 
 
 def server_error(request: HttpRequest) -> HttpResponse:
@@ -158,6 +178,19 @@ def server_error(request: HttpRequest) -> HttpResponse:
     if _has_page(request, "500.html"):
         return defaults.server_error(request)
     return failure(500, "Internal error: it is in the log of this node")
+
+
+def _effect_of_django_error(request: HttpRequest, exception: Exception) -> Effect:
+    """Return the `effect` of a request that ended in Django's `handler400` or `handler404`.
+
+    Once Django has found a view, the exception may have been raised after a write, either by one of
+    the project's views or by its middleware.
+    """
+    if request.resolver_match is None or request.method in {"GET", "HEAD", "OPTIONS"}:
+        return "none"
+    # The node's views parse the whole request before they change anything.
+    is_unparsed = isinstance(exception, RequestDataTooBig | TooManyFieldsSent)
+    return "none" if is_unparsed and _is_for_node(request) else "unknown"
 
 
 def _has_page(request: HttpRequest, template: str) -> bool:

@@ -208,18 +208,21 @@ def stopping(scope: Scope) -> HttpResponseBase:
 
     Without a response from us, the ASGI server would send a 500.
     """
-    doubt = "" if scope["method"] in {"GET", "HEAD"} else ": the write may still happen"
-    return unavailable(scope, f"The node is stopping{doubt}")
+    if scope["method"] in {"GET", "HEAD"}:
+        return unavailable(scope, "The node is stopping", "stopping")
+    return unavailable(scope, "The node is stopping: the write may still happen", "unanswered")
 
 
-def unavailable(scope: Scope, message: str) -> HttpResponseBase:
+def unavailable(scope: Scope, message: str, reason: str) -> HttpResponseBase:
     """Return a response that tells the client to retry, normally with status 503.
 
     A browser's `EventSource` doesn't reconnect after a 503. For such a client, return status 200
     and a short event stream that makes the browser reconnect.
     """
     request = bare_request(scope)
-    response = retry_response(request, message) or failure(503, message, headers=RETRY_AFTER)
+    response = retry_response(request, message) or failure(
+        503, message, headers=RETRY_AFTER, reason=reason
+    )
     return add_cors_headers(request, response)
 
 

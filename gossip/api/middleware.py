@@ -81,7 +81,7 @@ class HostCheck(_Middleware):
         if is_allowed_host(host, node) or _accepts_any_host(request):
             return await self.get_response(request)
         setting = "GOSSIP_ALLOWED_HOSTS" if "*" in _listed_hosts(node) else "ALLOWED_HOSTS"
-        return failure(400, f"Host '{host}' is not ours: name it in {setting}")
+        return failure(400, f"Host '{host}' is not ours: name it in {setting}", reason="host")
 
 
 class Cors(_Middleware):

@@ -201,7 +201,9 @@ class RouteGuard:
     def _refuse(
         self, request: HttpRequest, status: int, why: str, headers: Mapping[str, str] | None = None
     ) -> HttpResponse:
-        refused = failure(status, why, headers={**self._headers, **(headers or {})})
+        # A 404 comes from one of the project's permission classes. The path does exist.
+        reason = "forbidden" if status == 404 else ""
+        refused = failure(status, why, headers={**self._headers, **(headers or {})}, reason=reason)
         _keep_from_caches(refused)
         return empty(status, refused.headers) if request.method == "HEAD" else refused
 
@@ -221,18 +223,28 @@ def guarded(
         if refused is None and policies.has_policies():
             refused = await guard.project_refusal(request, arguments)
         if refused is not None:
-            return refused
+            return _uncompressed(request, refused)
         call = partial(view, request, **arguments)
         around = getattr(request, "scope", {}).get(AROUND_VIEW)
         response: HttpResponseBase = await (around(call) if around else call())
         _keep_from_caches(response)
         guard.isolate(request, response)
-        return response
+        return response if response.status_code < 400 else _uncompressed(request, response)
 
     # Exempt the view from Django's CSRF check. The guard checks tokens and `Origin` instead.
     vars(checked).update(guard=guard, csrf_exempt=True)
     guard.view = checked
     return checked
+
+
+def _uncompressed(request: HttpRequest, error: HttpResponseBase) -> HttpResponseBase:
+    """Stop `GZipMiddleware` from compressing an error response, and return that response.
+
+    A proxy that has retried a write must edit the error to say that the first attempt may have been
+    stored. nginx can't edit a compressed body.
+    """
+    request.META.pop("HTTP_ACCEPT_ENCODING", None)
+    return error
 
 
 def _keep_from_caches(response: HttpResponseBase) -> None:

@@ -17,6 +17,7 @@ from rest_framework.request import Request
 from gossip.core.replica.entries import Entry
 from gossip.services import Written
 from gossip.utils import sse
+from gossip.utils.reasons import error_json
 
 CONTENT_TYPE = "application/json"
 STALE = "Gossip-Stale"
@@ -72,10 +73,10 @@ def acknowledged(written: Written[Any], *, status: int = 200, **fields: object) 
 
 
 def failure(
-    status: int, message: str, *, headers: Mapping[str, str] | None = None, **fields: object
+    status: int, message: str, *, headers: Mapping[str, str] | None = None, **fields: Any
 ) -> HttpResponse:
-    """Return an error response in the standard format, `{"success":false,"message":…}`."""
-    return json_text(_encode({"success": False, "message": message, **fields}), status, headers)
+    """Return an error response in the standard format. `fields` are passed to `error_json`."""
+    return json_text(error_json(status, message, **fields), status, headers)
 
 
 def retry_response(request: HttpRequest, message: str) -> HttpResponse | None:

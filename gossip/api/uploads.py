@@ -153,7 +153,7 @@ class Upload:
         more = max(0, self._size - SMALL) - self._reserved
         if more > self._budget.left:
             why = "Too many large requests are under way: nothing was written or sent"
-            return failure(503, why, headers=RETRY_AFTER)
+            return failure(503, why, headers=RETRY_AFTER, reason="overloaded")
         self._budget.left -= more
         self._reserved += more
         return None

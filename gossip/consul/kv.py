@@ -85,6 +85,13 @@ class KvView(QueryView):
         # Fail if the node may be behind, because keys that it lacks could survive the delete.
         require_complete()
         if "recurse" in request.GET:
+            # The keys are deleted in batches, and an error describes only the last of them.
+            self.inconclusive_errors = (
+                services.WriteRefused,
+                services.WriteUnconfirmed,
+                services.Unavailable,
+                services.NoEngine,
+            )
             return await _written(services.adelete_prefix(self.key))
         return await _written(services.adelete(services.checked_key(self.key), only_if=only_if))
 

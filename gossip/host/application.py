@@ -2,7 +2,6 @@
 
 import asyncio
 import dataclasses
-import json
 import signal
 from typing import Final
 
@@ -20,6 +19,7 @@ from gossip.runtime.tasks import cancel
 from gossip.utils import sse
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
+from gossip.utils.reasons import error_json
 from gossip.utils.stderr import unblocked
 from gossip.utils.streams import IN_REQUEST
 
@@ -214,7 +214,7 @@ async def _send_not_started(scope: Scope, send: Send) -> None:
         status, headers, body = 200, dict(sse.HEADERS), sse.retry_stream(_NOT_STARTED)
     else:
         status, headers = 503, {"Content-Type": "application/json"}
-        body = json.dumps({"success": False, "message": _NOT_STARTED}).encode()
+        body = error_json(status, _NOT_STARTED)
     headers["Content-Length"] = str(len(body))
     if (origin := given.get(b"origin", "")) in settings.GOSSIP.cors_origins:
         headers |= {"Access-Control-Allow-Origin": origin, "Vary": "Origin"}

@@ -109,9 +109,11 @@ class _QueuedHandler(ProjectHandler):
                 try:
                     await turn.begin()
                 except TimeoutError:
-                    self._lane.warn("request_queue_timeout", "A request failed with 503 after")
+                    self._lane.warn(
+                        "request_queue_timeout", "A request failed with 503 after waiting for"
+                    )
                     why = "Too many requests are under way: nothing was written or sent"
-                    return upload.refuse(handler.unavailable(scope, why))
+                    return upload.refuse(handler.unavailable(scope, why, "overloaded"))
             return message
 
         async def sending(message: Message) -> None:

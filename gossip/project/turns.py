@@ -41,7 +41,10 @@ class Lane:
 
     def warn(self, event: str, problem: str) -> None:
         """Log that a request has been delayed for `MAX_WAIT`, at most once a minute per event."""
-        detail = f"{problem} {MAX_WAIT:g} s: check the project's database and middleware"
+        detail = (
+            f"{problem} {MAX_WAIT:g} seconds. Check that the project's database is responding, and"
+            " that none of its middleware is blocking."
+        )
         self._warnings.warn(event, queue=self._name, detail=detail)
 
 

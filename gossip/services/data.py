@@ -7,10 +7,11 @@ from typing import Any, Final, NamedTuple
 
 from gossip.core.errors import EntryFault, WriteRefused, WriteUnanswered
 from gossip.core.events import Copies, KeyWrite
+from gossip.core.health import Mark
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import Written
-from gossip.runtime.ports import STEP, Incomplete, NodePort, Unsure
+from gossip.runtime.ports import STEP, Incomplete, NodePort, Unavailable, Unsure
 from gossip.runtime.tasks import running_loop
 from gossip.runtime.timers import instant
 from gossip.services.dispatch import (
@@ -31,6 +32,7 @@ from gossip.services.validation import (
     lifetime,
     value_text,
 )
+from gossip.utils.reasons import Effect
 
 _NO_KEY: Final = ""
 """A key that can't exist. It is read before a listing, to check that the node has caught up.
@@ -906,13 +908,11 @@ async def _delete(
 ) -> Written[Entry]:
     if (written := await _delete_existing(port, key, only_if, copies)) is not None:
         return written
-    if only_if is None:
-        await _delete_missing(port, key, copies)
-    raise UnknownKey(key)
+    raise UnknownKey(key, await _delete_missing(port, key, copies) if only_if is None else "none")
 
 
-async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> None:
-    """Try to write a tombstone for a key that has no value on this node.
+async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> Effect:
+    """Try to write a tombstone for a key that has no value here, and return whether that worked.
 
     The tombstone normally removes a value that was just set on another node and hasn't arrived yet.
     """
@@ -920,14 +920,37 @@ async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> No
         checked_key(key)
     except EntryFault:
         # No node can have a value for an invalid key.
-        return
+        return "none"
+    before = await port.get(key)
     try:
-        await port.batch([KeyWrite.delete(key)], copies)
+        written = await port.batch([KeyWrite.delete(key)], copies)
     except WriteRefused as refusal:
         # Ignore the refusal if the key belongs to another node, which alone may delete it. The
         # caller then just reports that the key is missing.
         if refusal.reason != "owner":
             raise
+        return "none"
+    return "applied" if written.result else await _effect_of_delete(port, key, before)
+
+
+async def _effect_of_delete(port: NodePort, key: str, before: Entry | None) -> Effect:
+    """Read a missing key again, to find out whether its delete has stored a tombstone.
+
+    The node silently skips the tombstone if it doesn't fit the quota, or if the key belongs to
+    another node. `before` is the entry that the key had before the delete.
+    """
+    try:
+        after = await port.get(key)
+    except Unavailable:
+        return "unknown"
+    if port.stale == Mark.WORKER:
+        return "unknown"
+    if after == before:
+        return "none"
+    # Somebody may have written the key again, or an expired entry may have become a tombstone.
+    if after is None or not after.deleted or (before is not None and after == before.ended()):
+        return "unknown"
+    return "applied"
 
 
 async def _delete_existing(

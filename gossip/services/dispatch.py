@@ -20,6 +20,7 @@ from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.runtime import registry
 from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
 from gossip.runtime.tasks import running_loop
+from gossip.utils.reasons import Effect
 
 TIMEOUT = 10.0
 """How many seconds to wait for the node.
@@ -58,10 +59,13 @@ class UnknownKey(GossipError, KeyError):
 
     Attributes:
         key: The key that wasn't found.
+        effect: `"applied"` if the node recorded the delete anyway, so that it also removes the key
+            from other nodes. Otherwise `"none"`, or `"unknown"` if the node can't tell.
     """
 
-    def __init__(self, key: str) -> None:
+    def __init__(self, key: str, effect: Effect = "none") -> None:
         super().__init__(key)
+        self.effect = effect
         self.key = key
 
     def __str__(self) -> str:
@@ -163,7 +167,10 @@ def wait(
 def refuse_own_loop(port: NodePort, instead: str) -> None:
     """Raise `RuntimeError` in the node's event loop, naming the coroutine function to await."""
     if running_loop() is port.loop:
-        raise RuntimeError(f"in the node's event loop, await {instead}() instead")
+        raise RuntimeError(
+            "This function would block the node's event loop, so you can't call it from async code"
+            f" such as an async view. Use await {instead}() instead."
+        )
 
 
 def _run_without_loop(work: Coroutine[Any, Any, T]) -> T:

@@ -1,64 +1,143 @@
-"""The `reason`, `effect` and `hint` fields that every error response has.
+"""The `reason`, `effect` and `hint` fields of an HTTP error response.
 
-`reason` and `effect` are for programs, and are public. `hint` is for people, and its wording can
-change in any release. There is one hint for each reason, rather than one for each `message`.
+`reason` and `effect` are meant for programs, so they are part of the public API. `hint` is advice
+for people, and its wording can change in any release.
+
+A new reason needs a hint here, and a row in the table of errors in `docs/reference/http.md`.
 """
 
-from typing import Final, Literal, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
+
+import msgspec
 
 Effect: TypeAlias = Literal["none", "applied", "unknown"]
-"""Whether the failed request changed anything, for example by storing a write."""
+"""Whether the failed request changed anything, for example by storing a write.
+
+Clients use this to decide whether to retry, so it must be `unknown` whenever there is any doubt.
+"""
 
 HINTS: Final = {
     # The request is wrong.
-    "invalid": "Correct the request. The node describes its API at /api/docs.",
-    "too-large": "Send less at once. A value can be up to 128 KiB.",
-    "media-type": "Send uncompressed JSON, with the header `Content-Type: application/json`.",
-    "method": "Use a method from the `Allow` header. To write a key, use PUT /gossip/data/KEY.",
-    "no-route": "Check the path. Keys are under /gossip/data.",
-    "unsupported": "This server doesn't offer that feature.",
-    "timeout": "The request arrived too slowly. Send it again.",
-    "version": "A version is a time in milliseconds since 1970, and can't be far in the future.",
-    "tags": "The node's tags would be too large. Remove or shorten some.",
-    # The client isn't allowed to do this.
-    "host": "Add this host name to the node's allowed hosts, or use the node's IP address.",
-    "unauthenticated": (
-        "Send a valid token: set GOSSIP_TOKEN for the `gossipnode` command and the Python client,"
-        " or add the header `Authorization: Bearer TOKEN`."
+    "invalid": (
+        "Correct the request and send it again. A body must be valid JSON, with strings in double"
+        ' quotes. For example, POST /gossip/data expects {"key": "banner", "value": "Hello"}. Open'
+        " /api/docs on the node to see what each endpoint expects."
     ),
-    "forbidden": "The node's access rules forbid this request. Ask its operator for access.",
+    "too-large": (
+        "Send less data in each request. A value can be up to 128 KiB, and a batch up to 1 MiB."
+        " Split a larger value across several keys, or store it elsewhere."
+    ),
+    "media-type": "Send uncompressed JSON, and add the header `Content-Type: application/json`.",
+    "method": (
+        "Use one of the methods in the response's Allow header. To write a key, use"
+        " PUT /gossip/data/KEY or POST /gossip/data."
+    ),
+    "no-route": (
+        "Check the path in the URL. For example, the path of a key is /gossip/data/KEY. Open"
+        " /api/docs on the node to see all paths."
+    ),
+    "unsupported": "This server doesn't support the request, so retrying it won't help.",
+    "timeout": "The request took too long to arrive. Check your connection and send it again.",
+    "version": (
+        "An entry's version is too far in the future. Use a time in milliseconds since 1970 as"
+        " the version."
+    ),
+    "tags": "A node's tags can total up to 1,024 bytes. Remove or shorten some of them.",
+    # The client isn't allowed to do this.
+    "host": (
+        "The node doesn't recognize the host name in the URL. Add that name to the setting that"
+        " the message mentions, and restart the node."
+    ),
+    "unauthenticated": (
+        "Send one of the node's tokens in the header `Authorization: Bearer TOKEN`. For the"
+        " gossipnode command and the Python client, set GOSSIP_TOKEN. If you already sent a token,"
+        " check that it is correct."
+    ),
+    "forbidden": (
+        "The node's access rules don't allow this request. Use a token that allows it, or ask the"
+        " node's operator for access."
+    ),
     "owner": "Only the node whose ID is in the key can write it. Send the write to that node.",
-    "unproven": "Other nodes can't verify this node's ID, so send the message through another one.",
+    "unproven": (
+        "The other members can't verify this node's ID. Send the message through another node, or"
+        " list all members in GOSSIP_MEMBERS_FILE."
+    ),
     # The request doesn't fit the current data.
-    "missing-key": "Check the key's spelling. A new key can take a moment to reach this node.",
-    "missing-member": "Check the member's ID with `gossipnode members`.",
-    "unreachable": "The recipient can't receive messages. Check it with `gossipnode members`.",
-    "member-running": "A running member can't be forgotten. Stop it instead.",
-    "condition": "The key isn't in the state that you expected. Read it again before you retry.",
-    "setting": "To remove this tag, change GOSSIP_TAGS and restart the node.",
+    "missing-key": (
+        "Check the key's spelling. The key may also have expired or been deleted. If it was just"
+        " written on another node, it can take a moment to reach this one."
+    ),
+    "missing-member": "Check the member's ID. Run `gossipnode members` to list the members.",
+    "unreachable": (
+        "The recipient can't receive messages. Run `gossipnode members` to check its ID and status."
+    ),
+    "member-running": (
+        "A running member can't be forgotten. Stop it, and it leaves the cluster by itself."
+    ),
+    "condition": (
+        "The key doesn't have the version that you expected. Read it again, and retry with its"
+        " current version."
+    ),
+    "setting": "To remove this tag, delete it from GOSSIP_TAGS and restart the node.",
     # The node can't do it at the moment.
-    "quota": "The storage quota is full. Delete keys, or raise GOSSIP_MAX_STATE_BYTES.",
-    "journal": "The node can't save to its database. Check its free disk space and its log.",
-    "clock": "The clocks of the nodes disagree. Correct them, for example with NTP.",
-    "copies": "Too few nodes can confirm the write. Check /gossip/health, or ask for fewer copies.",
+    "quota": "The node's storage quota is full. Delete some keys, or raise GOSSIP_MAX_STATE_BYTES.",
+    "journal": (
+        "The node can't save to its database. Check that its disk isn't full and that its database"
+        " is reachable, and then retry. The node's log has the details."
+    ),
+    "clock": "The nodes' clocks disagree. Correct them, for example with NTP, and then retry.",
+    "copies": (
+        "Too few nodes are available to confirm the write. Ask for fewer copies, or run"
+        " `gossipnode members` to see which nodes are down."
+    ),
     "behind": "The node doesn't have all of the data yet. Retry later, or use another node.",
-    "damaged": "The node's stored copy is corrupt. Use another node, or write the key again.",
-    "offline": "This server shows a read-only backup. Use a running node.",
+    "damaged": (
+        "Some of the node's stored data is corrupt. Use another node, or write the affected keys"
+        " again."
+    ),
+    "offline": "This server shows a read-only backup. Send the request to a running node.",
     "stopping": "The node is shutting down. Retry later, or use another node.",
-    "overloaded": "The node is busy. Retry after the time in the `Retry-After` header.",
-    "throttled": "A rate limit applies. Retry after the time in the `Retry-After` header.",
+    "overloaded": "The node is too busy. Wait a second before you retry, and send less at once.",
+    "throttled": (
+        "You have exceeded a rate limit. Wait for the number of seconds in the Retry-After header,"
+        " and then retry."
+    ),
+    "not-ready": (
+        "The node can't serve requests at the moment, so use another node. Open /help on the node"
+        " to see what each of the reasons means, and how to fix it."
+    ),
     "unavailable": "Retry later, or use another node. If this continues, check the node's log.",
     # The request had an effect, or may have had one.
-    "unconfirmed": "The write is stored, but too few nodes confirmed it in time. Don't retry it.",
-    "unanswered": "The write may or may not be stored. Read the key before you retry.",
-    "internal": "This is a bug. See the node's log, and read the key before you retry a write.",
+    "unconfirmed": (
+        "The write is stored and will replicate, so don't repeat it. Run `gossipnode members` to"
+        " see which nodes aren't responding."
+    ),
+    "unanswered": (
+        "The request may or may not have taken effect. Check before you retry, for example by"
+        " reading the key."
+    ),
+    "internal": (
+        "The node hit an unexpected error, and its log has the traceback. If this was a write,"
+        " read the key before you retry."
+    ),
 }
+"""The advice for each reason. Every reason that the node can report is listed here."""
 
-_EFFECTS: Final[dict[str, Effect]] = {
+EFFECTS: Final[dict[str, Effect]] = {
+    **dict.fromkeys(HINTS, "none"),
     "unconfirmed": "applied",
     "unanswered": "unknown",
     "internal": "unknown",
 }
+"""The usual effect of each reason. A view can report another one for a particular request."""
+
+_FULL_DISK_ERRORS: Final = ("database or disk is full", "No space left on device")
+"""How SQLite and PostgreSQL report a full disk."""
+_FULL_DISK_HINT: Final = (
+    "The disk that holds the node's database is full. Free some space on it, and then retry. You"
+    " don't need to restart the node."
+)
+_PARTIAL_HINT: Final = "Some or all of the request may have taken effect."
 
 _BY_STATUS: Final = {
     401: "unauthenticated",
@@ -75,16 +154,32 @@ _BY_STATUS: Final = {
 """The reason of an error that doesn't give a more specific one."""
 
 
-def error_body(
-    status: int, message: str, reason: str = "", effect: Effect | None = None, **fields: object
-) -> dict[str, object]:
-    """Return the JSON object of an error response."""
+def hint_for(reason: str, message: str) -> str:
+    """Return the advice for an error with this reason and message, or "" for an unknown reason."""
+    if reason == "journal" and any(words in message for words in _FULL_DISK_ERRORS):
+        return _FULL_DISK_HINT
+    return HINTS.get(reason, "")
+
+
+def error_json(
+    status: int, message: str, reason: str = "", effect: Effect | None = None, **fields: Any
+) -> bytes:
+    """Return the body of an error response.
+
+    The JSON has no spaces between its tokens, because `docs/deployment/nginx.conf` replaces the
+    exact texts `"message":"` and `"effect":"none"` after it has retried a write.
+
+    Args:
+        status: The HTTP status of the response.
+        message: What went wrong.
+        reason: A key of `HINTS`. By default, it is derived from the status.
+        effect: What the request changed. By default, this is the usual effect of the reason.
+        fields: Further fields of the body, such as `key`.
+    """
     reason = reason or _BY_STATUS.get(status, "invalid" if status < 500 else "internal")
-    return {
-        "success": False,
-        "message": message,
-        **fields,
-        "reason": reason,
-        "effect": effect or _EFFECTS.get(reason, "none"),
-        "hint": HINTS.get(reason, ""),
-    }
+    usual, hint = EFFECTS.get(reason, "unknown"), hint_for(reason, message)
+    if effect == "unknown" and usual != "unknown":
+        # The usual advice for `applied` would be wrong here, because it says not to retry.
+        hint = f"{_PARTIAL_HINT} {hint if usual == 'none' else HINTS['unavailable']}"
+    codes = {"reason": reason, "effect": effect or usual, "hint": hint}
+    return msgspec.json.encode({"success": False, "message": message, **fields, **codes})

@@ -7,6 +7,7 @@ from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import STEP, Unavailable
 from tests.support.asgi import ask, scope
+from tests.support.error_bodies import error_body
 from tests.support.fake_port import FakePort
 
 OF_THE_NODE = [
@@ -79,7 +80,7 @@ async def test_reads_get_503_while_the_node_is_unavailable(
     answer = await client.get(path)
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
-    assert answer.json() == {"success": False, "message": "The view does not answer"}
+    assert answer.json() == error_body("The view does not answer", "unavailable")
     assert port.watch_counts.watching == 0
 
 

@@ -10,6 +10,7 @@ from gossip import services
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
+from tests.support.error_bodies import error_body
 from tests.support.fake_port import FakePort
 
 TOKEN = "t" * 32
@@ -101,4 +102,4 @@ async def test_write_gets_503_if_too_few_peers_exist_and_504_if_replication_time
     port.refusal = WriteUnconfirmed(2, "the write is made")
     late = await write(client, kind, copies=3)
     assert (late.status_code, late.headers.get("Retry-After")) == (504, None)
-    assert late.json() == {"success": False, "message": "The write is made", "copies": 2}
+    assert late.json() == error_body("The write is made", "unconfirmed", "applied", copies=2)

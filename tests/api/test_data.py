@@ -13,6 +13,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import STEP
 from gossip.services import dispatch
 from tests.support.asgi import ask, scope
+from tests.support.error_bodies import error_body
 from tests.support.fake_port import NOW, FakePort
 
 JSON = {"Content-Type": "application/json"}
@@ -86,7 +87,7 @@ async def test_a_limit_that_is_no_positive_integer_is_refused(
 ) -> None:
     answer = await client.get(f"/gossip/data?limit={limit}")
     assert answer.status_code == 400
-    assert answer.json() == {"success": False, "message": "`limit` must be a positive integer"}
+    assert answer.json() == error_body("`limit` must be a positive integer", "invalid")
 
 
 async def test_a_long_listing_lets_other_tasks_run(port: FakePort) -> None:
@@ -194,8 +195,7 @@ async def test_an_invalid_body_is_refused_and_writes_nothing(
 ) -> None:
     answer = await post(client, text)
     assert answer.status_code == 400
-    assert answer.json().keys() == {"success", "message"}
-    assert answer.json()["success"] is False
+    assert answer.json() == error_body(answer.json()["message"], "invalid")
     assert await port.held() == []
 
 
@@ -377,11 +377,7 @@ async def test_a_refused_write_gets_503_with_the_reason(
     answer = await post(client, '{"key":"k","value":1}')
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
-    assert answer.json() == {
-        "success": False,
-        "message": f"The write was refused ({reason}): what happened",
-        "reason": reason,
-    }
+    assert answer.json() == error_body(f"The write was refused ({reason}): what happened", reason)
 
 
 async def test_write_to_key_owned_by_another_node_gets_403(
@@ -390,11 +386,7 @@ async def test_write_to_key_owned_by_another_node_gets_403(
     port.refusal = WriteRefused("owner", "it belongs to another node")
     answer = await post(client, '{"key":"@0x1/status","value":1}')
     assert answer.status_code == 403
-    assert answer.json() == {
-        "success": False,
-        "message": "It belongs to another node",
-        "reason": "owner",
-    }
+    assert answer.json() == error_body("It belongs to another node", "owner")
 
 
 async def test_thousand_pending_writes_need_no_extra_threads(

@@ -6,6 +6,7 @@ import pytest
 from gossip.api.handler import ApiHandler
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
+from tests.support.error_bodies import error_body
 from tests.support.fake_port import FakePort
 
 PATHS = {
@@ -38,7 +39,7 @@ async def test_an_unsupported_method_gets_405_and_the_allowed_methods(
         answer = await client.request(method, path + slash)
         assert answer.status_code == 405
         assert answer.headers["Allow"] == allowed
-        assert answer.json() == {"success": False, "message": f'Method "{method}" not allowed.'}
+        assert answer.json() == error_body(f'Method "{method}" not allowed.', "method")
 
 
 @pytest.mark.parametrize(("path", "allowed"), PATHS.items())
@@ -58,7 +59,7 @@ async def test_an_unknown_path_gets_404(client: httpx.AsyncClient, path: str) ->
     answer = await client.get(path)
     assert answer.status_code == 404
     assert answer.headers["Content-Type"] == "application/json"
-    assert answer.json() == {"success": False, "message": f"Cannot GET {path}"}
+    assert answer.json() == error_body(f"Cannot GET {path}", "no-route")
 
 
 async def test_a_path_with_a_line_break_at_its_end_gets_404(port: FakePort) -> None:
@@ -93,6 +94,8 @@ async def test_an_internal_error_reveals_no_details(
     port.views = None  # type: ignore[assignment]
     answer = await client.get("/gossip/peers")
     assert answer.status_code == 500
-    assert answer.json().keys() == {"success", "message"}
+    assert answer.json() == error_body(
+        "Internal error: it is in the log of this node", "internal", "unknown"
+    )
     assert "Traceback" not in answer.text
     assert "NoneType" not in answer.text

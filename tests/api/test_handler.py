@@ -1,6 +1,7 @@
 """Tests of `ApiHandler`, the ASGI application that serves the API without threads."""
 
 import asyncio
+import json
 from typing import Any
 
 import pytest
@@ -12,6 +13,7 @@ from gossip.api.uploads import LINGER_BYTES, SMALL
 from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.support.asgi import ask, scope, stays_connected
+from tests.support.error_bodies import error_body
 from tests.support.fake_port import FakePort
 from tests.support.runtime import until
 
@@ -58,7 +60,9 @@ async def test_oversized_body_gets_early_413_and_remainder_is_discarded(
     start, body, end = (event for _, event in client.events)
     assert start["status"] == 413
     assert (b"Connection", b"close") in start["headers"]
-    assert body["body"] == b'{"success":false,"message":"The body is larger than 135168 bytes"}'
+    assert json.loads(body["body"]) == error_body(
+        "The body is larger than 135168 bytes", "too-large"
+    )
     assert not end.get("more_body")
 
 
@@ -155,7 +159,9 @@ async def test_request_cancelled_at_server_shutdown_gets_503(
     await asyncio.wait([answering])
     assert answering.cancelled()
     assert sent.get_nowait()["status"] == 503
-    assert (b"the write may still happen" in sent.get_nowait()["body"]) == (method == "PUT")
+    body = json.loads(sent.get_nowait()["body"])
+    assert ("the write may still happen" in body["message"]) == (method == "PUT")
+    assert body["effect"] == ("unknown" if method == "PUT" else "none")
 
 
 async def test_only_small_bodies_are_accepted_while_other_uploads_fill_memory_limit(

@@ -6,6 +6,7 @@ import pytest
 from gossip.core.stats import Stats
 from gossip.runtime import registry
 from tests.api.conftest import Configure, FakeNode
+from tests.support.error_bodies import error_body
 from tests.support.fake_port import NOW, FakePort
 
 
@@ -106,11 +107,9 @@ async def test_a_node_that_is_not_ready_gives_its_reasons(
     answer = await client.get("/readyz")
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
-    assert answer.json() == {
-        "success": False,
-        "message": "Not ready: journal; stopping",
-        "reasons": ["journal", "stopping"],
-    }
+    assert answer.json() == error_body(
+        "Not ready: journal; stopping", "not-ready", reasons=["journal", "stopping"]
+    )
 
 
 @pytest.mark.parametrize(("method", "fine"), [("GET", 200), ("HEAD", 200), ("OPTIONS", 204)])

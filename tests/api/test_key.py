@@ -7,6 +7,7 @@ from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
+from tests.support.error_bodies import error_body
 from tests.support.fake_port import NOW, FakePort
 
 JSON = {"content-type": "application/json"}
@@ -26,7 +27,7 @@ async def test_a_get_returns_the_value_of_the_key(
 async def test_an_unknown_key_gets_404(client: httpx.AsyncClient, path: str) -> None:
     answer = await client.get(path)
     assert answer.status_code == 404
-    assert answer.text == '{"success":false,"message":"Key \'k\' not found"}'
+    assert answer.json() == error_body("Key 'k' not found", "missing-key")
 
 
 async def test_a_deleted_key_gets_404(client: httpx.AsyncClient, port: FakePort) -> None:
@@ -39,7 +40,7 @@ async def test_compatibility_setting_makes_missing_key_return_200_instead_of_404
 ) -> None:
     answer = await configure(compat_missing_200=True).get("/gossip/data/k")
     assert answer.status_code == 200
-    assert answer.json() == {"success": False, "message": "Key 'k' not found"}
+    assert answer.json() == error_body("Key 'k' not found", "missing-key")
 
 
 @pytest.mark.parametrize(

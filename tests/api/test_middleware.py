@@ -10,6 +10,7 @@ from gossip.api.parsers import MAX_BODY
 from gossip.core.errors import WriteRefused
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
+from tests.support.error_bodies import error_body
 from tests.support.fake_port import FakePort
 
 APP = "https://app.example"
@@ -176,7 +177,7 @@ async def test_invalid_utf8_query_error_has_cors_headers(
     request = scope("GET", b"/gossip/data", query=b"prefix=\xff", headers={"origin": APP})
     answer = await ask(ApiHandler(), request)
     assert (answer.status, answer.headers[ALLOWED.lower()]) == (400, APP)
-    assert answer.json() == {"success": False, "message": "The query string is not valid UTF-8"}
+    assert answer.json() == error_body("The query string is not valid UTF-8", "invalid")
 
 
 async def test_refused_remote_write_has_cors_headers(configure: Configure, port: FakePort) -> None:

@@ -52,6 +52,7 @@ def test_failed_fsync_reports_write_outcome_as_unknown(node: NodeProcess, fault:
     fault.touch()
     doubtful = node.client.post("k", "doubtful")
     assert (doubtful.status, "may still happen" in doubtful.json["message"]) == (503, True)
+    assert doubtful.effect == "unknown"
     refused = node.client.post("behind", 1)
     assert refused.json["message"].startswith("The write was refused (journal)")
     assert node.client.read("k").json["data"] == "before"

@@ -51,6 +51,8 @@ def matches(shown: Any, actual: Any, *, varies: bool = False) -> bool:
         )
     if varies:
         return True
+    if isinstance(shown, str) and shown.endswith("…") and isinstance(actual, str):
+        return actual.startswith(shown[:-1]) or bool(VARYING_TEXT.fullmatch(shown))
     if VARYING_TEXT.fullmatch(str(shown)):
         return type(shown) is type(actual)
     return json.dumps(shown) == json.dumps(actual)

@@ -335,7 +335,8 @@ def test_non_blocking_read_of_frozen_process_times_out_with_504(path: str) -> No
 
 def unavailable(message: str) -> bytes:
     """Return a raw 503 response like the one that a web process sends."""
-    body = failure(503, message).content
+    reason = "unanswered" if "may still happen" in message else "unavailable"
+    body = failure(503, message, reason=reason).content
     head = f"HTTP/1.1 503 \r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
     return head.encode() + body
 
@@ -351,6 +352,7 @@ def test_proxy_reports_that_write_may_have_happened_if_its_retry_also_fails(
         answer = TlsClient(proxy, TOKEN).request(method, "/gossip/data/hidden", b"1")
     assert answer.status == 503
     assert "the write may still happen" in answer.json["message"]
+    assert answer.effect == "unknown"
 
 
 def test_proxy_skips_unreachable_process_and_returns_write_response_unchanged(
@@ -363,6 +365,7 @@ def test_proxy_skips_unreachable_process_and_returns_write_response_unchanged(
         client = TlsClient(proxy, TOKEN)
         answers = [client.request("PUT", "/gossip/data/passed", b"1") for _ in range(8)]
     assert {answer.json["message"] for answer in answers[:4]} == {"No worker runs the node"}
+    assert {answer.effect for answer in answers[:4]} == {"none"}
     assert {(answer.status, "Content-Length" in answer.headers) for answer in answers[4:]} == {
         (201, True)
     }

@@ -53,6 +53,7 @@ async def test_write_cancelled_by_server_shutdown_returns_503(monkeypatch):
         await request
     assert events[0]["status"] == 503
     assert b"the write may still happen" in events[1]["body"]
+    assert b'"effect":"unknown"' in events[1]["body"]
 
 
 @pytest.mark.parametrize(("destination", "status"), [("script", 403), ("document", 200)])

@@ -119,14 +119,16 @@ class SoakClient:
             answer = self._client.request("POST", "/gossip/data", msgspec.json.encode(body))
         if answer.status in {200, 201}:
             self._recorder.add(WriteCompleted(0.0, name, asked), life)
-        elif answer.status == 404 and value is None:
-            self._recorder.add(WriteCompleted(0.0, name, asked, not_found=True), life)
-        elif answer.status == 503 and "may still happen" in answer.json["message"]:
             return
-        elif answer.status == 503 or (answer.status == 409 and ttl):
-            self._recorder.add(WriteCompleted(0.0, name, asked, str(answer.status)), life)
-        else:
+        is_missing = answer.status == 404 and value is None
+        # Record the `effect` that the node reported, so that the history's checks compare it with
+        # what the nodes really stored. A write whose effect is `unknown` never completes.
+        if not (is_missing or answer.status == 503 or (answer.status == 409 and ttl)):
             self._complain(key, answer)
+        elif answer.effect == "applied":
+            self._recorder.add(WriteCompleted(0.0, name, asked, not_found=is_missing), life)
+        elif answer.effect == "none":
+            self._recorder.add(WriteCompleted(0.0, name, asked, str(answer.status)), life)
 
     def _ask_health(self) -> None:
         name = self._node.name

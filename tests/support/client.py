@@ -35,6 +35,12 @@ class Answer(NamedTuple):
         """The body, read as JSON."""
         return msgspec.json.decode(self.body)
 
+    @property
+    def effect(self) -> str:
+        """The `effect` of an error. Earlier releases don't report one, so theirs is `unknown`."""
+        effect: str = self.json.get("effect", "unknown")
+        return effect
+
 
 class Client:
     """An HTTP client for the node on a loopback port.

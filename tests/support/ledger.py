@@ -18,13 +18,18 @@ class Promise(msgspec.Struct):
 
 
 class Ledger:
-    """Records the outcome of each write: acknowledged, refused or unknown. Thread-safe."""
+    """Records the outcome of each write: acknowledged, refused or unknown. Thread-safe.
+
+    The outcome of a failed write is the `effect` of its response, so `lost` also checks that field.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._promises: dict[str, Promise] = {}
         self._unknown: dict[str, list[object]] = {}
         self._refused: dict[str, list[object]] = {}
+        self._applied: dict[str, list[object]] = {}
+        self._maybe_deleted: set[str] = set()
         self.acknowledged = 0
         self.refused = 0
         self.unanswered = 0
@@ -35,6 +40,8 @@ class Ledger:
         """Record an acknowledged write."""
         with self._lock:
             self.acknowledged += 1
+            if value is None:
+                self._maybe_deleted.add(key)
             held = self._promises.get(key)
             if held is None or version > held.version:
                 self._promises[key] = Promise(version, [value])
@@ -46,13 +53,21 @@ class Ledger:
         with self._lock:
             self.unanswered += 1
             self._unknown.setdefault(key, []).append(value)
+            if value is None:
+                self._maybe_deleted.add(key)
+
+    def applied(self, key: str, value: object) -> None:
+        """Record a write that failed, but which the node says it has stored anyway."""
+        with self._lock:
+            self._applied.setdefault(key, []).append(value)
+            if value is None:
+                self._maybe_deleted.add(key)
 
     def turned_down(self, key: str, value: object) -> None:
         """Record a refused write. Its value must never appear in the data."""
         with self._lock:
             self.refused += 1
-            if value is not None:
-                self._refused.setdefault(key, []).append(value)
+            self._refused.setdefault(key, []).append(value)
 
     def versions(self) -> dict[str, int]:
         """The greatest acknowledged version of each key so far."""
@@ -68,10 +83,24 @@ class Ledger:
             found = [self._broken(key, state.get(key)) for key in self._promises]
             found += [
                 f"{key}: holds a value that was refused"
-                for key, values in self._refused.items()
-                if key in state and state[key].get("value") in values
+                for key in self._refused
+                if key in state and self._was_refused(key, state[key].get("value"))
+            ]
+            found += [
+                f"{key}: lacks a write whose effect was `applied`"
+                for key in self._applied
+                if not self._shows_applied(key, state.get(key))
             ]
         return [line for line in found if line is not None]
+
+    def _was_refused(self, key: str, value: object) -> bool:
+        # All deletes look alike, so a tombstone may come from another delete of the key.
+        return value in self._refused[key] and not (value is None and key in self._maybe_deleted)
+
+    def _shows_applied(self, key: str, entry: Mapping[str, Any] | None) -> bool:
+        # An error has no version, so we can't tell whether another write of the key came later.
+        may_be_replaced = key in self._promises or key in self._unknown
+        return entry is not None and (may_be_replaced or entry.get("value") in self._applied[key])
 
     def _broken(self, key: str, entry: Mapping[str, Any] | None) -> str | None:
         promise = self._promises[key]
@@ -79,7 +108,7 @@ class Ledger:
             return f"{key}: gone, version {promise.version} was acknowledged"
         if entry["version"] < promise.version:
             return f"{key}: version {entry['version']}, {promise.version} was acknowledged"
-        possible = [*promise.values, *self._unknown.get(key, ())]
+        possible = [*promise.values, *self._unknown.get(key, ()), *self._applied.get(key, ())]
         if entry["version"] == promise.version and entry.get("value") not in possible:
             return f"{key}: another value than was acknowledged with version {promise.version}"
         return None
@@ -96,9 +125,8 @@ class Ledger:
             raise
         if answer.status in {200, 201}:
             self.promised(key, answer.json["version"], value)
-        elif answer.status == 503 and "was refused" in answer.json["message"]:
-            self.turned_down(key, value)
-        elif answer.status == 503:
-            self.uncertain(key, value)
-        elif (answer.status, value) != (404, None):
+        elif answer.status == 503 or (answer.status, value) == (404, None):
+            record = {"none": self.turned_down, "applied": self.applied, "unknown": self.uncertain}
+            record[answer.effect](key, value)
+        else:
             self.odd.append(f"{key} at port {client.port}: {answer}")

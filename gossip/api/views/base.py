@@ -80,6 +80,12 @@ class NodeView(APIView):
     """Whether to send `Gossip-Stale` when the node's keys or members may be out of date."""
     lists_keys = False
     """Whether `GET` returns a listing of keys, which may need `Gossip-Stale: partial`."""
+    inconclusive_errors: tuple[type[Exception], ...] = ()
+    """The exceptions after which the response must have `"effect": "unknown"`.
+
+    An exception normally tells whether anything was changed. A handler sets this attribute before
+    a call for which that isn't true, such as one that writes in several steps.
+    """
 
     async def dispatch(  # type: ignore[override]  # Django awaits the views of a class like this
         self, request: HttpRequest, *args: Any, **kwargs: Any

@@ -72,6 +72,8 @@ class PeerView(NodeView):
         """Forget a member that will not come back."""
         parsers.refuse_conditions(request, "Forgetting a member doesn't support condition headers")
         node_id = parsers.key_in_path(request, id)
+        # `aforget` also raises `Unavailable` if the worker is lost after it has received the call.
+        self.inconclusive_errors = (services.Unavailable,)
         await services.aforget(node_id)
         return Response({"success": True, "message": f"Member '{node_id}' forgotten"})
 

@@ -42,6 +42,7 @@ from gossip.core.replica.owned_keys import owner_of
 from gossip.core.stats import Overview
 from gossip.core.wire.encoding import encode_entry
 from gossip.formats.export import FIRST_LINE, last_line
+from gossip.runtime.ports import Unsure
 from gossip.services.batches import abatch_counted, amerge_counted
 from gossip.services.data import adelete_counted, aget_partial, aset_counted
 
@@ -94,7 +95,7 @@ class KeyView(NodeView):
         entry = await aget_partial(name)
         if entry is None or entry.value is None:
             status = 200 if settings.GOSSIP.compat_missing_200 else 404
-            return failure(status, str(services.UnknownKey(name)))
+            return failure(status, str(services.UnknownKey(name)), reason="missing-key")
         headers = {"ETag": f'"{entry.tag}"'}
         if entry.expires_at is not None:
             headers["Expires-At"] = str(entry.expires_at)
@@ -225,7 +226,8 @@ class AsideKeyView(NodeView):
         """Discard a deferred update: always 404, because nodes no longer defer updates."""
         name = services.checked_key(parsers.key_in_path(request, key))
         require_right(request, "write", name)
-        return failure(404, str(services.UnknownKey(name)), headers=_DEPRECATED)
+        message = str(services.UnknownKey(name))
+        return failure(404, message, headers=_DEPRECATED, reason="missing-key")
 
 
 async def _set(
@@ -264,11 +266,11 @@ async def _check(request: Request, keys: Sequence[str]) -> HttpResponseBase:
 
 def _require_all_keys(node: Overview) -> None:
     if node.damaged:
-        raise services.Unavailable(f"the export would lack keys that are damaged: {node.damaged}")
+        raise Unsure("damaged", f"the export would lack keys that are damaged: {node.damaged}")
     # Check for the health problem `BEHIND` too. When a node serves a backup with `--offline`,
     # `node.complete` can be True even though keys are missing from that backup.
     if not node.complete or Problem.BEHIND in node.problems:
-        raise services.Unavailable("the export would lack keys: this node is behind its cluster")
+        raise Unsure("behind", "the export would lack keys: this node is behind its cluster")
 
 
 def _is_not_modified(request: Request, tag: str) -> bool:

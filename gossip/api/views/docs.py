@@ -60,7 +60,8 @@ class DocsView(NodeView):
 
     async def get(self, request: Request) -> HttpResponseBase:
         if not apps.is_installed("drf_spectacular_sidecar"):
-            return failure(404, 'This page needs "drf_spectacular_sidecar" in INSTALLED_APPS')
+            message = 'This page needs "drf_spectacular_sidecar" in INSTALLED_APPS'
+            return failure(404, message, reason="unsupported")
         # Import the template system lazily, so that a node loads it only if this page is used.
         from django.template.loader import get_template
 

@@ -49,7 +49,7 @@ class ReadyView(NodeView):
             # reasons can contain the names of keys, files and peers.
             reasons = tuple(map(kind_of, reasons))
         message = f"Not ready: {'; '.join(reasons)}"
-        return failure(503, message, headers=RETRY_AFTER, reasons=reasons)
+        return failure(503, message, headers=RETRY_AFTER, reasons=reasons, reason="not-ready")
 
     async def options(  # type: ignore[override]
         self, request: Request, *_args: Any, **_kwargs: Any

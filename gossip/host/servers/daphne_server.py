@@ -9,7 +9,6 @@ server.
 
 import asyncio
 import errno
-import json
 import os
 import socket
 import sys
@@ -32,6 +31,7 @@ from gossip.runtime.websocket import NOT_A_LINK, UnprovenInput, message_limit
 from gossip.utils.asgi import Application, Message
 from gossip.utils.client_identity import CONNECTION, Connection
 from gossip.utils.loopback import is_loopback, is_loopback_address
+from gossip.utils.reasons import error_json
 from gossip.utils.stderr import unblocked
 
 READ_SIZE: Final = 4_096
@@ -117,8 +117,9 @@ class GuardedServer(Server):  # type: ignore[misc] # Daphne has no types
         cause = failure.value.socketError if failure.check(CannotListenError) else None
         if isinstance(cause, OSError) and cause.errno == errno.EADDRINUSE:
             unblocked().write(
-                f"gossipnode: port {failure.value.port} is taken: if `rungossip` has it, start that"
-                " as `rungossip --no-web`, the worker beside Daphne; or choose another port\n"
+                f"gossipnode: Port {failure.value.port} is already in use. If `manage.py rungossip`"
+                " is using it, restart that command as `rungossip --no-web`, so that Daphne can"
+                " serve HTTP. Otherwise, choose another port with Daphne's -p option.\n"
             )
 
     async def handle_reply(self, protocol: Any, message: Message) -> None:
@@ -191,7 +192,7 @@ class _Request(WebRequest):  # type: ignore[misc] # Daphne has no types
             # The application derives `root_path` from `PUBLIC_URL`, so it doesn't need the header.
             self.requestHeaders.removeHeader(ROOT_PATH_HEADER)
             return super().process()
-        body = json.dumps({"success": False, "message": WRONG_ROOT_PATH}).encode()
+        body = error_json(HTTPStatus.BAD_REQUEST, WRONG_ROOT_PATH)
         self.setResponseCode(HTTPStatus.BAD_REQUEST)
         self.setHeader(b"Content-Type", b"application/json")
         self.setHeader(b"Content-Length", b"%d" % len(body))

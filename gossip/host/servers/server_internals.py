@@ -89,6 +89,7 @@ def _names_in_methods(cls: type) -> Iterator[str]:
 def _unsupported(place: str, missing: str) -> ConfigurationError:
     package = place.replace(":", ".").partition(".")[0]
     return ConfigurationError(
-        f"{package} {version(package)} lacks {missing}, which the node needs to bound its clients:"
-        f" upgrade gossipnode, or install {package}=={TESTED[package]}, with which it was tested"
+        f"gossipnode doesn't support {package} {version(package)}. That version lacks {missing},"
+        " which the node needs to limit the memory that clients can use. Upgrade gossipnode, or run"
+        f" `pip install {package}=={TESTED[package]}` to install a version that is known to work."
     )

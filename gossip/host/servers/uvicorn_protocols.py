@@ -10,7 +10,6 @@ These classes override only methods of asyncio's protocols and callbacks of http
 """
 
 import asyncio
-import json
 import re
 import ssl
 from collections.abc import Callable
@@ -27,6 +26,7 @@ from gossip.core.members.admission_rules import Admission
 from gossip.runtime.websocket import BudgetedReads, UnprovenInput
 from gossip.transport.tls import FollowedTls
 from gossip.utils.log import ThrottledWarnings
+from gossip.utils.reasons import error_json
 
 LINKS: Final = 0.4
 """The fraction of the sockets that may be WebSockets. The rest is reserved for HTTP clients.
@@ -149,7 +149,12 @@ class Sockets:
             longest = next(iter(self._blocked))
             self.remove(longest)
             longest.transport.abort()
-            self.warn("slow_readers_dropped", waiting=MAX_BLOCKED)
+            detail = (
+                f"More than {MAX_BLOCKED} clients aren't reading their responses, so the node"
+                " disconnected the one that had waited longest. Look for stalled clients, or put a"
+                " proxy such as nginx in front of the node."
+            )
+            self.warn("slow_readers_dropped", waiting=MAX_BLOCKED, detail=detail)
 
     def mark_flowing(self, socket: Socket) -> None:
         """Record that a socket's response is no longer waiting for the client to read."""
@@ -176,7 +181,14 @@ class Sockets:
         return True
 
     def _refuse(self) -> bool:
-        self.warn("sockets_refused", held=len(self._open), websockets=len(self._links))
+        detail = (
+            f"The node refused a connection, because it already has {len(self._open):,} open"
+            f" connections, including {len(self._links):,} WebSockets. Look for clients that don't"
+            " close their connections, or spread the clients across more nodes."
+        )
+        self.warn(
+            "sockets_refused", held=len(self._open), websockets=len(self._links), detail=detail
+        )
         return False
 
 
@@ -325,7 +337,11 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
                 self.sockets.warn(
                     "not_http",
                     by=(self._transport.get_extra_info("peername") or "?")[0],
-                    remedy="speak HTTP/1.1 to this port; for TLS, see GOSSIP_TLS_CERT_FILE",
+                    remedy=(
+                        "A client sent something other than HTTP/1.1. If it used https:// or wss://,"
+                        " change its URL to http:// or ws://, or set GOSSIP_TLS_CERT_FILE to enable"
+                        " TLS on this node."
+                    ),
                 )
 
     def _refuse_if_too_large(self, line: bytes) -> bool:
@@ -344,13 +360,16 @@ class HttpProtocol(HttpToolsProtocol, asyncio.BufferedProtocol):
         if self.in_body and not (self.answered or self._transport.is_closing()):
             self.sockets.warn(
                 "slow_upload_dropped",
-                detail=f"fewer than {PROGRESS} bytes arrived in {REQUEST_TIMEOUT:g} seconds",
+                detail=(
+                    f"The node disconnected a client that sent fewer than {PROGRESS:,} bytes of its"
+                    f" request in {REQUEST_TIMEOUT:g} seconds. Check that client's connection."
+                ),
             )
             self._send_refusal(HTTPStatus.REQUEST_TIMEOUT)
         self.socket.transport.abort()
 
     def _send_refusal(self, status: HTTPStatus) -> None:
-        body = json.dumps({"success": False, "message": status.phrase})
+        body = error_json(status, status.phrase).decode()
         self._transport.write(
             f"HTTP/1.1 {status.value} {status.phrase}\r\ncontent-type: application/json\r\n"
             f"content-length: {len(body)}\r\nconnection: close\r\n\r\n{body}".encode()

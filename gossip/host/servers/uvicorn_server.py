@@ -2,7 +2,6 @@
 
 import asyncio
 import errno
-import json
 import logging
 import os
 import socket
@@ -30,6 +29,7 @@ from gossip.runtime.websocket import NOT_A_LINK, PING_INTERVAL, PING_TIMEOUT, me
 from gossip.transport.tls import FollowedTls, server_tls
 from gossip.utils.asgi import Application, Message, Receive, Scope, Send
 from gossip.utils.log import get_logger
+from gossip.utils.reasons import error_json
 
 STARTS: Final = 64
 """How many GET requests may start in one iteration of the event loop.
@@ -50,7 +50,7 @@ CLOSE_WITHIN: Final = 0.5
 
 _SERVER: Final = b"server", b"uvicorn"
 _EVENTS: Final = b"Content-Type", b"text/event-stream"
-_TOO_MANY_LINKS: Final = json.dumps({"success": False, "message": "Too many WebSockets"}).encode()
+_TOO_MANY_LINKS: Final = error_json(503, "Too many WebSockets", "overloaded")
 
 _log = get_logger()
 
@@ -218,7 +218,8 @@ def _is_a_defect(record: logging.LogRecord) -> bool:
     if isinstance(error, GossipError):
         # The node became unavailable in the middle of a response, so uvicorn closes the connection.
         # Log a one-line warning instead of uvicorn's traceback.
-        _log.warning("answer_broken_off", error=str(error))
+        detail = "The node couldn't finish a response. The client should send its request again."
+        _log.warning("answer_broken_off", error=str(error), detail=detail)
         return False
     # Don't log cancelled requests or invalid UTF-8, because neither is a bug. Stopping the server
     # cancels requests, and any client can send an invalid text frame.

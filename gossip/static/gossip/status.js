@@ -181,9 +181,14 @@ async function save(form, removes) {
       ? "Nothing was saved, because somebody else changed this key. Its current value is shown above. Save again to replace that value with yours."
       : "Nothing was saved, because this key already exists. To change it, find it in the list.";
   } else {
-    said.textContent = told?.message ?? "The node does not respond, so your change may or may not have been saved. Check the key when the node is back.";
+    said.textContent = explain(told) ?? "The node does not respond, so your change may or may not have been saved. Check the key when the node is back.";
   }
   look();
+}
+
+// Return an error's message followed by its hint, or undefined if the node sent no error.
+function explain(error) {
+  return error?.hint ? `${error.message.replace(/\.$/, "")}. ${error.hint}` : error?.message;
 }
 
 function askForToken(said) {

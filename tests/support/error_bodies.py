@@ -1,0 +1,11 @@
+"""Builds the expected body of an HTTP error, so that tests needn't repeat the wording of hints."""
+
+from gossip.utils.reasons import HINTS
+
+
+def error_body(
+    message: str, reason: str, effect: str = "none", **fields: object
+) -> dict[str, object]:
+    """Return the JSON object of an error with this message, reason, effect and further fields."""
+    codes = {"reason": reason, "effect": effect, "hint": HINTS[reason]}
+    return {"success": False, "message": message, **fields, **codes}

@@ -95,7 +95,10 @@ class GossipConsumer(AsyncWebsocketConsumer):  # type: ignore[misc] # Channels h
         if (hub := _hub()) is None:
             await self.close(TRY_AGAIN_LATER)
         elif data_dir.is_deployed_from_development(node := settings.GOSSIP):
-            detail = f"{node.data_dir} was created in development: {data_dir.remedies(node)}"
+            detail = (
+                f"Rejected a peer, because this node's data directory, {node.data_dir}, was created"
+                f" in development: {data_dir.remedies(node)}"
+            )
             _warnings.warn("peer_refused", detail=detail)
             # This close code tells a new node that a cluster exists, so it doesn't start its own.
             await self.close(CloseCode.NOT_ADMITTED, "this store is from development")

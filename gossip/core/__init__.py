@@ -17,7 +17,8 @@ server and in the simulator, and the same seed always produces the same trace.
     config, limits           settings and resource limits
     health                   the kinds of health problems, and the values of `Gossip-Stale`
     errors, stats            exceptions; counters and status snapshots
-    abbreviation, bounded, due_queue, spelling      small helpers
+    abbreviation, bounded, due_queue, durations,    small helpers
+    spelling
 
     members/         membership: SWIM failure detection, joining, admission, the overlay
     replica/         replication: the key-value state, broadcast, anti-entropy

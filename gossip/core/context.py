@@ -237,12 +237,12 @@ class Context:
         The logging is rate-limited (see `COMPLAINTS`).
         """
         self.refuse(reason)
-        why = why if key is None else f"key {key[:100]!r}: {why}"
+        why = why if key is None else f"Ignored the update of key {key[:100]!r}: {why}"
         self._complain(NoticeKind.INPUT_REFUSED, link, reason, why)
 
-    def close_for_fault(self, link: Link, reason: str) -> None:
-        """Close a link because the peer sent invalid input, and log the reason."""
-        self._complain(NoticeKind.LINK_FAULTED, link, reason, reason)
+    def close_for_fault(self, link: Link, reason: str, why: str) -> None:
+        """Close a link because the peer sent invalid input. Log `why`, and send it `reason`."""
+        self._complain(NoticeKind.LINK_FAULTED, link, reason, why)
         self.close(link, CloseCode.FAULTS, reason)
 
     def _complain(self, kind: NoticeKind, link: Link, reason: str, why: str) -> None:

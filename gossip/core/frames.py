@@ -7,6 +7,7 @@ from gossip.core.context import COMPLAINT_LENGTH, Context
 from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.events import FrameReceived
 from gossip.core.links import Link
+from gossip.core.members import rejections
 from gossip.core.members.admission import AdmissionControl
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.reconnect import Reconnector
@@ -50,7 +51,11 @@ class Frames:
         frame = data if link.receive_cipher is None else link.receive_cipher.decrypt(data)
         if frame is None:
             self._context.refuse("decryption")
-            self._context.close_for_fault(link, "decryption")
+            why = (
+                "A frame from the peer couldn't be decrypted, because frames were changed, lost or"
+                " repeated in transit. Check any proxy between the two nodes."
+            )
+            self._context.close_for_fault(link, "decryption", why)
             return
         try:
             if (message := self._decode(link, frame, len(data))) is not None:
@@ -65,7 +70,7 @@ class Frames:
         """
         if self._admission.awaits_proof(link):
             why = str(fault)[:COMPLAINT_LENGTH]
-            self._admission.refuse(link, f"it sent a frame that is wrong: {why}")
+            self._admission.refuse(link, rejections.invalid_frame(why))
             return
         self._context.reject(link, fault.reason, str(fault))
         # Count the error towards closing the connection, unless a legacy peer may only have relayed
@@ -73,7 +78,11 @@ class Frames:
         if link.native or not isinstance(fault, EnvelopeFault):
             link.faults += 1
             if link.faults >= self._context.config.limits.faults:
-                self._context.close_for_fault(link, fault.reason)
+                why = (
+                    f"The peer sent too many invalid frames (the last error was {fault.reason!r})."
+                    " The input_refused warnings show what to fix in the sender."
+                )
+                self._context.close_for_fault(link, fault.reason, why)
 
     def _decode(self, link: Link, data: bytes, size: int) -> Envelope | None:
         """Validate and decode a frame whose size before decryption was `size` bytes.
@@ -97,7 +106,7 @@ class Frames:
         if unauthenticated and not self._admission.accepts_before_proof(message):
             context.refuse("not-admitted")
             if link.dialed is not None:
-                self._admission.refuse(link, "it proves nothing")
+                self._admission.refuse(link, rejections.UNAUTHENTICATED)
             return None
         if context.encoder.is_own(message.id):
             context.stats.duplicates += 1

@@ -33,14 +33,53 @@ false alarms for short-lived certificates.
 WARN_BEFORE: Final = timedelta(days=30)
 """The health check doesn't warn about a certificate's expiry until it is at most this far away."""
 
+_NO_KEY: Final = (
+    "there is no key without a password (PEM) in it",
+    (
+        "Set GOSSIP_TLS_KEY_FILE to the certificate's private key, in PEM format. To remove a"
+        " password from a key, use `openssl pkey`."
+    ),
+)
+_OTHER_KEY: Final = (
+    "the key does not belong to the certificate",
+    (
+        "Set GOSSIP_TLS_KEY_FILE to the private key with which the certificate in"
+        " GOSSIP_TLS_CERT_FILE was created."
+    ),
+)
 _KEY_FAULTS: Final = {
-    "KEY_VALUES_MISMATCH": "the key does not belong to the certificate",
-    "NO_CERTIFICATE_ASSIGNED": "the key does not belong to the certificate",
-    "EE_KEY_TOO_SMALL": "the key is too short",
+    "KEY_VALUES_MISMATCH": _OTHER_KEY,
+    "NO_CERTIFICATE_ASSIGNED": _OTHER_KEY,
+    "EE_KEY_TOO_SMALL": (
+        "the key is too short",
+        "Create a new key and certificate. An RSA key needs at least 2,048 bits.",
+    ),
 }
+"""The fault and its remedy, for each of OpenSSL's reasons to reject a private key."""
+_NO_CERTIFICATE: Final = (
+    "there is no certificate (PEM) in it",
+    "Use a file that contains the line -----BEGIN CERTIFICATE-----.",
+)
 
 
 _log = get_logger()
+
+
+class _UnusableFile(ConfigurationError):
+    """A certificate or key file can't be used.
+
+    The remedy is separate from the message, because the message can become part of the response
+    of `/readyz`, whose wording must not change.
+    """
+
+    def __init__(self, name: str, fault: str, remedy: str) -> None:
+        super().__init__(f"{name}: {fault}")
+        self.remedy = remedy
+
+
+def _unreadable(name: str, error: OSError) -> _UnusableFile:
+    remedy = "Check the path, and that the user who runs the node may read the file."
+    return _UnusableFile(name, f"it cannot be read ({error.strerror})", remedy)
 
 
 class _Validity(NamedTuple):
@@ -107,7 +146,10 @@ class FollowedTls:
         """
         self._name = name
         self._in_use: _Loaded | None = None
-        self._files = WatchedFiles([path for path in paths if path], partial(self._renew, load))
+        try:
+            self._files = WatchedFiles([path for path in paths if path], partial(self._renew, load))
+        except _UnusableFile as error:
+            raise ConfigurationError(f"{error}. {error.remedy}") from None
 
     def _renew(self, load: Callable[[], _Loaded]) -> _Loaded:
         """Load the files, unless that would replace a valid certificate by an invalid one."""
@@ -142,7 +184,8 @@ class FollowedTls:
                     _log.info("tls_reloaded")
                 problems = set(self.problems())
                 for problem in sorted(problems - logged):
-                    _log.warning("tls_problem", detail=problem)
+                    advice = "Correct or replace the file. The node reloads it automatically."
+                    _log.warning("tls_problem", detail=f"{problem}. {advice}")
                 logged = problems
                 await asyncio.sleep(POLL_INTERVAL)
         finally:
@@ -202,10 +245,9 @@ def _load_for_server(certificate: Path, key: Path | None) -> _Loaded:
         context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError as error:
         _refuse_wrong_order(certificate, certificate_name)
-        fault = _KEY_FAULTS.get(error.reason, "there is no key without a password (PEM) in it")
-        raise ConfigurationError(f"{key_name}: {fault}") from None
+        raise _UnusableFile(key_name, *_KEY_FAULTS.get(error.reason, _NO_KEY)) from None
     except OSError as error:
-        raise ConfigurationError(f"{key_name}: it cannot be read ({error.strerror})") from None
+        raise _unreadable(key_name, error) from None
     return _Loaded(context, _chain(certificate))
 
 
@@ -240,7 +282,11 @@ def _chain(file: Path) -> "list[x509.Certificate]":
     except (OSError, ValueError, x509.InvalidVersion):
         # OpenSSL accepts more formats than `cryptography` does. Use the certificate anyway, but
         # warn that its expiry can't be checked.
-        _log.warning("tls_problem", detail=f"{file}: cannot tell when its certificate expires")
+        detail = (
+            f"Can't read the expiry date of the certificate in {file}, so the health check won't"
+            " warn before it expires. The certificate is still used. Monitor its expiry yourself."
+        )
+        _log.warning("tls_problem", detail=detail)
         return []
 
 
@@ -255,7 +301,8 @@ def _refuse_wrong_order(file: Path, name: str) -> None:
         first, *others = x509.load_pem_x509_certificates(file.read_bytes())
         if any(each.issuer == first.subject != each.subject for each in others):
             why = "its certificates are in the wrong order; put the node's own first"
-            raise ConfigurationError(f"{name}: {why}") from None
+            remedy = "The certificates of its issuers must follow it."
+            raise _UnusableFile(name, why, remedy) from None
 
 
 def _longest_validity(context: ssl.SSLContext) -> _Validity | None:
@@ -279,13 +326,14 @@ def _read_certificates(file: Path, name: str) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=file)
     except ssl.SSLError as error:
         if error.reason != "NO_CERTIFICATE_OR_CRL_FOUND":
-            raise ConfigurationError(f"{name}: a certificate in it is damaged") from None
-        raise ConfigurationError(f"{name}: there is no certificate (PEM) in it") from None
+            remedy = "Copy the file again from its source, with all its lines."
+            raise _UnusableFile(name, "a certificate in it is damaged", remedy) from None
+        raise _UnusableFile(name, *_NO_CERTIFICATE) from None
     except OSError as error:
-        raise ConfigurationError(f"{name}: it cannot be read ({error.strerror})") from None
+        raise _unreadable(name, error) from None
     if not context.cert_store_stats()["x509"]:
         # The file has only revocation lists.
-        raise ConfigurationError(f"{name}: there is no certificate (PEM) in it")
+        raise _UnusableFile(name, *_NO_CERTIFICATE)
     return context
 
 
@@ -296,8 +344,10 @@ def _load_client_certificate(certificate: Path, context: ssl.SSLContext) -> None
         context.load_cert_chain(certificate, password="")
     except ssl.SSLError:
         _refuse_wrong_order(certificate, name)
-        raise ConfigurationError(
-            f"{name}: it must hold a certificate and its key, without a password (PEM)"
+        raise _UnusableFile(
+            name,
+            "it must hold a certificate and its key, without a password (PEM)",
+            "Combine the two files, for example with `cat node.crt node.key > client.pem`.",
         ) from None
     except OSError as error:
-        raise ConfigurationError(f"{name}: it cannot be read ({error.strerror})") from None
+        raise _unreadable(name, error) from None

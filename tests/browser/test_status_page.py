@@ -327,7 +327,7 @@ def test_health_reasons_are_shown_with_explanation(cluster: Cluster, visit: Open
         "are suspected, the first silent since"
     )
     expect(page.get_by_role("heading", name="No bootstrap peer is available")).to_be_visible()
-    expect(page.locator("#reasons")).to_contain_text("bootstrap: nobody to join at")
+    expect(page.locator("#reasons")).to_contain_text("bootstrap: Can't join")
 
 
 def test_hidden_tab_does_not_poll_node(cluster: Cluster, visit: Open) -> None:

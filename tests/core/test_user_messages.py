@@ -291,7 +291,7 @@ def held_up(subject: Subject) -> list[str]:
 
 
 def slow_reasons(subject: Subject) -> list[str]:
-    return [reason for reason in subject.reasons() if reason.startswith("slow")]
+    return [reason for reason in subject.readiness_reasons() if reason.startswith("slow")]
 
 
 def congest(subject: Subject, link: int, peer: str) -> None:

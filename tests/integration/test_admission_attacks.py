@@ -190,7 +190,7 @@ def test_joining_node_does_not_authenticate_through_man_in_the_middle(
 
 @pytest.mark.parametrize(
     ("key", "cluster", "why"),
-    [(KEY, "b", "it belongs to b"), (OTHER_KEY, "a", "it has no cluster key")],
+    [(KEY, "b", "it belongs to the cluster 'b'"), (OTHER_KEY, "a", "it has no cluster key")],
     ids=["another name", "another key"],
 )
 def test_node_of_other_cluster_is_rejected_and_reason_is_logged(

@@ -53,7 +53,7 @@ def test_slow_member_is_told_of_dropped_messages_while_fast_member_receives_all(
             if nodes[1].client.stats()["refused"].get("post-blocked"):
                 break
             assert last < 1_000, "the thin line takes all"
-        eventually(lambda: "slow: messages pile up for 'c'" in a.health().reasons)
+        eventually(lambda: f"faster than 127.0.0.1:{proxy} can" in " ".join(a.health().reasons))
         thin_line.end()
         eventually(lambda: a.send("news", [-1]) or slow.done(), within=60)
         assert fast.result(20) == list(range(last + 1))

@@ -60,7 +60,7 @@ def test_nodes_advertising_same_public_url_stay_active_and_replicate(tmp_path: P
             node.wait_ready()
         eventually(lambda: all_listed(cluster), within=20)
         for node in nodes[1:]:
-            eventually(lambda: f"unreachable: {shared}" in reasons(node))  # noqa: B023
+            eventually(lambda: f"unreachable: This node can't connect to {shared}" in reasons(node))  # noqa: B023
         stays(cluster)
         for node in nodes:
             node.client.set(f"by/{node.port}", 1)

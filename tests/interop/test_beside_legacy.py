@@ -123,7 +123,7 @@ async def test_health_and_log_report_failed_download_from_legacy_node(tmp_path: 
             found: list[str] = ours.client.health()["reasons"]
             return found
 
-        await soon(lambda: any(reason.startswith("fetch: legacy: ") for reason in reasons()))
+        await soon(lambda: any(reason.startswith("fetch: Can't download") for reason in reasons()))
         [reason] = await asyncio.to_thread(reasons)
         assert api in reason
         [line] = [line for line in ours.output.read_text().splitlines() if api in line]

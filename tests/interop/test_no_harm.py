@@ -58,7 +58,8 @@ async def test_legacy_node_receives_updates_but_no_new_keys_when_data_exceeds_si
             await until(lambda: signer.died or signer.get("held") == "new")
             assert (signer.died, data(signer)) == (None, {"held": "new"})
             [reason] = await asyncio.to_thread(reasons, node)
-            assert reason.startswith("legacy-state: 'signer': ")
+            assert reason.startswith("legacy-state: ")
+            assert "these legacy nodes: 'signer'." in reason
 
 
 async def test_legacy_node_that_is_slow_to_sign_heartbeats_causes_no_clock_skew_warning(

@@ -104,4 +104,5 @@ def test_two_clusters_with_different_names_never_merge(keys: tuple) -> None:
         same = {other for other in cluster.hosts if names[other] == names[name]} - {name}
         assert cluster.statuses(name) == dict.fromkeys(same, "active")
         assert host.node.overview(host.clock()).reasons == ()
-    assert "belongs to" in {n.notice.detail[3:13] for n in cluster.notices(NoticeKind.NOT_ADMITTED)}
+    details = [each.notice.detail for each in cluster.notices(NoticeKind.NOT_ADMITTED)]
+    assert any("because it belongs to the cluster" in detail for detail in details)

@@ -48,6 +48,7 @@ def test_copy_joins_existing_cluster_and_never_reports_missing_key(admission):
         assert denied(copy, ["setting"]) == []
         cluster.run(0.01)
     assert (copy.node.ready, value(copy, "setting")) == (True, b'"chosen"')
+    assert [it.host for it in cluster.notices("new_cluster")] == ["n000"]
 
 
 @pytest.mark.parametrize(
@@ -81,8 +82,20 @@ def test_first_node_starts_cluster_if_own_url_does_not_answer():
     cluster, _, copy = with_copy()
     cluster.partition(["n001"])
     cluster.start("n001")
+    assert [it.host for it in cluster.notices("new_cluster")] == ["n000"]
     cluster.wait_for(lambda: copy.node.ready, within=6)
     assert words(copy) == []
+    [logged] = [it.notice for it in cluster.notices("new_cluster") if it.host == "n001"]
+    assert f"{URL}, is this node's own URL, so this node is starting a new cluster" in logged.detail
+
+
+def test_new_cluster_is_not_logged_again_after_restart():
+    cluster, _, _ = with_copy()
+    cluster.run(5)
+    cluster.kill("n000")
+    cluster.restart("n000")
+    cluster.run(20)
+    assert len(cluster.notices("new_cluster")) == 1
 
 
 def test_both_nodes_warn_until_shared_url_is_corrected():

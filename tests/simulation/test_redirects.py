@@ -129,7 +129,7 @@ def test_new_nodes_whose_own_names_do_not_resolve_wait_without_claiming_that_clu
     for host in cluster.up:
         reason = host.node.overview(host.clock()).reasons[0]
         assert not host.node.ready
-        assert reason.startswith("refused: another node is running and may have data, but")
+        assert reason.startswith("refused: Another node is running and may have data, so")
     for name, host in cluster.hosts.items():
         cluster.world.network.register(host.config.gossip_endpoint, name)
     cluster.wait_for(lambda: all(host.node.ready for host in cluster.up), within=90, every=1)

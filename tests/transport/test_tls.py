@@ -131,7 +131,7 @@ def test_ca_file_without_valid_certificates_is_rejected(
         file.write_text(content.format(**parts))
     with pytest.raises(ConfigurationError) as refused:
         PeerTls(file)
-    assert str(refused.value) == f"GOSSIP_CA_FILE={file}: {fault}"
+    assert str(refused.value).startswith(f"GOSSIP_CA_FILE={file}: {fault}. ")
 
 
 def test_client_certificate_requires_matching_unencrypted_key(
@@ -152,7 +152,7 @@ def test_client_certificate_requires_matching_unencrypted_key(
             fault = "it must hold a certificate and its key, without a password (PEM)"
         with pytest.raises(ConfigurationError) as refused:
             PeerTls(certificate=file)
-        assert str(refused.value) == f"GOSSIP_CLIENT_CERT_FILE={file}: {fault}"
+        assert str(refused.value).startswith(f"GOSSIP_CLIENT_CERT_FILE={file}: {fault}. ")
 
 
 # Renewal and expiry
@@ -325,7 +325,8 @@ def test_certificate_that_only_openssl_can_parse_is_used_with_warning(own: Path)
     own.write_text(own.read_text().replace(" CERTIFICATE-", " TRUSTED CERTIFICATE-"))
     with capture_logs() as logs:
         assert server_tls(own, None).problems() == ()
-    assert [each["detail"] for each in logs] == [f"{own}: cannot tell when its certificate expires"]
+    [detail] = [each["detail"] for each in logs]
+    assert detail.startswith(f"Can't read the expiry date of the certificate in {own}, ")
 
 
 def test_expiring_client_certificate_appears_in_health_and_node_stays_ready(

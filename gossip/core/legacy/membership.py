@@ -165,7 +165,10 @@ class LegacyNodes:
                 # Reject this `join`: either its sender isn't the node that it describes, or it
                 # wrongly claims to be from a gossipnode node. A real gossipnode `join` includes a
                 # signed membership entry, and is never forwarded.
-                why = "a `join` needs its `nodeId` in `from`; a signed one needs `row` and `ttl` 0"
+                why = (
+                    "the `from` of a `join` must equal its `nodeId`, and a signed `join` must have"
+                    " a `row` and a `ttl` of 0"
+                )
                 self._context.reject(link, "record", why)
             case Leave() if own and (member := self._table.get(link.peer or "")) is not None:
                 # Accept a `leave` only from the peer itself, because a forwarded `leave` can't be
@@ -221,7 +224,7 @@ class LegacyNodes:
         """Handle a legacy `join`, which is either the peer's own or forwarded from another node."""
         if link.peer is None:
             if message.ttl is None:
-                self._context.reject(link, "envelope", "the `join` of a peer needs `ttl` 0")
+                self._context.reject(link, "envelope", "a peer's own `join` must have a `ttl` of 0")
             # Decide whether this `join` describes the peer itself. If we opened the connection, the
             # `join` must contain the address that we dialed. On such a connection, a version 0.1
             # node sends its own `join`, but a TypeScript node only forwards those of others.

@@ -27,7 +27,7 @@ from gossip.core.context import Context
 from gossip.core.effects import Fetch, NoticeKind
 from gossip.core.errors import EnvelopeFault, FrameFault
 from gossip.core.events import Fetched, LinkId
-from gossip.core.health import Problem
+from gossip.core.health import Problem, Report
 from gossip.core.legacy.bridges import Bridges
 from gossip.core.legacy.holdings import Holdings
 from gossip.core.legacy.names import UNNAMED, is_unnamed
@@ -408,7 +408,7 @@ class LegacyStates:
         peer = self._peers.get(node_id)
         if peer is not None and peer.failure != why:
             peer.failure = why
-            self._context.notice(NoticeKind.FETCH_FAILED, node_id, why)
+            self._context.notice(NoticeKind.FETCH_FAILED, node_id, self._explain(node_id, why))
 
     def _read(self, link: Link, peer: _Peer, event: Fetched) -> Entries:
         peer.large = (
@@ -452,7 +452,7 @@ class LegacyStates:
             if kept and ours.version > theirs.version:
                 self.push(ours, newest)
 
-    def reasons(self) -> Iterator[str]:
+    def reasons(self) -> Iterator[Report]:
         """Yield health warnings about syncing with legacy nodes.
 
         There is one warning if our data is too large to send them new keys, and one for each peer
@@ -461,7 +461,15 @@ class LegacyStates:
         yield from self.holdings.reasons()
         failed = ((node_id, peer.failure) for node_id, peer in self._peers.items() if peer.failure)
         for node_id, why in islice(failed, 3):
-            yield Problem.FETCH.reason(f"{node_id}: {why}")
+            yield Problem.FETCH.report(
+                self._explain(node_id, why), for_readiness=f"{node_id}: {why}"
+            )
+
+    def _explain(self, node_id: str, why: str) -> str:
+        return (
+            f"Can't download the data of the legacy node {self._table.called(node_id)} ({why})."
+            " Check that its HTTP API is reachable from this machine."
+        )
 
     # Closed links
 

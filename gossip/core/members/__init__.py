@@ -36,6 +36,7 @@ Failure detection:
 Connections:
 
     dial_scheduler     schedules connection attempts, with backoff and rate limits
+    dial_failures      explains why a connection attempt failed
     redirects          remembers redirects to a node's public URL
     sizes              the cluster sizes at which behaviour changes
     overlay            decides how many connections to keep, and to which members
@@ -43,4 +44,5 @@ Connections:
     join               the handshake on a new connection
     admission          mutual authentication before a join
     admission_rules    cluster keys, the members file, and authentication proofs
+    rejections         explains why a peer wasn't admitted
 """

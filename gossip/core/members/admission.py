@@ -41,12 +41,14 @@ from math import inf
 
 import msgspec
 
+from gossip.core.abbreviation import abbreviate
 from gossip.core.context import CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.errors import EntryFault
 from gossip.core.events import LinkId
-from gossip.core.health import Problem
+from gossip.core.health import Problem, Report
 from gossip.core.links import Link, PeerCredentials
+from gossip.core.members import rejections
 from gossip.core.members.admission_rules import (
     ACCEPTOR,
     DIALER,
@@ -55,10 +57,11 @@ from gossip.core.members.admission_rules import (
     Handshake,
     Rules,
 )
+from gossip.core.members.dial_failures import SAME_KEY
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import read_row
 from gossip.core.members.member_table import MemberTable
-from gossip.core.members.reconnect import CLOSE_REASONS, Reconnector
+from gossip.core.members.reconnect import Reconnector
 from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.wire import addresses, messages
@@ -79,10 +82,6 @@ We then wait for the repeated `join` instead of accepting the first, unencrypted
 middle can't remove the prefix, because the nonce is signed during authentication, even by older
 releases.
 """
-_NO_KEY = "it has no cluster key that this node accepts"
-_UNLISTED = "it is not in the members file"
-_BAD_SHARE = "its key for encryption is wrong"
-_ID_TAKEN = "its id comes from the key of another member"
 
 
 class AdmissionControl:
@@ -190,20 +189,24 @@ class AdmissionControl:
         ours, strict = self._rules.cluster, self._rules.mode is Admission.REQUIRE
         if cluster == ours or not ours or not (cluster or strict):
             return None
-        return f"it belongs to {cluster or 'a cluster without a name'}"
+        return rejections.other_cluster(cluster, ours)
 
     def _check_join(self, link: Link, join: Join) -> str | None:
         """Check a `join` for which we send no challenge. Return why to refuse it, or None."""
         node_id, proven = join.record.node_id, link.proven
         if self.awaits_proof(link):
-            return "it proves nothing"
+            # A gossipnode node that has a cluster key sends a nonce. If we dialed, it has sent a
+            # challenge instead.
+            keyless = self._rules.keys and join.row and not join.greeting.nonce
+            tried = link.id in self._handshakes and self._handshakes[link.id].node_id
+            return rejections.NO_KEY if keyless and not tried else rejections.UNAUTHENTICATED
         if join.row is None:
-            return "it asks for a proof, and this node has no keys"
+            return rejections.WANTS_AUTHENTICATION
         if proven is not None:
             same = (node_id, _node_key(join.row)) == (proven.node_id, proven.node_key)
-            return None if same else "it proved to be another node"
+            return None if same else rejections.OTHER_IDENTITY
         if self._context.links.proven(node_id):
-            return "it proves nothing, and the node with its id did"
+            return rejections.ID_AUTHENTICATED
         return None
 
     def _key_pair(self) -> KeyPair:
@@ -242,19 +245,16 @@ class AdmissionControl:
         if (link.joined or handshake.node_id) and not _may_challenge_again(
             link, handshake, challenge
         ):
-            reason = "it asks for another proof, and not as the node that joined"
+            reason = rejections.OTHER_CHALLENGER
         elif not self._rules.allows(challenge.id, challenge.node_key):
-            reason = _UNLISTED
+            reason = rejections.UNLISTED
         elif (
             self.awaits_proof(link) and self._rules.keys and self._key_among(challenge.keys) is None
         ):
-            reason = _NO_KEY
+            reason = rejections.OTHER_KEY
         elif self.awaits_proof(link) and not urls:
             # The acceptor omits a loopback URL from its challenge if we connected through a proxy.
-            reason = (
-                "it does not say where it may be dialed: it needs GOSSIP_PUBLIC_URL, with a name"
-                " other than localhost if it is behind a proxy"
-            )
+            reason = rejections.NO_PUBLIC_URL
         if reason is not None:
             self.refuse(link, reason, challenge.id)
             return
@@ -283,7 +283,7 @@ class AdmissionControl:
         handshake.share = ours.share
         ciphers = handshake.agree(ours, challenge.share, self._key_among(challenge.keys))
         if ciphers is None:
-            self.refuse(link, _BAD_SHARE, challenge.id)
+            self.refuse(link, rejections.BAD_SHARE, challenge.id)
             return
         self._prove(link, handshake, DIALER, challenge.keys)
         link.send_cipher, handshake.receive_cipher = ciphers
@@ -301,7 +301,7 @@ class AdmissionControl:
             self._prove(link, handshake, ACCEPTOR, (proof.key,))
             link.receive_cipher, link.send_cipher = both
         else:
-            self.refuse(link, _BAD_SHARE, handshake.who)
+            self.refuse(link, rejections.BAD_SHARE, handshake.who)
 
     def _key_among(self, names: tuple[str, ...]) -> ClusterKey | None:
         """Return our first cluster key whose name is in `names`, or None."""
@@ -328,7 +328,7 @@ class AdmissionControl:
         if handshake.share and link.peer is not None:
             # The peer joined before encryption started, so an attacker could have injected that
             # `join`. Don't let it take over the authenticated connection.
-            self.refuse(link, "it joined before its proof", handshake.who)
+            self.refuse(link, rejections.EARLY_JOIN, handshake.who)
             return
         if proof.signature or self.awaits_proof(link):
             reason = self._check_proof(handshake, proof, DIALER if accepted else ACCEPTOR)
@@ -350,7 +350,7 @@ class AdmissionControl:
         try:
             join = None if handshake.row is None else self._signed_join(handshake.row)
         except EntryFault:
-            self.refuse(link, "its record is wrong", handshake.who)
+            self.refuse(link, rejections.BAD_RECORD, handshake.who)
             return
         if join is not None and (reason := self._check_join(link, join)):
             self.refuse(link, reason, handshake.who)
@@ -377,21 +377,24 @@ class AdmissionControl:
     def _check_proof(self, handshake: Handshake, proof: messages.Proof, role: bytes) -> str | None:
         rules, key = self._rules, self._key_among((proof.key,))
         if key is None and (proof.key or (rules.keys and rules.mode is Admission.REQUIRE)):
-            return _NO_KEY
+            return rejections.OTHER_KEY
         if not rules.allows(handshake.node_id, handshake.node_key):
-            return _UNLISTED
+            return rejections.UNLISTED
         if self._table.reserved_ids.belongs_to_another(handshake.node_id, handshake.node_key):
-            return _ID_TAKEN
+            return rejections.ID_TAKEN
         return handshake.find_fault(role, proof, key)
 
     # Refusing peers
 
     def refuse(self, link: Link, reason: str, who: PeerRecord | str = "") -> None:
-        """Close the connection to a peer that is not admitted, and log why (rate-limited)."""
-        self._log_refusal(link, reason, who)
+        """Close the connection to a peer that is not admitted, and log why (rate-limited).
+
+        `reason` is one of the texts in `rejections`.
+        """
+        self._log_refusal(link, who, f"Rejected {self._describe(link, who)} because {reason}")
         self._context.close(link, CloseCode.NOT_ADMITTED, "not admitted")
 
-    def _log_refusal(self, link: Link, reason: str, who: PeerRecord | str) -> None:
+    def _log_refusal(self, link: Link, who: PeerRecord | str, detail: str) -> None:
         context = self._context
         context.refuse("admission")
         if context.now.monotonic - self._logged_at < LOG_INTERVAL:
@@ -399,9 +402,16 @@ class AdmissionControl:
         self._logged_at = context.now.monotonic
         name = ""
         if isinstance(who, PeerRecord):
-            reason = f"{reason} ({who.gossip_endpoint})" if who.gossip_endpoint else reason
             name, who = who.name, who.node_id
-        context.notice(NoticeKind.NOT_ADMITTED, who or link.dialed or "a stranger", reason, name)
+        context.notice(NoticeKind.NOT_ADMITTED, who or link.dialed or "a stranger", detail, name)
+
+    def _describe(self, link: Link, who: PeerRecord | str) -> str:
+        """Return a peer's name and address for the log, as far as they are known."""
+        if isinstance(who, PeerRecord):
+            url = who.gossip_endpoint
+            return f"{who.name} ({url})" if who.name and url else who.called
+        address = addresses.host_and_port(link.dialed or "")
+        return address or self._table.called(who) or "an unidentified client"
 
     def closed(self, link: Link, code: int | None) -> None:
         """Discard the handshake of a closed connection, and log if the dialer refused us."""
@@ -410,7 +420,9 @@ class AdmissionControl:
             return
         if code == CloseCode.NOT_ADMITTED:
             member = self._table.get(link.peer or "")
-            self._log_refusal(link, CLOSE_REASONS[code], member.record if member else handshake.who)
+            who = member.record if member else handshake.who
+            detail = f"{self._describe(link, who)} rejected this node, and its log says why."
+            self._log_refusal(link, who, f"{detail} {SAME_KEY}")
 
     def change(self, rules: Rules) -> None:
         """Apply new admission rules."""
@@ -451,17 +463,19 @@ class AdmissionControl:
         """Return the reason why the current rules exclude a connected peer, or None."""
         proven = link.proven
         if proven is None:
-            return "it proves nothing" if self.awaits_proof(link) else None
+            return rejections.UNAUTHENTICATED if self.awaits_proof(link) else None
         if not self._rules.allows(proven.node_id, proven.node_key):
-            return _UNLISTED
+            return rejections.UNLISTED
         if self._table.reserved_ids.belongs_to_another(proven.node_id, proven.node_key):
-            return _ID_TAKEN
+            return rejections.ID_TAKEN
         if not self._rules.keys or proven.cluster_key in self._rules.key_names:
             return None
         # The peer authenticated with a cluster key that we no longer accept. If the peer has
         # another key that we do accept, give it `PROOF_TIMEOUT` seconds from the change of rules to
         # authenticate again.
-        return None if self._changed_at > cutoff and self._common_key(link) else _NO_KEY
+        return (
+            None if self._changed_at > cutoff and self._common_key(link) else rejections.OTHER_KEY
+        )
 
     def _common_key(self, link: Link) -> str | None:
         """Return the name of the first cluster key in the peer's record that we also accept.
@@ -477,7 +491,7 @@ class AdmissionControl:
             return False
         return self._common_key(link) not in (None, link.proven.cluster_key)
 
-    def reasons(self) -> Iterator[str]:
+    def reasons(self) -> Iterator[Report]:
         """Yield health warnings about unauthenticated peers and unencrypted connections.
 
         Unencrypted connections are reported only if some other connection is encrypted.
@@ -486,13 +500,17 @@ class AdmissionControl:
         if self._rules.mode is Admission.ACCEPT:
             names = sorted(link.peer or "" for link in links if link.proven is None)
             if names:
-                yield Problem.ADMISSION.reason(
-                    f"{len(names)} peers proved nothing: {', '.join(names[:3])}"
+                yield Problem.ADMISSION.report(
+                    f"{abbreviate(names, self._table.called)} joined without authenticating, which"
+                    " GOSSIP_ADMISSION=accept allows. Give every node the cluster key.",
+                    for_readiness=f"{len(names)} peers proved nothing: {', '.join(names[:3])}",
                 )
         clear = sorted(link.peer or "" for link in links if link.encryption == "none")
         if 0 < len(clear) < len(links):
-            yield Problem.UNENCRYPTED.reason(
-                f"the links to {len(clear)} peers: {', '.join(clear[:3])}"
+            yield Problem.UNENCRYPTED.report(
+                f"Traffic to and from {abbreviate(clear, self._table.called)} isn't encrypted."
+                " Upgrade gossipnode and set the cluster key there, or connect with wss://.",
+                for_readiness=f"the links to {len(clear)} peers: {', '.join(clear[:3])}",
             )
 
 

@@ -20,6 +20,7 @@ from hmac import compare_digest, digest
 
 import msgspec
 
+from gossip.core.members import rejections
 from gossip.core.members.record import NodeKey, PeerRecord, is_signed
 from gossip.core.wire.ciphers import Cipher, Ciphers, KeyPair
 from gossip.core.wire.messages import Greeting, Proof
@@ -180,7 +181,7 @@ class Handshake(msgspec.Struct, kw_only=True):
         """Return the reason why the peer's proof is invalid, or None if it is valid."""
         text = self._text(role)
         if cluster_key and not compare_digest(digest(cluster_key.secret, text, sha256), proof.mac):
-            return "its proof is wrong"
+            return rejections.BAD_MAC
         if not is_signed(text, proof.signature, self.node_key):
-            return "its signature is wrong"
+            return rejections.BAD_SIGNATURE
         return None

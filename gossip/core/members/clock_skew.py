@@ -19,7 +19,9 @@ from collections.abc import Iterator
 from math import inf
 
 from gossip.core.context import Context
-from gossip.core.health import Problem
+from gossip.core.durations import describe_duration
+from gossip.core.effects import NoticeKind
+from gossip.core.health import Problem, Report
 from gossip.core.link_timing import ClockReading, LinkTiming
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
@@ -33,6 +35,10 @@ Clock drift is negligible over this period.
 """
 _MOST_READINGS = 16
 """The maximum number of samples of a peer's clock to keep per connection."""
+_CHECK_INTERVAL = 5.0
+"""The seconds between two checks for a clock difference that should be logged."""
+_LOG_INTERVAL = 3_600.0
+"""The minimum number of seconds between two warnings about a similar clock difference."""
 
 
 class Clocks:
@@ -44,6 +50,11 @@ class Clocks:
         self._table = table
         self._alone_from = -inf
         """The monotonic time from which we trust our own clock even if no peer confirms it."""
+        self._checked_at = -inf
+        self._differed = False
+        """Whether the clocks differed at the previous check."""
+        self._logged_at: dict[tuple[bool, int], float] = {}
+        """The monotonic time of the last warning of each severity (see `tick`)."""
 
     def expect_others(self) -> None:
         """Record that other members exist, so `confirmed_time` must not rely on our clock alone.
@@ -63,11 +74,15 @@ class Clocks:
 
     def _skews(self) -> list[int]:
         """Return by how many milliseconds each responsive peer is ahead of us, sorted."""
+        return sorted(skew for skew, _ in self._peer_skews())
+
+    def _peer_skews(self) -> Iterator[tuple[int, Member]]:
         now, wall = self._context.now
         ours = wall - round(now * 1000)
-        peers = (self._table.get(link.peer or "") for link in self._context.links.best())
-        clocks = (member.clock for member in peers if member is not None and member.responsive)
-        return sorted(clock - ours for clock in clocks if clock is not None)
+        for link in self._context.links.best():
+            member = self._table.get(link.peer or "")
+            if member is not None and member.responsive and member.clock is not None:
+                yield member.clock - ours, member
 
     def majority_time(self) -> int:
         """Return the median time of our clock and the responsive peers' clocks.
@@ -109,18 +124,60 @@ class Clocks:
         off = sum(abs(skew) > self._config.max_clock_skew * 1000 for skew in skews)
         return len(skews) >= 2 and 2 * off > len(skews)
 
-    def reasons(self) -> list[str]:
-        """Return a health warning if our clock differs from the peers' clocks."""
-        skew = self.peer_median() - self._context.now.wall
+    def tick(self) -> None:
+        """Log a warning if our clock differs from the peers' clocks. Called once a second.
+
+        The difference must appear in two consecutive checks, because a delayed frame looks like a
+        slow clock. The warning is repeated once an hour. It is repeated sooner if this node starts
+        to reject writes, or if the difference reaches another order of magnitude.
+        """
+        now = self._context.now.monotonic
+        if now - self._checked_at < _CHECK_INTERVAL:
+            return
+        self._checked_at = now
+        detail, differed = self._explain(), self._differed
+        self._differed = bool(detail)
+        if not (detail and differed):
+            return
+        severity = self.is_skewed(), len(str(abs(self.peer_median() - self._context.now.wall)))
+        if now - self._logged_at.get(severity, -inf) >= _LOG_INTERVAL:
+            self._logged_at[severity] = now
+            self._context.notice(NoticeKind.CLOCK_DIFFERS, self._config.node_id, detail)
+
+    def reasons(self) -> Iterator[Report]:
+        """Yield a health warning if our clock differs from the peers' clocks."""
+        if detail := self._explain():
+            skew = (self.peer_median() - self._context.now.wall) / 1000
+            if self.is_skewed():
+                brief = f"{-skew:+.1f} s off from most peers, local writes are refused"
+            else:
+                brief = f"peers are {skew:+.1f} s from ours in the median"
+            yield Problem.CLOCK.report(detail, for_readiness=brief)
+
+    def _explain(self) -> str:
+        """Return the warning about our clock, or "" if it agrees with the peers' clocks."""
+        sentences = [self._describe_difference()]
         if self.is_skewed():
-            return [
-                Problem.CLOCK.reason(
-                    f"{-skew / 1000:+.1f} s off from most peers, local writes are refused"
-                )
-            ]
-        if abs(skew) >= _TOLERANCE:
-            return [Problem.CLOCK.reason(f"peers are {skew / 1000:+.1f} s from ours in the median")]
-        return []
+            limit = describe_duration(self._config.max_clock_skew)
+            sentences.append(
+                "This node rejects writes while its clock differs from most peers' clocks by more"
+                f" than {limit} (GOSSIP_MAX_CLOCK_SKEW)."
+            )
+        return " ".join(filter(None, sentences))
+
+    def _describe_difference(self) -> str:
+        peers = sorted(self._peer_skews(), key=lambda peer: peer[0])
+        if not peers:
+            return ""
+        skew, member = peers[len(peers) // 2]
+        if abs(skew) < _TOLERANCE:
+            return ""
+        direction = "behind" if skew > 0 else "ahead of"
+        start = f"This node's clock is {describe_duration(abs(skew) / 1000)} {direction}"
+        # Blame our own clock only if several peers contradict it, and none confirms it.
+        if len(peers) > 1 and (peers[0][0] >= _TOLERANCE or peers[-1][0] <= -_TOLERANCE):
+            return f"{start} its peers' clocks. Check NTP on this machine."
+        return f"{start} the clock of its peer {member.record.called}. Check NTP on both machines."
 
 
 def _filtered(timing: LinkTiming, sent: int, now: int) -> int:

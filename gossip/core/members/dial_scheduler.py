@@ -26,6 +26,7 @@ from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
 from gossip.core.effects import Dial, ForgetPeer, NoticeKind
 from gossip.core.links import SETTLED
+from gossip.core.members.dial_failures import OURSELVES, URL_TAKEN, explain_failure
 from gossip.core.members.member import Member
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.record import PeerRecord
@@ -35,8 +36,6 @@ from gossip.core.wire import addresses
 
 MAX_BACKOFF = 300.0
 """The longest exponential backoff for an address, in seconds, whatever the cluster size."""
-OURSELVES = "this node itself answers there"
-"""The cause that is reported for a URL that leads back to this node."""
 _MAX_CAUSES = 8
 """How many distinct failure causes to remember per URL, so that each is logged only once."""
 _STORED_TRIES = 5
@@ -318,7 +317,8 @@ class DialScheduler:
         if target is None:
             return
         if target.kind is AddressSource.BOOTSTRAP and cause not in target.causes and not reported:
-            self._context.notice(NoticeKind.BOOTSTRAP_SILENT, url, f"{cause}; retrying")
+            detail = f"{explain_failure(url, cause)} This node keeps retrying."
+            self._context.notice(NoticeKind.BOOTSTRAP_SILENT, url, detail)
         target.causes = [*(held for held in target.causes if held != cause), cause][-_MAX_CAUSES:]
 
     def joined(self, url: str, node_id: str) -> None:
@@ -413,7 +413,7 @@ class DialScheduler:
         causes = {url: self.refused[url] for url in self._without_peers(self.refused)}
         own = self._config.gossip_endpoint
         if own is not None and own in self.refused and self.checks_own_url():
-            causes[own] = f"another node answers at our GOSSIP_PUBLIC_URL, and {self.refused[own]}"
+            causes[own] = f"{URL_TAKEN}, and {self.refused[own]}"
         for redirect in self.redirects.unresolved():
             if redirect.cause and redirect.target not in causes:
                 causes[redirect.source] = redirect.failure

@@ -408,7 +408,9 @@ class FailureDetector:
             silent = peers - probe.acked - {member.record.node_id}
             # Members without a link to us may be on the other side of a partition as well.
             maybe_partitioned = bool(silent) or not self._table.linked_to_all()
-            self._table.suspect(member, "it does not answer", maybe_partitioned=maybe_partitioned)
+            self._table.suspect(
+                member, "it doesn't respond to pings", maybe_partitioned=maybe_partitioned
+            )
 
     def _is_excused(self, node_id: str, probe: _Probe) -> bool:
         """Return True if a large frame or a congested connection may be delaying the ack."""

@@ -57,7 +57,7 @@ class Isolation:
         self.isolated = True
         for member in list(self._table.active()):
             member.mark_unheard(self._context.now.wall)
-            self._table.changed(member, "no peer responds")
+            self._table.changed(member, "no peer responds, so this node may be cut off")
 
     def on_heard_again(self, heard: Member) -> None:
         """Handle a frame from a previously silent member, which may end our isolation.

@@ -12,7 +12,7 @@ from sortedcontainers import SortedList
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
 from gossip.core.effects import Notice, NoticeKind, StorePeer
-from gossip.core.health import Problem
+from gossip.core.health import Problem, Report
 from gossip.core.members.member import Member, Status, Verdict, verdict_of
 from gossip.core.members.record import MESH, PeerRecord
 from gossip.core.members.sizes import FEW_PEERS, OLDER_MESH_DEGREE, PACED_FROM, SPARSE_DEGREE
@@ -158,12 +158,17 @@ class MemberList:
         peers = (self._members.get(link.peer or "") for link in self._context.links.best())
         return sum(peer is not None and peer.responsive for peer in peers) < FEW_PEERS
 
-    def reasons(self) -> Iterator[str]:
+    def reasons(self) -> Iterator[Report]:
         """Yield a health warning that lists any lost members, most recent first."""
         if lost := self._lost_order:
-            yield Problem.LOST.reason(
+            yield Problem.LOST.report(
                 abbreviate(lost, lambda it: _describe_lost(self._members[it[1]]))
             )
+
+    def called(self, node_id: str | None) -> str:
+        """Return a member's display name for a message, or its ID if it isn't a member."""
+        member = self._members.get(node_id or "")
+        return (node_id or "") if member is None else member.record.called
 
     def follow(self) -> dict[str, None]:
         """Return a new dict whose keys will collect the IDs of changed or removed members.
@@ -260,7 +265,6 @@ class MemberList:
             return
         member.notified_status = after
         node_id, url = member.record.node_id, member.record.gossip_endpoint or "no endpoint"
-        detail = f"{why} ({url})" if why else url
         match before, after:
             case Status.SUSPECTED, Status.ACTIVE:
                 kind, detail = NoticeKind.PEER_REFUTED, why
@@ -268,6 +272,10 @@ class MemberList:
                 kind, detail = NoticeKind.PEER_JOINED, url
             case _, Status.SUSPECTED:
                 kind = NoticeKind.PEER_SUSPECTED
+                detail = (
+                    f"{_describe_failure(why, url)} If the member doesn't recover, check its"
+                    " process and its network."
+                )
             case None, _:
                 # The member was already gone when we first learned of it, so there is nothing to
                 # report.
@@ -278,6 +286,10 @@ class MemberList:
                 detail = f"it was forgotten, or is a legacy node now ({url})" if forgotten else url
             case _:
                 kind = NoticeKind.PEER_REMOVED
+                detail = (
+                    f"{_describe_failure(why, url)} Start the member again or, if it is gone for"
+                    " good, remove it with `gossipnode forget`."
+                )
         self._context.emit(Notice(kind, node_id, detail, member.record.called, member.record.tags))
 
     def _store(self, member: Member, row: Entry | None = None) -> None:
@@ -306,6 +318,11 @@ def _ungroup(groups: _Groups, name: str | None, node_id: str) -> None:
     del groups[name][node_id]
     if not groups[name]:
         del groups[name]
+
+
+def _describe_failure(why: str, url: str) -> str:
+    why = why or "it has stopped responding"
+    return f"{why[0].upper()}{why[1:]} ({url})."
 
 
 def _describe_lost(member: Member) -> str:

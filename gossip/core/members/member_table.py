@@ -198,7 +198,7 @@ class MemberTable(MemberList):
         who = link.peer if sender is None else sender.record.called
         if known is not None:
             self._trust_if_late(known, row)
-        self._merge(row, record, loopback=link.loopback, why=f"as {who} says")
+        self._merge(row, record, loopback=link.loopback, why=f"reported by {who}")
         new_record = ends is None or known is None
         if new_record and (member := self._members.get(row.key)) and not member.responsive:
             member.heard_through = link.peer or ""

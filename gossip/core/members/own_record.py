@@ -16,6 +16,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
+from gossip.core.members.dial_failures import NEW_ID
 from gossip.core.members.member import Verdict, incarnation_of, row_version
 from gossip.core.members.record import NodeKey, PeerRecord
 from gossip.core.members.row_delta import to_delta
@@ -168,8 +169,13 @@ class OwnRecord:
         """Note that another node uses our id."""
         where = url or "an unknown address"
         if self.conflicting_address is None:
-            self._context.notice(NoticeKind.ID_TAKEN, where, "another node uses this node's id")
+            self._context.notice(NoticeKind.ID_TAKEN, where, self.explain_conflict(where))
         self._conflict = where, self._context.now.monotonic
+
+    def explain_conflict(self, address: str) -> str:
+        """Return the message for the log and the health check about a node with our ID."""
+        node_id = self._context.config.node_id
+        return f"Another node, at {address}, has the same ID as this node ({node_id}). {NEW_ID}"
 
     @property
     def conflicting_address(self) -> str | None:

@@ -7,12 +7,14 @@ to time, so that members without a connection to us are checked too.
 
 from collections.abc import Iterator
 
+from gossip.core.abbreviation import abbreviate
 from gossip.core.context import MOST_PATIENCE, CloseCode, Context
 from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
-from gossip.core.health import Problem
+from gossip.core.health import Problem, Report
 from gossip.core.links import SETTLED, Link
-from gossip.core.members.dial_scheduler import MAX_BACKOFF, OURSELVES, DialScheduler, backoff
+from gossip.core.members.dial_failures import CLOSE_REASONS, OURSELVES, UNPROVEN, explain_failure
+from gossip.core.members.dial_scheduler import MAX_BACKOFF, DialScheduler, backoff
 from gossip.core.members.member import Member, Observation, Status
 from gossip.core.members.member_table import MemberTable
 from gossip.core.members.overlay import UNREACHABLE_INTERVAL
@@ -42,17 +44,6 @@ _GOING_AWAY = 1001
 _REFUSALS = (CloseCode.NOT_ADMITTED, CloseCode.OWN_ID)
 _SIGNS_OF_LIFE = (CloseCode.TOO_MANY, CloseCode.ENOUGH, CloseCode.NOT_ADMITTED)
 """The close codes with which a live node turns us away. They are no reason to suspect it."""
-CLOSE_REASONS = {
-    None: "the connection broke before a join",
-    CloseCode.SILENT: "it accepts connections, but does not join",
-    CloseCode.OWN_ID: "it has this node's id",
-    CloseCode.TOO_MANY: "it has too many connections, or our proof came too late",
-    CloseCode.NOT_ADMITTED: "it does not let this node in; its log says why",
-    CloseCode.ELSEWHERE: "another node answers there, and is dialed at its own address",
-    1013: "it is not ready",
-    4013: "it is not ready",
-}
-"""Explanations of common close codes, for an outgoing connection that closes before a `join`."""
 
 
 class Reconnector:
@@ -260,7 +251,7 @@ class Reconnector:
             self._table.own.on_id_conflict(url)
         why = CLOSE_REASONS.get(code, f"it closed with {code} before a join")
         if code == link.closed_with == CloseCode.NOT_ADMITTED:
-            why = "it proved nothing that this node accepts"
+            why = UNPROVEN
         if code in _REFUSALS:
             self._dials.refused[url] = why
         self._dials.failed(url, why, reported=code in (CloseCode.OWN_ID, CloseCode.ELSEWHERE))
@@ -276,7 +267,7 @@ class Reconnector:
     def _on_own_url(self, url: str) -> None:
         """Handle a URL that turned out to lead back to this node."""
         if url not in self._dials.own_urls:
-            self._context.notice(NoticeKind.OWN_URL, url, OURSELVES)
+            self._context.notice(NoticeKind.OWN_URL, url, explain_failure(url, OURSELVES))
         self._dials.led_back(url)
         # The URL may also lead to other nodes, as with a load balancer. If we know no active
         # members, record the attempt as failed, so that the URL is retried soon.
@@ -297,14 +288,24 @@ class Reconnector:
 
     # Health
 
-    def reasons(self) -> Iterator[str]:
+    def reasons(self) -> Iterator[Report]:
         """Yield health warnings about bootstrap peers, unreachable members and duplicate IDs."""
         silent = self._dials.failing_bootstrap()
         urls = sorted({each.url for each in self._table.unreachable() if each.url})
         if silent and not self._links.best():
             named = ", ".join(f"{url} ({cause})" for url, cause in silent[:3])
-            yield Problem.BOOTSTRAP.reason(f"nobody to join at {named}")
+            yield Problem.BOOTSTRAP.report(
+                " ".join(explain_failure(url, cause) for url, cause in silent[:3]),
+                for_readiness=f"nobody to join at {named}",
+            )
         elif urls:
-            yield Problem.UNREACHABLE.reason(f"{', '.join(urls[:3])}: members that others see")
+            yield Problem.UNREACHABLE.report(
+                f"This node can't connect to {abbreviate(urls, str)}, although other nodes can."
+                " Check the firewall, and GOSSIP_PUBLIC_URL there.",
+                for_readiness=f"{', '.join(urls[:3])}: members that others see",
+            )
         if (address := self._table.own.conflicting_address) is not None:
-            yield Problem.IDENTITY.reason(f"another node uses this node's id, at {address}")
+            yield Problem.IDENTITY.report(
+                self._table.own.explain_conflict(address),
+                for_readiness=f"another node uses this node's id, at {address}",
+            )

@@ -14,6 +14,7 @@ import msgspec
 
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import Context
+from gossip.core.members.dial_failures import REDIRECTED
 
 REMEMBERED_FOR: Final = 30.0
 """How many seconds we remember a redirect after we last received it.
@@ -41,7 +42,7 @@ class Redirect(msgspec.Struct, kw_only=True):
     @property
     def failure(self) -> str:
         """An error message about the failed redirect, to be shown after the URL that we dialed."""
-        return f"it redirects to its GOSSIP_PUBLIC_URL {self.target}, which failed: {self.cause}"
+        return f"{REDIRECTED} {self.target}, which failed: {self.cause}"
 
 
 class Redirects:

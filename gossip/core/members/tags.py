@@ -85,7 +85,7 @@ class OwnTags:
         self._settings = context.config.tags
         self._runtime_tags: dict[str, _RuntimeTag] = {}
         if self._settings and (why := _too_large(context.me, self._settings)):
-            raise ConfigurationError(f"GOSSIP_TAGS: {why}")
+            raise ConfigurationError(f"GOSSIP_TAGS: {why}. Remove some tags, or shorten them.")
         self._put_into_record()
 
     def check(self, name: str, value: str | None) -> None:

@@ -76,7 +76,9 @@ class MemberTimeouts:
             self._table.suspect(member, member.pending_suspicion, maybe_partitioned=True)
         if 0 < member.trusted_until <= now:
             member.end_trust()
-            self._table.changed(member, "it did not refute the verdict of another node")
+            self._table.changed(
+                member, "another node reported its failure, and it hasn't responded"
+            )
         # Allow a grace period after startup, because the member may be restarting too.
         starting = now - self._started.monotonic < _STARTUP_GRACE
         if member.until is None or member.until > wall or starting:

@@ -57,9 +57,9 @@ def doubt_about(context: Context, member: Member) -> str:
     Such a member may have failed together with all the nodes that could reach it.
     """
     if member.unwitnessed >= MOST_UNWITNESSED:
-        return "the member through which we heard of it has gone"
+        return "this node can't reach it, and the member that could has gone"
     old = context.now.monotonic - member.since >= RENEWED_WITHIN
-    return "it did not renew its record" if old else ""
+    return "it hasn't announced itself for too long" if old else ""
 
 
 def _hidden_to_check(context: Context, table: MemberList) -> list[Member]:

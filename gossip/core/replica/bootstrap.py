@@ -43,9 +43,12 @@ from hashlib import sha256
 
 import msgspec
 
-from gossip.core.abbreviation import abbreviate
+from gossip.core.abbreviation import MAX_NAMES, abbreviate
 from gossip.core.context import Context
-from gossip.core.health import Problem
+from gossip.core.durations import describe_duration
+from gossip.core.effects import NoticeKind
+from gossip.core.health import Problem, Report
+from gossip.core.members.dial_failures import explain_failure
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member import Status
 from gossip.core.members.member_table import MemberTable
@@ -132,6 +135,18 @@ class Bootstrap:
             return Trigger.FOUND
         return Trigger.UNDECIDED if self._met_cluster or waited < SEARCH else Trigger.SILENCE
 
+    def log_new_cluster(self) -> None:
+        """Explain why this node has started a cluster, if its only bootstrap peer is itself."""
+        config = self._context.config
+        url = config.gossip_endpoint
+        if config.lists_only_itself and url is not None and not self._table.at(url):
+            detail = (
+                f"The only bootstrap peer, {url}, is this node's own URL, so this node is starting"
+                " a new cluster. To join an existing cluster instead, set GOSSIP_BOOTSTRAP_PEERS to"
+                " the URL of one of its nodes."
+            )
+            self._context.notice(NoticeKind.NEW_CLUSTER, url, detail)
+
     def offer(self, *, willing: bool) -> None:
         """Publish, update or withdraw this node's offer to start a new cluster.
 
@@ -163,35 +178,59 @@ class Bootstrap:
         # include a member that we don't know.
         return self._reconnector.knows_members() and self._rows.pull_once_from_all()
 
-    def reasons(self) -> Iterator[str]:
+    def reasons(self) -> Iterator[Report]:
         """Yield a health warning that explains why this node is still looking for the data."""
         if self._context.phase is Phase.REFUSED:
-            yield Problem.REFUSED.reason(self._refusal_text())
+            yield self._refusal()
         elif self._context.phase is Phase.PROVISIONAL:
-            silent = (
-                abbreviate(self._dials.silent_bootstrap(), str) or "a node that a peer waits for"
-            )
-            yield Problem.PROVISIONAL.reason(
-                f"{silent} may have the state; {self._next_step_text()}"
+            silent = abbreviate(self._dials.silent_bootstrap(), str)
+            awaited = silent or "another node's bootstrap peer"
+            yield self._waiting(
+                Problem.PROVISIONAL,
+                f"This node is new, and hasn't reached {awaited}, which may have the cluster's"
+                " data.",
+                for_readiness=f"{silent or 'a node that a peer waits for'} may have the state",
             )
         elif self._met_cluster:
-            yield Problem.CATCHING_UP.reason(
-                f"no peer has the rest of the state; {self._next_step_text()}"
+            yield self._waiting(
+                Problem.CATCHING_UP,
+                "No connected peer has the rest of the cluster's data. Start a node that has it.",
+                for_readiness="no peer has the rest of the state",
             )
         else:
-            yield Problem.CATCHING_UP.reason("this node looks for a peer that has the state")
+            yield Problem.CATCHING_UP.report(
+                "This node is looking for a peer that has the cluster's data.",
+                for_readiness="this node looks for a peer that has the state",
+            )
 
-    def _refusal_text(self) -> str:
+    def _refusal(self) -> Report:
         refusals = self._dials.refusals()
+        if any(url in self._dials.refused for url, _ in refusals):
+            found, brief = "A cluster already exists", "a cluster is there"
+        else:
+            # A redirect shows only that a node is running. That node may be new, and waiting for
+            # us.
+            found = "Another node is running and may have data"
+            brief = "another node is running and may have data"
+        why = " ".join(explain_failure(url, cause) for url, cause in refusals[:MAX_NAMES])
+        why = why or "One of this node's peers can't join that node. Check the peers' health."
         failures = [f"{url} ({cause})" for url, cause in refusals]
         where = abbreviate(failures, str) or "a peer's bootstrap peer"
-        if any(url in self._dials.refused for url, _ in refusals):
-            return f"a cluster is there, but this node cannot join it: {where}"
-        # A redirect shows only that a node is running. That node may be new, and waiting for us.
-        return f"another node is running and may have data, but this node cannot join it: {where}"
+        return Problem.REFUSED.report(
+            f"{found}, so this node won't start a new cluster. {why}",
+            for_readiness=f"{brief}, but this node cannot join it: {where}",
+        )
 
-    def _next_step_text(self) -> str:
+    def _waiting(self, problem: Problem, detail: str, *, for_readiness: str) -> Report:
+        """Report a problem, followed by what this node will do if it finds no peer."""
         after = self._context.config.found_after
         if after == float("inf"):
-            return "this node waits, since GOSSIP_FOUND_AFTER is never"
-        return f"this node founds a cluster after {after:g} s of silence"
+            plan = "This node keeps waiting, because GOSSIP_FOUND_AFTER is never."
+            brief = "this node waits, since GOSSIP_FOUND_AFTER is never"
+        else:
+            plan = (
+                f"After {describe_duration(after)} without a response (GOSSIP_FOUND_AFTER), this"
+                " node starts a new cluster."
+            )
+            brief = f"this node founds a cluster after {after:g} s of silence"
+        return problem.report(f"{detail} {plan}", for_readiness=f"{for_readiness}; {brief}")

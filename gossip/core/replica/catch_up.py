@@ -31,7 +31,7 @@ import msgspec
 
 from gossip.core.context import Context
 from gossip.core.events import LinkId
-from gossip.core.health import Mark, Problem
+from gossip.core.health import Mark, Problem, Report
 from gossip.core.links import Link
 from gossip.core.members.dial_scheduler import DialScheduler
 from gossip.core.members.member_table import MemberTable
@@ -168,6 +168,8 @@ class CatchUp:
             self._bootstrap.offer(willing=False)
             self._since, self._sources = context.now.monotonic, {}
             context.remember(complete=phase.caught_up, contact=context.now.wall)
+        if trigger is Trigger.FOUND:
+            self._bootstrap.log_new_cluster()
         self._announce()
 
     def _announce(self) -> None:
@@ -369,7 +371,7 @@ class CatchUp:
         """Whether any responsive peer is fully synced. Legacy peers count as fully synced."""
         return any(not link.native or _is_complete(link) for link in self._responsive_links())
 
-    def reasons(self) -> Iterator[str]:
+    def reasons(self) -> Iterator[Report]:
         """Yield a health warning if this node hasn't caught up yet."""
         if self._context.phase.searching:
             yield from self._bootstrap.reasons()
@@ -379,11 +381,11 @@ class CatchUp:
         held = len(self._state)
         has = f"{held} of {max(most, held)} entries" if most else f"{held} entries"
         if self._context.phase is Phase.STALLED:
-            yield Problem.BEHIND.reason(
+            yield Problem.BEHIND.report(
                 f"this node cannot finish catching up, and serves the {has} that it has"
             )
         else:
-            yield Problem.CATCHING_UP.reason(f"this node has {has}")
+            yield Problem.CATCHING_UP.report(f"this node has {has}")
 
 
 def _is_complete(link: Link) -> bool:

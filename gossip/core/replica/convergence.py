@@ -9,7 +9,8 @@ from collections.abc import Iterator
 
 from gossip.core.abbreviation import abbreviate
 from gossip.core.context import Context
-from gossip.core.health import Problem
+from gossip.core.durations import describe_duration
+from gossip.core.health import Problem, Report
 from gossip.core.links import SyncState
 from gossip.core.members.member import Member
 from gossip.core.members.member_list import MemberList
@@ -34,7 +35,7 @@ def same_data(context: Context, member: Member) -> bool | None:
     return False if _stuck_for(sync) >= _IN_FLIGHT else None
 
 
-def reasons(context: Context, table: MemberList) -> Iterator[str]:
+def reasons(context: Context, table: MemberList) -> Iterator[Report]:
     """Yield a health warning if syncing with a peer has been stuck for `LONG` seconds."""
     members = filter(None, (table.get(link.peer or "") for link in context.links.native()))
     differing = [
@@ -43,8 +44,11 @@ def reasons(context: Context, table: MemberList) -> Iterator[str]:
         if (sync := _sync(context, member)) is not None and _stuck_for(sync) >= LONG
     ]
     if differing:
-        yield Problem.DIFFERS.reason(
-            f"{abbreviate(differing, str)}: other data than here for over {LONG:.0f} s"
+        names = abbreviate(differing, str)
+        yield Problem.DIFFERS.report(
+            f"This node's data has differed from the data of {names} for more than"
+            f" {describe_duration(LONG)}. Look for input_refused warnings in the nodes' logs.",
+            for_readiness=f"{names}: other data than here for over {LONG:.0f} s",
         )
 
 

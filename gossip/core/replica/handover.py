@@ -168,10 +168,18 @@ class Handover:
             return
         if self._received:
             kind = NoticeKind.HANDED_OVER_UNCONFIRMED
-            detail = "an older peer has all entries, but cannot confirm that it has stored them"
+            detail = (
+                "A peer has received all of this node's data, but runs an older release that can't"
+                " confirm saving it. Check that the peer is still running before you delete this"
+                " node's data directory."
+            )
         else:
             kind = NoticeKind.NOT_HANDED_OVER
-            detail = "no peer confirmed that it has stored all entries; keep the data directory"
+            detail = (
+                "No peer confirmed that it has all of this node's data, so some writes may exist"
+                " only here. Keep the data directory, and start this node again while a peer is"
+                " running."
+            )
         self._context.notice(kind, self._context.config.node_id, detail)
         self._end()
 

@@ -17,7 +17,7 @@ from math import inf
 from gossip.core.context import Context
 from gossip.core.effects import NoticeKind
 from gossip.core.errors import WriteRefused
-from gossip.core.health import Problem
+from gossip.core.health import Problem, Report
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import StateMap
 
@@ -194,14 +194,22 @@ class Quota:
         if not (offered and refused and refused.supersedes(self._state.get(refused.key))):
             self._refused, self._refused_at = None, -inf
 
-    def reasons(self) -> Iterator[str]:
+    def reasons(self) -> Iterator[Report]:
         """Yield a health warning if the quota is nearly full, or has rejected entries from
         peers.
         """
         used = f"the state takes {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit})"
+        usage = f"The data uses {self.used:.0%} of GOSSIP_MAX_STATE_BYTES ({self.limit:,} bytes)"
+        remedy = "Delete keys that you no longer need, or raise that setting on all nodes."
         if self.has_shortfall:
-            yield Problem.QUOTA.reason(f"{used}; this node lacks entries of peers that did not fit")
+            yield Problem.QUOTA.report(
+                f"{usage}, and this node is missing updates from peers that didn't fit. {remedy}",
+                for_readiness=f"{used}; this node lacks entries of peers that did not fit",
+            )
         elif self.used >= _WARNING:
-            yield Problem.QUOTA.reason(
-                f"{used}: {self._usage_text()}; at 100% writes that grow it are refused"
+            yield Problem.QUOTA.report(
+                f"{usage}: {self._usage_text()}. At 100%, writes that add data fail. {remedy}",
+                for_readiness=(
+                    f"{used}: {self._usage_text()}; at 100% writes that grow it are refused"
+                ),
             )

@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from gossip.core.bounded import BoundedDict
 from gossip.core.context import CloseCode, Context
 from gossip.core.errors import EntryFault, FrameFault
+from gossip.core.health import Report
 from gossip.core.links import Link
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.member import Member, Status
@@ -219,7 +220,7 @@ class UserMessages:
         """Whether a message to this member (or to all, if `to` is empty) should be delayed."""
         return to != self._me and self._router.must_wait(to)
 
-    def reasons(self) -> Iterator[str]:
+    def reasons(self) -> Iterator[Report]:
         """Yield a health warning if some peers receive messages too slowly."""
         return self._router.reasons()
 
@@ -329,7 +330,8 @@ class UserMessages:
             return
         if post.to not in ("", self._me) or sum(map(len, post.items)) > self._limits.frame_sent:
             most = self._limits.frame_sent
-            raise FrameFault("post", f"a post has another node in `to`, or over {most:,} bytes")
+            why = f"its messages are addressed to another node, or exceed {most:,} bytes"
+            raise FrameFault("post", why)
         member = self._table.get(link.peer or "")
         key = link.proven.node_key if link.proven else ""
         if member is None or not self._inbound.may_send_as(member, key):
@@ -349,7 +351,7 @@ class UserMessages:
             self._context.refuse("post-origin")
             return
         if len(framed(replace(post, flood=True))) + TAG_SIZE > self._limits.frame_sent:
-            raise FrameFault("post", f"a post has over {self._limits.frame_sent:,} bytes")
+            raise FrameFault("post", f"its messages exceed {self._limits.frame_sent:,} bytes")
         age = (self._table.clocks.majority_time() - post.at) / 1000
         messages = self._read(member, post, age)
         self._seen[name] = None

@@ -73,8 +73,7 @@ def _notice_count(effects: list[Effect]) -> int:
 
 def _reasons(subject: Subject) -> list[str]:
     """The health reasons about fetches."""
-    reasons = subject.node.overview(subject.now).reasons
-    return [reason for reason in reasons if reason.startswith("fetch")]
+    return [reason for reason in subject.readiness_reasons() if reason.startswith("fetch")]
 
 
 def test_failed_fetch_is_logged_once_per_cause_and_reported_by_health_check() -> None:
@@ -84,6 +83,7 @@ def test_failed_fetch_is_logged_once_per_cause_and_reported_by_health_check() ->
     assert _notice_count(subject.handle(NOT_FOUND)) == 1
     [reason] = _reasons(subject)
     assert reason == f"fetch: p: {STATE}: status 404"
+    assert f"legacy node p.example:3001 ({STATE}: status 404). Check" in subject.reasons()[0]
 
     def again(event: Fetched) -> list[Effect]:
         while STATE not in fetches(subject.wait(5.0)):

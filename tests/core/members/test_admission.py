@@ -5,7 +5,9 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.effects import Notice, NoticeKind
 from gossip.core.events import Fetched, RulesChanged
+from gossip.core.members import rejections
 from gossip.core.members.admission_rules import Admission, Rules
+from gossip.core.members.dial_failures import SAME_KEY
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
 from tests.support.core import closed, dials, kinds, notices, sent, strict_json
@@ -50,7 +52,7 @@ def test_nodes_without_keys_join_if_authentication_is_optional(
 
 def test_health_reports_unauthenticated_peers() -> None:
     meeting = Meeting(NOBODY, rules(ACCEPT))
-    [reason] = meeting.acceptor.node.overview(meeting.acceptor.now).reasons
+    [reason] = meeting.acceptor.readiness_reasons()
     assert reason == "admission: 1 peers proved nothing: dialer"
 
 
@@ -162,8 +164,8 @@ def test_cluster_key_mismatch_is_logged_by_both_nodes() -> None:
     assert [
         (notice.subject, notice.detail) for notice in reported if isinstance(notice, Notice)
     ] == [
-        (ACCEPTOR, "it has no cluster key that this node accepts"),
-        (DIALER, "it does not let this node in; its log says why (ws://dialer.example:3001/ws)"),
+        (ACCEPTOR, f"Rejected acceptor.example:3001 because {rejections.OTHER_KEY}"),
+        (DIALER, f"dialer.example:3001 rejected this node, and its log says why. {SAME_KEY}"),
     ]
 
 
@@ -277,7 +279,8 @@ def test_man_in_the_middle_can_strip_authentication_only_if_optional_on_both_nod
 
     meeting = Meeting(rules(ACCEPT), rules(ACCEPT), between=between)
     assert meeting.encryption == ["none", "none"]
-    assert meeting.acceptor.reasons() == ("admission: 1 peers proved nothing: dialer",)
+    [reason] = meeting.acceptor.reasons()
+    assert reason.startswith("admission: dialer.example:3001 joined without authenticating")
     for modes in (ACCEPT, REQUIRE), (REQUIRE, ACCEPT), (REQUIRE, REQUIRE):
         assert Meeting(*map(rules, modes), between=between).encryption == []
 
@@ -384,7 +387,7 @@ def test_member_that_refuses_to_admit_local_node_is_redialed_with_backoff() -> N
     assert 3 <= tried <= 30
     assert subject.statuses() == {"x": "active"}
     [reason] = subject.node.overview(subject.now).reasons
-    assert reason.startswith("unreachable: ws://x.example")
+    assert reason.startswith("unreachable: This node can't connect to ws://x.example")
 
 
 # Changing the admission rules at run time
@@ -431,7 +434,7 @@ def test_health_reports_peers_not_in_members_file_if_authentication_is_optional(
     wanted = Rules(mode=ACCEPT, members=listed)
     meeting = Meeting(wanted, Rules(mode=ACCEPT, members=frozenset()))
     assert meeting.together
-    [reason] = meeting.acceptor.node.overview(meeting.acceptor.now).reasons
+    [reason] = meeting.acceptor.readiness_reasons()
     assert reason == "admission: 1 peers proved nothing: dialer"
     assert Meeting(wanted, wanted).acceptor.node.overview(meeting.acceptor.now).reasons == ()
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from gossip.core.effects import Notice, NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import Entry
@@ -30,9 +31,8 @@ def with_skews(*skews: int | None) -> Subject:
 
 
 def reasons(subject: Subject) -> list[str]:
-    """The health reasons about the clock."""
-    all_reasons = subject.node.overview(subject.now).reasons
-    return [reason for reason in all_reasons if reason.startswith("clock")]
+    """The health reasons about the clock, in the wording of `/readyz`."""
+    return [reason for reason in subject.readiness_reasons() if reason.startswith("clock")]
 
 
 def refused(subject: Subject) -> bool:
@@ -167,6 +167,61 @@ def test_node_with_fast_clock_uses_peer_clocks_to_check_expiry_in_conditional_wr
 def test_health_reports_size_of_local_clock_error() -> None:
     [reason] = reasons(with_skews(-400_000, -400_000))
     assert reason.startswith("clock: +400.0 s off")
+
+
+@pytest.mark.parametrize(
+    ("skews", "expected"),
+    [
+        (
+            (-200_000, -200_000),
+            "3.3 minutes ahead of its peers' clocks. Check NTP on this machine.",
+        ),
+        ((2_500,), "2.5 seconds behind the clock of its peer m1.example:3001. Check NTP on both"),
+        ((0, 259_200_000), "3 days behind the clock of its peer m2.example:3001."),
+    ],
+)
+def test_health_explains_size_and_direction_of_clock_difference(skews, expected):
+    [reason] = with_skews(*skews).reasons()
+    assert reason.startswith(f"clock: This node's clock is {expected}")
+    assert "rejects writes" not in reason
+
+
+@pytest.mark.parametrize("skews", [(YEAR, YEAR), (-YEAR, 0, YEAR)])
+def test_health_explains_that_wrong_clock_blocks_writes(skews):
+    [reason] = with_skews(*skews).reasons()
+    assert "rejects writes" in reason
+    assert "5 minutes (GOSSIP_MAX_CLOCK_SKEW)" in reason
+
+
+def clock_warnings(subject, skew, seconds):
+    """Keep the clock of the peer on link 1 ahead by `skew`, and return the logged warnings."""
+    effects = []
+    for _ in range(seconds):
+        effects += subject.receive(1, exchange("", "round", timestamp=subject.wall + skew))
+        effects += subject.wait(1)
+    notices = (effect for effect in effects if isinstance(effect, Notice))
+    return [notice.detail for notice in notices if notice.kind is NoticeKind.CLOCK_DIFFERS]
+
+
+def test_wrong_clock_is_logged_once_per_hour():
+    subject = with_skews(0)
+    assert clock_warnings(subject, 0, 30) == []
+    [detail] = clock_warnings(subject, 3_000, 12)
+    assert subject.reasons() == (f"clock: {detail}",)
+    assert clock_warnings(subject, 3_000, 3_500) == []
+    assert clock_warnings(subject, 3_000, 200) == [detail]
+
+
+def test_much_larger_clock_difference_is_logged_without_waiting_for_next_hour():
+    subject = with_skews(0)
+    assert len(clock_warnings(subject, 3_000, 12)) == 1
+    [detail] = clock_warnings(subject, YEAR, 12)
+    assert "365 days" in detail
+
+
+def test_brief_clock_difference_is_not_logged():
+    subject = with_skews(0)
+    assert clock_warnings(subject, 60_000, 4) + clock_warnings(subject, 0, 30) == []
 
 
 def test_number_of_stored_clock_samples_per_peer_is_limited() -> None:

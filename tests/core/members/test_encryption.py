@@ -9,6 +9,7 @@ import pytest
 from gossip.core.context import CloseCode
 from gossip.core.effects import Send
 from gossip.core.events import LinkId, LinkOpened, RulesChanged
+from gossip.core.members import rejections
 from gossip.core.members.admission_rules import ACCEPTOR as AS_ACCEPTOR
 from gossip.core.members.admission_rules import DIALER as AS_DIALER
 from gossip.core.members.admission_rules import Admission, Handshake, Rules
@@ -203,7 +204,7 @@ def test_reauthentication_proof_is_invalid_on_another_connection() -> None:
     clear = Handshake(
         dialer=DIALER, greeting=greeting, challenge=again, node_key=key_of(DIALER).public
     )
-    assert clear.find_fault(AS_DIALER, proof, KEY) == "its proof is wrong"
+    assert clear.find_fault(AS_DIALER, proof, KEY) == rejections.BAD_MAC
 
 
 def test_connection_stays_encrypted_during_cluster_key_rotation() -> None:
@@ -250,7 +251,8 @@ def test_health_reports_unencrypted_connection_if_others_are_encrypted() -> None
     subject = Meeting(rules(), rules()).acceptor
     old_dialer(subject, 2, "old")
     assert [view.encryption for view in subject.node.members()] == ["keys", "none"]
-    assert subject.reasons() == ("unencrypted: the links to 1 peers: old",)
+    assert subject.readiness_reasons() == ("unencrypted: the links to 1 peers: old",)
+    assert "old.example:3001 isn't encrypted" in subject.reasons()[0]
     subject.lose(2)
     assert [view.encryption for view in subject.node.members()] == ["keys", None]
     assert subject.reasons() == ()
@@ -262,4 +264,4 @@ def test_tls_counts_as_encryption() -> None:
     subject.receive(1, join("a"))
     subject.joined(2, "b")
     assert [view.encryption for view in subject.node.members()] == ["tls", "none"]
-    assert subject.reasons() == ("unencrypted: the links to 1 peers: b",)
+    assert subject.readiness_reasons() == ("unencrypted: the links to 1 peers: b",)

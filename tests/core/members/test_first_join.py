@@ -74,7 +74,8 @@ def test_refusal_log_ignores_forged_address_in_unauthenticated_join_message() ->
     subject = Meeting(rules(), rules(), between=between).acceptor
     effects = subject.lose(LINK, CloseCode.NOT_ADMITTED)
     [detail] = [effect.detail for effect in effects if isinstance(effect, Notice)]
-    assert detail.endswith(f"({endpoint(DIALER)})")
+    assert detail.startswith("dialer.example:3001 rejected this node")
+    assert "forged" not in detail
 
 
 def test_duplicate_challenge_is_refused() -> None:
@@ -89,7 +90,11 @@ def test_dialer_logs_that_bootstrap_peer_failed_authentication() -> None:
     subject.reach(LINK, endpoint("x"))
     effects = subject.receive(LINK, join("x")) + subject.lose(LINK, CloseCode.NOT_ADMITTED)
     details = [effect.detail for effect in effects if isinstance(effect, Notice)]
-    assert "it proved nothing that this node accepts; retrying" in details
+    rejection, failure = details
+    assert rejection.startswith(
+        "Rejected x.example:3001 because it has no cluster key. Set GOSSIP_CLUSTER_KEYS_FILE there"
+    )
+    assert "(it proved nothing that this node accepts)" in failure
 
 
 # In `accept` mode, a dialer of release 0.3.0 or earlier sends only the first `join`.

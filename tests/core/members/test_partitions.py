@@ -156,7 +156,7 @@ def test_unreachable_member_is_redialed_even_if_it_closed_last_connection_as_unn
     subject.handle(DialFailed(endpoint("a"), refused=False))
     subject.lose(1, CloseCode.ENOUGH)
     deliver_rows(subject, row(later("a")), link=OTHERS["b"])
-    assert f"unreachable: {endpoint('a')}: members that others see" in subject.reasons()
+    assert f"unreachable: {endpoint('a')}: members that others see" in subject.readiness_reasons()
     assert endpoint("a") in dials(spoken(subject, 11, **peers))
 
 

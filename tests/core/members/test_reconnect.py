@@ -205,7 +205,9 @@ def test_health_reports_address_of_active_but_unreachable_member() -> None:
     assert subject.reasons() == ()
     # The member refutes the suspicion, which shows that other nodes can reach it.
     deliver_rows(subject, row(later("x")))
-    assert subject.reasons() == (f"unreachable: {endpoint('x')}: members that others see",)
+    assert subject.readiness_reasons() == (
+        f"unreachable: {endpoint('x')}: members that others see",
+    )
 
 
 # Random dials
@@ -286,7 +288,10 @@ def test_health_and_log_report_why_bootstrap_peer_failed() -> None:
     failure = DialFailed(BOOTSTRAP, refused=True, detail="connection refused")
     assert notices(subject.handle(failure)) == [(NoticeKind.BOOTSTRAP_SILENT, BOOTSTRAP)]
     [reason] = subject.node.overview(subject.now).reasons
-    assert reason == f"bootstrap: nobody to join at {BOOTSTRAP} (connection refused)"
+    assert reason.startswith(f"bootstrap: Can't join {BOOTSTRAP} (connection refused). Nothing is")
+    assert subject.readiness_reasons() == (
+        f"bootstrap: nobody to join at {BOOTSTRAP} (connection refused)",
+    )
     subject.wait(5.0)
     # Each distinct cause is logged only once.
     assert notices(subject.handle(failure)) == []
@@ -379,7 +384,9 @@ def test_retry_rate_for_failing_bootstrap_peer_decreases_with_cluster_size(
 
 def test_log_includes_error_detail_of_failed_bootstrap_dial() -> None:
     effects = bootstrapped().handle(DialFailed(BOOTSTRAP, refused=False, detail="no such name"))
-    assert [it.detail for it in effects if isinstance(it, Notice)] == ["no such name; retrying"]
+    [detail] = [it.detail for it in effects if isinstance(it, Notice)]
+    assert detail.startswith(f"Can't join {BOOTSTRAP} (no such name). ")
+    assert detail.endswith(" This node keeps retrying.")
 
 
 @pytest.mark.parametrize(("unlinked", "starting"), [(0, False), (1, True), (80, False)])

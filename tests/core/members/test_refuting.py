@@ -156,7 +156,9 @@ def test_health_and_log_report_duplicate_node_id() -> None:
     subject = listening()
     effects = outdone(subject)
     assert notices(effects) == [(NoticeKind.ID_TAKEN, MOVED)]
-    assert reasons(subject) == [f"identity: another node uses this node's id, at {MOVED}"]
+    [reason] = reasons(subject)
+    assert reason.startswith(f"identity: Another node, at {MOVED}, has the same ID as this node")
+    assert f"identity: another node uses this node's id, at {MOVED}" in subject.readiness_reasons()
 
 
 def test_nodes_with_duplicate_id_refute_each_other_with_backoff() -> None:

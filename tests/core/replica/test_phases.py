@@ -329,7 +329,9 @@ def test_health_of_node_that_found_no_cluster_shows_bootstrap_timeout() -> None:
     soon, never = started(), started(found_after=inf)
     for subject, end in (soon, "after 60 s of silence"), (never, "GOSSIP_FOUND_AFTER is never"):
         subject.wait(5.0)
-        assert subject.reasons()[0].endswith(end)
+        assert subject.readiness_reasons()[0].endswith(end)
+    assert "After 60 seconds without a response" in soon.reasons()[0]
+    assert "GOSSIP_FOUND_AFTER is never" in never.reasons()[0]
 
 
 @pytest.mark.parametrize(("members", "stale"), [("a", "behind"), ("", None)])

@@ -81,7 +81,7 @@ def test_health_reports_keys_with_future_versions_until_deleted() -> None:
     subject = mesh()
     subject.receive(1, sync("a", entry("k", WALL + DAYS), entry("near", WALL + 60_000)))
     [reason] = subject.reasons()
-    assert reason.startswith("future: 'k': ")
+    assert reason.startswith("future: A node whose clock was far ahead wrote 'k'. ")
     subject.write("k", None)
     assert subject.reasons() == ()
 
@@ -103,7 +103,8 @@ def test_damaged_key_is_reported_as_damaged_while_other_keys_are_served() -> Non
     assert [reply.refused for reply in replies(subject.begin("k", b"2", Absent())[1])] == [
         "damaged"
     ]
-    assert subject.reasons() == ("damaged: 'k': the stored rows failed their check",)
+    assert subject.readiness_reasons() == ("damaged: 'k': the stored rows failed their check",)
+    assert subject.reasons()[0].startswith("damaged: The stored data of 'k' is corrupt. ")
 
 
 @pytest.mark.parametrize("value", [b"2", None])

@@ -1,0 +1,129 @@
+"""Explains to an operator why this node couldn't join the node at a URL, and what to do about it.
+
+A *cause* is a short phrase such as `connection refused`. It comes from this module, or from the
+operating system, OpenSSL or the WebSocket library by way of `DialFailed.detail`. Each explanation
+includes its cause unchanged, because the manual lists the causes for users to search for. A cause
+that isn't recognized here gets general advice.
+
+The message of `/readyz` can include the causes, so their wording must not change.
+"""
+
+import re
+from typing import Final
+from urllib.parse import urlsplit
+
+from gossip.core.context import CloseCode
+
+OURSELVES: Final = "this node itself answers there"
+"""The cause for a URL that leads back to this node."""
+UNPROVEN: Final = "it proved nothing that this node accepts"
+"""The cause for a URL at which this node rejected the peer."""
+REDIRECTED: Final = "it redirects to its GOSSIP_PUBLIC_URL"
+"""The start of the cause for a URL that redirected us to an address that doesn't work."""
+URL_TAKEN: Final = "another node answers at our GOSSIP_PUBLIC_URL"
+"""The start of the cause for our own URL, if we can't join the other node that answers there."""
+CLOSE_REASONS: Final = {
+    None: "the connection broke before a join",
+    CloseCode.SILENT: "it accepts connections, but does not join",
+    CloseCode.OWN_ID: "it has this node's id",
+    CloseCode.TOO_MANY: "it has too many connections, or our proof came too late",
+    CloseCode.NOT_ADMITTED: "it does not let this node in; its log says why",
+    CloseCode.ELSEWHERE: "another node answers there, and is dialed at its own address",
+    1013: "it is not ready",
+    4013: "it is not ready",
+}
+"""The causes for an outgoing connection that closes before a `join`, by close code."""
+
+SAME_KEY: Final = (
+    "If the nodes belong together, give both the same cluster key (GOSSIP_CLUSTER_KEYS_FILE) and"
+    " the same cluster name (GOSSIP_CLUSTER)."
+)
+NEW_ID: Final = (
+    "Give one of the two nodes a different NODE_ID or, if that variable isn't set, a new and empty"
+    " data directory."
+)
+
+_PATH: Final = "/ws"
+_STATUS: Final = re.compile(r"server rejected WebSocket connection: (HTTP [245]\d\d)")
+_PROXY_STATUSES: Final = ("HTTP 502", "HTTP 503", "HTTP 504")
+_ADVICE: Final = {
+    f"^{REDIRECTED}": "Correct GOSSIP_PUBLIC_URL on that peer, so that it works from this machine.",
+    f"^{URL_TAKEN}": "Set GOSSIP_PUBLIC_URL on each node to that node's own address.",
+    f"^{OURSELVES}": "Correct the URL, unless its host name also leads to other nodes.",
+    f"^{UNPROVEN}": f"This node rejected the peer. {SAME_KEY}",
+    f"^{CLOSE_REASONS[CloseCode.NOT_ADMITTED]}": SAME_KEY,
+    f"^{CLOSE_REASONS[CloseCode.OWN_ID]}": NEW_ID,
+    f"^{CLOSE_REASONS[CloseCode.SILENT]}": (
+        "The server isn't a gossipnode node, or is overloaded. Check the address, the peer's load"
+        " and the network's MTU."
+    ),
+    f"^{CLOSE_REASONS[CloseCode.TOO_MANY]}": "If this continues, check the load on both nodes.",
+    f"^{CLOSE_REASONS[CloseCode.ELSEWHERE]}": "This node tries the peer's public URL instead.",
+    f"^{CLOSE_REASONS[1013]}": (
+        "The peer's server responds, but its node isn't running. If this continues, check the"
+        " peer's log."
+    ),
+    "HTTP 3.. to |while reading HTTP status line": (
+        "The peer may expect TLS. If it does, use wss:// in its URL. Otherwise, check the address."
+    ),
+    "^TLS: (wrong version number|record layer failure)": (
+        "The peer doesn't use TLS. Use ws:// in its URL."
+    ),
+    "GOSSIP_CA_FILE": (
+        "This node doesn't trust the peer's certificate. Set GOSSIP_CA_FILE to the certificate of"
+        " the authority that signed it."
+    ),
+    "mismatch, certificate is not valid for": (
+        "Use a host name that the peer's certificate lists, or give the peer a new certificate."
+    ),
+    "certificate (has expired|is not yet valid)": (
+        "Renew the peer's certificate, or correct this machine's clock if it is wrong."
+    ),
+    "^TLS: .*alert.*(certificate|unknown ca)": (
+        "The peer requires a valid client certificate. Set GOSSIP_CLIENT_CERT_FILE on this node."
+    ),
+    "^TLS: |certificate|CA cert": "Check the peer's certificate and its TLS settings.",
+    "GOSSIP_DIAL_(ALLOW|DENY)": "Change that setting if this node should connect to the address.",
+    r"forbidden \(": "Nodes never connect to this kind of address. Use the peer's own address.",
+    "connection refused": (
+        "Nothing is listening at that address. Start the peer, or correct the host and port in"
+        " GOSSIP_BOOTSTRAP_PEERS. A peer on another machine must also set HOST, because by default"
+        " a node listens only on 127.0.0.1."
+    ),
+    "^no answer|no route to host|unreachable|timed out": (
+        "Check that the peer's machine is up, and that no firewall blocks the port."
+    ),
+    "name or service|name resolution|host ?name|nodename|name server": (
+        "The host name can't be resolved. Check its spelling and this machine's DNS settings."
+    ),
+}
+"""The advice for each kind of cause. The first regular expression that matches applies."""
+
+
+def explain_failure(url: str, cause: str) -> str:
+    """Return full sentences that say why this node can't join at `url`, and what to do."""
+    if status := _STATUS.match(cause):
+        return _explain_status(url, status[1])
+    found = (advice for pattern, advice in _ADVICE.items() if re.search(pattern, cause))
+    advice = next(found, "Check the URL and the peer's log.")
+    return f"Can't join {url} ({cause.removesuffix('.')}). {advice}"
+
+
+def _explain_status(url: str, status: str) -> str:
+    """Explain an HTTP response that is neither a WebSocket upgrade nor a redirect."""
+    rejected = f"The server at {url} rejected the WebSocket connection with {status}."
+    parts = urlsplit(url)
+    if status in _PROXY_STATUSES:
+        return f"{rejected} If it is a reverse proxy, check that the node behind it is running."
+    if parts.path != _PATH:
+        usual = parts._replace(path=_PATH).geturl()
+        return f"{rejected} Nodes normally accept peers at the path {_PATH}, so try {usual}."
+    if status in ("HTTP 400", "HTTP 401", "HTTP 403"):
+        return (
+            f"{rejected} Check the port. If the peer's reverse proxy requires a client certificate,"
+            " set GOSSIP_CLIENT_CERT_FILE on this node."
+        )
+    return (
+        f"The server at {url} isn't a gossipnode node ({status}). Check the port. If the server is"
+        f" the peer's reverse proxy, make it forward {_PATH} with the WebSocket upgrade headers."
+    )

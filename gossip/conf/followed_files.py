@@ -26,8 +26,25 @@ short comment.
 class UnusableFile(Exception):
     """A file cannot be used.
 
-    The message says why and what to do, without quoting a line or a value from the file.
+    Neither text quotes a line or a value from the file.
+
+    Args:
+        summary: The problem, as a running node reports it in a health reason. Those reasons are
+            also part of the `message` of `/readyz`, so this wording must not change.
+        explanation: The problem and its remedy in full sentences, for an error at startup.
     """
+
+    def __init__(self, summary: str, explanation: str) -> None:
+        super().__init__(explanation)
+        self.summary = summary
+
+
+class _FileError(ConfigurationError):
+    """An `UnusableFile` error whose texts start with the file's variable and path."""
+
+    def __init__(self, file: str, unusable: UnusableFile) -> None:
+        super().__init__(f"{file} can't be used. {unusable}")
+        self.summary = f"{file}: {unusable.summary}"
 
 
 class WatchedFiles(Generic[T]):
@@ -57,8 +74,8 @@ class WatchedFiles(Generic[T]):
         try:
             content = self._load()
         except ConfigurationError as error:
-            why = str(error).removesuffix(".")
-            self.problem = f"{why}. The node keeps using the previous contents until you fix this."
+            why = error.summary if isinstance(error, _FileError) else str(error)
+            self.problem = f"{why}; what it held before stays in force"
             return False
         self._read, self.problem = before, ""
         changed = content != self.content
@@ -79,9 +96,7 @@ class WatchedFile(WatchedFiles[T]):
             try:
                 return parse(_text(path))
             except UnusableFile as unusable:
-                raise ConfigurationError(
-                    f"{named_file(name, path)} can't be used. {unusable}"
-                ) from None
+                raise _FileError(named_file(name, path), unusable) from None
 
         super().__init__([path], load)
 
@@ -103,22 +118,25 @@ def _text(path: Path) -> str:
         # Reject pipes. Reading one may block forever, and its content can't be read a second time.
         if not S_ISREG(path.stat().st_mode):
             raise UnusableFile(
+                "it is not a regular file",
                 "It is not a regular file. Set the variable to the path of a file, rather than a"
-                " directory or a pipe."
+                " directory or a pipe.",
             )
         with path.open("rb") as file:
             data = file.read(LONGEST + 1)
     except OSError as error:
         raise UnusableFile(
+            f"it cannot be read ({error.strerror})",
             f"The file can't be read ({error.strerror}). Check the path, and that the user who"
-            " runs the node has permission to read the file."
+            " runs the node has permission to read the file.",
         ) from None
     if len(data) > LONGEST:
         raise UnusableFile(
+            f"it has more than {LONGEST:,} bytes",
             f"The file is larger than the limit of {LONGEST:,} bytes. Check that the path points"
-            " to the right file."
+            " to the right file.",
         )
     try:
         return utf8(data).decode()
     except Undecodable as error:
-        raise UnusableFile(f"The file can't be decoded, because {error}.") from None
+        raise UnusableFile(str(error), f"The file can't be decoded, because {error}.") from None

@@ -118,7 +118,10 @@ NO_KEYS = [
     ("# only words\n\n", "The file contains no cluster key"),
     (f"{OLD}\n\n{NEW[:-1]}\n", "Line 3 isn't a valid cluster key"),
     (f"{OLD}{NEW}\n", "Line 1 isn't a valid cluster key"),
-    (f"# ours{NEW}\n", "Line 1 has a key that is joined to a comment"),
+    (
+        f"# ours{NEW}\n",
+        "The file has no usable cluster key, because line 1 has a key that is joined to a comment",
+    ),
     (f"{OLD} {NEW}", "Line 1 isn't a valid cluster key"),
     (f"key={OLD}", "Line 1 isn't a valid cluster key"),
     ("correct horse battery staple", "Line 1 isn't a valid cluster key"),
@@ -147,7 +150,10 @@ NO_MEMBERS = [
     ("#\n", "The file lists no members"),
     (f"node-1 {NODE_KEY}\nnode-2\n", "Line 2 isn't a node ID"),
     (NODE_KEY, "Line 1 isn't a node ID"),
-    (f"# ours0x{OTHER_KEY} {NODE_KEY}", "Line 1 has a member that is joined to a comment"),
+    (
+        f"# ours0x{OTHER_KEY} {NODE_KEY}",
+        "The file has no usable member, because line 1 has a member that is joined to a comment",
+    ),
     (f"node-1 {NODE_KEY}0", "Line 1 isn't a node ID"),
     (f"node-1 {NODE_KEY}node-2 {NODE_KEY}", "Line 1 isn't a node ID"),
     (f"node-1 {NODE_KEY} node-2 {NODE_KEY}", "Line 1 isn't a node ID"),
@@ -227,7 +233,7 @@ def test_key_or_member_appended_to_comment_line_is_ignored_with_warning(
     before = running.rules
     operator.writes_keys(keys + NEW + end)
     operator.writes_members(members + MEMBER + end)
-    line = f"Line {len(layout.splitlines())}"
+    line = f"line {len(layout.splitlines())}"
     for files in running, operator.start():
         assert files.latest() == before
         assert [problem.partition(" that is joined")[0] for problem in files.problems] == [
@@ -297,14 +303,28 @@ def test_last_valid_cluster_keys_stay_in_use_if_keys_file_becomes_invalid(
     assert changed.keys == (key(OLD),)
     assert changed.members == {("node-1", NODE_KEY)}
     [problem] = files.problems
-    assert problem.startswith(f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys} can't ")
-    assert problem.endswith(". The node keeps using the previous contents until you fix this.")
+    assert problem.startswith(f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: ")
+    assert problem.endswith("; what it held before stays in force")
     assert files.poll() is None
     assert files.problems == (problem,)
 
     operator.writes_keys(OLD)
     assert (files.poll(), files.poll()) == (None, None)
     assert files.problems == ()
+
+
+def test_health_reason_for_invalid_keys_file_keeps_wording_used_by_readyz(
+    operator: Operator,
+) -> None:
+    operator.writes_keys(OLD)
+    files = operator.start()
+    operator.writes_keys("a password")
+    files.latest()
+    [problem] = files.problems
+    assert problem == (
+        f"admission-files: GOSSIP_CLUSTER_KEYS_FILE={operator.keys}: line 1 is no whole key as"
+        " `manage.py gossip key` prints it; what it held before stays in force"
+    )
 
 
 def test_keys_file_can_be_reread_on_demand_and_last_valid_keys_are_kept(operator: Operator) -> None:

@@ -8,7 +8,6 @@ import asyncio
 import logging
 from typing import Final
 
-from gossip import __version__
 from gossip.conf import NodeSettings
 from gossip.core.health import Problem, kind_of
 from gossip.core.stats import Overview
@@ -18,6 +17,7 @@ from gossip.runtime.engine import Engine
 from gossip.runtime.tasks import Tasks
 from gossip.utils.explanations import explain_reason
 from gossip.utils.log import get_logger
+from gossip.version import __version__
 
 READY_POLL: Final = 0.05
 """Seconds between two checks of whether a starting node is ready."""
@@ -30,6 +30,7 @@ _DETAILS_LOGGED: Final = {
     Problem.CLOCK,
     Problem.IDENTITY,
     Problem.JOURNAL,
+    Problem.REFUSED,
     Problem.SHARED_URL,
 }
 """The health reasons whose details aren't repeated, because an event has just given them."""

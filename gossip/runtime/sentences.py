@@ -18,11 +18,8 @@ SENTENCES: Final = {
     "peer_left": "{peer} left.",
     "peer_removed": "{peer} hasn't responded, and is now considered lost.",
     "peer_updated": "{peer} changed its tags: {detail}",
-    "input_refused": "Rejected input from {peer}.",
-    "link_faulted": "Disconnected {peer}.",
-    "own_url": "{subject} is this node's own URL.",
-    "fetch_failed": "Can't download the data of {peer}.",
-    "not_admitted": "Can't authenticate with {peer}.",
+    "input_refused": "{peer}: {detail}",
+    "link_faulted": "{peer}: {detail}",
     "dial_failed": "Can't connect to {url}.",
     "dialer_failed": "An unexpected error occurred while connecting to {url}.",
     "fetch_refused": "Didn't download {url}.",
@@ -47,7 +44,6 @@ SENTENCES: Final = {
     "few_descriptors": (
         "This process can open only {limit} files, so the node accepts fewer connections."
     ),
-    "loop_held_up": "The node couldn't run for {seconds} seconds.",
     "log_lines_dropped": "Dropped {count} lines of the log, because nothing was reading it.",
     # The node's other processes
     "standing_by": "This process is a standby worker.",
@@ -55,7 +51,6 @@ SENTENCES: Final = {
     "lease_taken": "This process was elected as the node's worker.",
     "taking_over": "This process is taking over the node.",
     "standby_found": "A standby worker is running.",
-    "standby_lost": "The standby worker is gone. Start another worker.",
     "carrying_tags": "This process has a copy of the tags that were set at run time.",
     "redis_started": "Started Redis on {socket}, as process {pid}.",
     "store_checked": "This process uses the same database as the worker.",
@@ -73,17 +68,8 @@ SENTENCES: Final = {
     "view_failing": "Can't save the summary of the cluster in Redis.",
     "view_recovered": "The summary of the cluster is being saved in Redis again.",
     # Storage
+    "row_damaged": "Key {key}: {detail}",
     "journal_recovered": "The node can write to its database again.",
-    "journal_stuck": (
-        "The database didn't respond within {seconds} seconds, so the node stopped without saving"
-        " {learned_lost} updates from its peers. Check the disk or the database server."
-    ),
-    "row_damaged": "The stored copy of the key {key} is damaged.",
-    "node_id_changed": "This node's ID changed from {before} to {now}.",
-    "database_not_durable": (
-        "PostgreSQL has synchronous_commit={synchronous_commit} and fsync={fsync}, so a crash can"
-        " lose confirmed writes. Turn both settings on."
-    ),
     # Clients
     "request": "{method} {path} {status}",
     "administrator_made": "Created the admin user {name}.",
@@ -93,12 +79,11 @@ SENTENCES: Final = {
         "API requests pass through all of the project's middleware, because of these settings:"
         " {because}."
     ),
-    "not_http": "{by} sent a request that isn't HTTP.",
-    "answer_broken_off": "A response was cut short: {error}",
-    "sockets_refused": "Rejected a connection, because {held} connections are already open.",
-    "slow_readers_dropped": "Disconnected clients that had stopped reading their responses.",
+    "not_http": "Rejected a request from {by}.",
     "watcher_dropped": "Disconnected a watcher that read its events too slowly.",
     "listener_dropped": "Disconnected a listener that read its messages too slowly.",
+    "template_read_failed": "A template couldn't read the key {key}.",
+    "constance_default": "Using the default values of {keys}.",
     "query_expired": (
         "A listener skipped a query on the topic {topic}, because the sender had stopped waiting."
         " Give the sender a longer timeout, or make the listener faster."
@@ -112,7 +97,6 @@ _WITHOUT_DETAIL: Final = {
     "peer_refuted",
     "peer_left",
     "peer_removed",
-    "own_url",
     "standing_by",
     "forwarding",
 }

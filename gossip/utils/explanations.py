@@ -57,7 +57,7 @@ LOST = Explanation(
 OTHER = Explanation(
     "other",
     "Unknown problem",
-    "This node reports a problem that this page can't explain.",
+    "This node reports a problem that this release of gossipnode can't explain.",
     "Check the node's log for details.",
 )
 REASONS = (

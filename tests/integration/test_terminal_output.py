@@ -3,6 +3,7 @@
 import re
 import subprocess
 from contextlib import ExitStack
+from threading import Timer
 
 import pytest
 
@@ -72,6 +73,8 @@ def test_pipe_receives_only_logfmt_with_ready_event(tmp_path, launch):
     with subprocess.Popen(
         node.command(), cwd=ROOT, env=node.environment(), stderr=subprocess.PIPE, text=True
     ) as process:
+        deadline = Timer(60, process.kill)
+        deadline.start()
         try:
             for line in process.stderr:
                 lines.append(line)
@@ -79,6 +82,7 @@ def test_pipe_receives_only_logfmt_with_ready_event(tmp_path, launch):
                     assert node.client.is_ready()
                     process.terminate()
         finally:
+            deadline.cancel()
             process.kill()
     assert all(re.match(r"timestamp=\S+Z level=\w+ event=", line) for line in lines), lines
     [ready] = [line for line in lines if "event=ready" in line]

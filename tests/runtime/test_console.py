@@ -38,14 +38,14 @@ def lines(code, **options):
 
 def test_peers_are_called_by_name_even_in_events_that_have_only_their_id():
     assert lines(
-        f"refused = Notice(NoticeKind.INPUT_REFUSED, {ID!r}, 'The key is too long.')\n"
+        f"refused = Notice(NoticeKind.INPUT_REFUSED, {ID!r}, 'Ignored a frame.')\n"
         "logs.log_notice(refused)\n"
         f"logs.log_notice(Notice(NoticeKind.PEER_JOINED, {ID!r}, 'ws://a/ws', 'web-1'))\n"
         "logs.log_notice(refused)"
     ) == [
-        "WARNING Rejected input from 0x01234567…abcdef. The key is too long. [input_refused]",
+        "WARNING 0x01234567…abcdef: Ignored a frame. [input_refused]",
         "INFO    web-1 joined.",
-        "WARNING Rejected input from web-1. The key is too long. [input_refused]",
+        "WARNING web-1: Ignored a frame. [input_refused]",
     ]
 
 

@@ -125,10 +125,14 @@ def _copy(node: NodeSettings, target: Path) -> None:
     try:
         _copy_files(file, node.data_dir, target)
     except (OSError, sqlite3.Error) as error:
-        raise ConfigurationError(
-            f"{node.data_dir} cannot be copied: {error}. Check that this user can read it, and that"
-            f" {target.parent} has enough free space."
-        ) from error
+        advice = (
+            "The database is damaged. Use another node or an earlier backup."
+            if getattr(error, "sqlite_errorname", "").startswith(
+                ("SQLITE_NOTADB", "SQLITE_CORRUPT")
+            )
+            else f"Check that this user can read it, and that {target.parent} has free space."
+        )
+        raise ConfigurationError(f"{node.data_dir} cannot be copied: {error}. {advice}") from error
 
 
 def _copy_files(database_file: Path, data_dir: Path, target: Path) -> None:

@@ -56,7 +56,7 @@ def test_import_fails_while_node_is_running(node: NodeProcess) -> None:
     node.bring_up()
     status, _, errors = gossip(node, "import", "-")
     assert status == 1
-    assert f"process {node.pid} runs this node" in errors
+    assert f"is in use by process {node.pid}. Stop the node" in errors
     assert "Traceback" not in errors
 
 

@@ -151,7 +151,7 @@ def test_backup_fails_if_target_exists_or_source_is_empty(cluster: Cluster, tmp_
     status, _, errors = manage({"GOSSIP_DATA_DIR": data_dir}, "gossip", "backup", str(there))
     assert (status, "exists" in errors[-1]) == (1, True)
     status, _, errors = manage({"GOSSIP_DATA_DIR": str(there)}, "gossip", "backup", f"{there}/b")
-    assert (status, "there is no" in errors[-1]) == (1, True)
+    assert (status, "doesn't exist" in errors[-1]) == (1, True)
     assert list(there.iterdir()) == []
 
 

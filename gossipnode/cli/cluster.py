@@ -14,7 +14,7 @@ from gossipnode.cli.options import Json, Token, Url
 from gossipnode.cli.output import as_json, print_line, print_stderr, print_value, show, tag_list
 
 if TYPE_CHECKING:
-    from gossipnode.client import Member
+    from gossipnode.client import Health, Member
 
 
 class StatusChoice(StrEnum):
@@ -61,7 +61,11 @@ def members(
             status or (StatusChoice.ACTIVE if tags else StatusChoice.ALL), tag=tags or ()
         )
     if tags and not found:
-        raise Failure(f"No member has the tag {' and '.join(tags)}", ExitCode.NOT_FOUND)
+        raise Failure(
+            f"No member has the tag {' and '.join(tags)}. To see the tags of all members, run"
+            " `gossipnode members --json`.",
+            ExitCode.NOT_FOUND,
+        )
     if json:
         for member in found:
             seen = None if member.last_seen is None else member.last_seen.isoformat()
@@ -129,11 +133,14 @@ def tag(
     if name is not None and value is None and "=" in name:
         name, _, value = name.partition("=")
     if delete and (name is None or value is not None):
-        raise Failure("--delete takes a NAME and no VALUE", ExitCode.USAGE)
+        line = "--delete takes a NAME and no VALUE, as in `gossipnode tag role --delete`."
+        raise Failure(line, ExitCode.USAGE)
     if ttl is not None and value is None:
-        raise Failure("--ttl needs a NAME and a VALUE", ExitCode.USAGE)
+        line = "--ttl needs a NAME and a VALUE, as in `gossipnode tag role web --ttl 60`."
+        raise Failure(line, ExitCode.USAGE)
     if json and (delete or value is not None):
-        raise Failure("--json is for printing tags, not for changing them", ExitCode.USAGE)
+        line = "--json is for printing tags, not for changing them. Remove --json."
+        raise Failure(line, ExitCode.USAGE)
     with node(url, token) as client:
         if name is not None and delete:
             client.untag(name)
@@ -145,7 +152,8 @@ def tag(
 
 def _print_tags(tags: dict[str, str], name: str | None, *, whole: bool) -> None:
     if name is not None and name not in tags:
-        raise Failure(f"Tag '{name}' not found", ExitCode.NOT_FOUND)
+        line = f"Tag '{name}' not found. Run `gossipnode tag` to see the node's tags."
+        raise Failure(line, ExitCode.NOT_FOUND)
     if whole:
         print_line(as_json(tags if name is None else {name: tags[name]}))
     elif name is None:
@@ -172,7 +180,7 @@ def forget(
     A removed member is listed again if it rejoins the cluster.
     """
     if bool(named) == lost:
-        raise Failure("Name the members to forget, or give --lost, but not both", ExitCode.USAGE)
+        raise Failure("Name the members to forget, or give --lost, but not both.", ExitCode.USAGE)
     with node(url, token) as client:
         listed = client.members(StatusChoice.LOST if lost else StatusChoice.ALL)
         if not {*(named or ())} <= {text for each in listed for text in _names(each)}:
@@ -180,7 +188,7 @@ def forget(
         # Look up all the members before removing any, so that a typo changes nothing.
         chosen = [_find(each, listed) for each in named] if named else listed
         if not chosen:
-            print_stderr("Forgot nobody: this node lists no member as lost")
+            print_stderr("This node lists no member as lost, so there is nothing to forget.")
         for node_id in dict.fromkeys(member.node_id for member in chosen):
             client.forget(node_id)
             print_line(f"forgot {in_line(node_id)}")
@@ -206,10 +214,15 @@ def _find(named: str, listed: list["Member"]) -> "Member":
         each for each in found if each.status in (StatusChoice.SUSPECTED, StatusChoice.LOST)
     ] or found
     if not found:
-        raise Failure(f"No member has the id, name or address '{named}'", ExitCode.NOT_FOUND)
+        raise Failure(
+            f"No member has the ID, name or address '{named}'. Run `gossipnode members` to see the"
+            " members.",
+            ExitCode.NOT_FOUND,
+        )
     if len(found) > 1:
         ids = ", ".join(member.node_id for member in found)
-        raise Failure(f"Several members have the name '{named}'; give an id: {ids}", ExitCode.USAGE)
+        line = f"Several members have the name '{named}'. Use one of their IDs instead: {ids}"
+        raise Failure(line, ExitCode.USAGE)
     return found[0]
 
 
@@ -217,6 +230,8 @@ def health(url: Url = None, token: Token = None, json: Json = False) -> None:
     """Print the health of a node.
 
     The exit code is 4 if the node isn't healthy, which includes a node without peers.
+
+    In a terminal, the command also explains each problem and what to do about it.
     """
     with node(url, token) as client:
         now = client.health()
@@ -231,5 +246,28 @@ def health(url: Url = None, token: Token = None, json: Json = False) -> None:
         print_line(f"{in_line(now.status)}: {now.active} of {total} other members active")
         for reason in now.reasons:
             print_line(in_line(reason))
+        if now.status != "healthy" and sys.stdout.isatty():
+            _print_remedies(now)
     if now.status != "healthy":
         raise typer.Exit(ExitCode.CONDITION)
+
+
+def _print_remedies(health: "Health") -> None:
+    """Print what each kind of problem means and what to do, wrapped to the terminal's width."""
+    # Import these here, so that scripts and the other commands don't wait for them to load.
+    from shutil import get_terminal_size
+    from textwrap import fill
+
+    from gossip.utils.explanations import OTHER, explain_reason, explain_status
+
+    explanations = [explain_reason(reason) for reason in health.reasons]
+    if health.status == "isolated" and not explanations:
+        explanations.append(explain_status(health.status))
+    width = min(get_terminal_size().columns, 100)
+    for each in dict.fromkeys(explanations):
+        print_line(f"\n{each.title}")
+        # `OTHER.meaning` is worded for the status page.
+        text = each.advice if each is OTHER else f"{each.meaning} {each.advice}"
+        print_line(
+            fill(text, width, initial_indent="  ", subsequent_indent="  ", break_on_hyphens=False)
+        )

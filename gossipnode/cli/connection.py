@@ -42,6 +42,7 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
     """Yield a `Client` for the node, and convert its errors to a `Failure` with an exit code."""
     _load_httpx()
     from gossipnode.client import Client, ClientError, Unreachable
+    from gossipnode.client.errors import explained
 
     handler = _WarningPrinter()
     CLIENT_LOG.addHandler(handler)
@@ -49,9 +50,11 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
         with Client(url, token, startup_timeout=STARTUP_TIMEOUT) as client:
             yield client
     except ClientError as error:
-        line = str(error)
+        line = explained(error)
+        if isinstance(error, Unreachable) and not (url or os.environ.get("GOSSIP_URL")):
+            line += " To use a node at another address, pass --url or set GOSSIP_URL."
         if isinstance(error, Unreachable) and os.access("manage.py", os.F_OK):
-            line += ". If your site's node serves no HTTP, use gossip.services in `manage.py shell`"
+            line += " If your site's node serves no HTTP, use gossip.services in `manage.py shell`."
         raise Failure(line, _EXIT_CODES.get(type(error).__name__, ExitCode.FAILED)) from error
     finally:
         CLIENT_LOG.removeHandler(handler)
@@ -76,7 +79,8 @@ def read_entry(key: str, url: str | None, token: str | None) -> "Entry":
     with node(url, token) as client:
         entry = client.get(key)
     if entry is None:
-        raise Failure(f"Key '{key}' not found", ExitCode.NOT_FOUND)
+        line = f"Key '{key}' not found. Run `gossipnode list` to see the keys."
+        raise Failure(line, ExitCode.NOT_FOUND)
     return entry
 
 

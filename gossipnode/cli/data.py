@@ -1,14 +1,24 @@
 """`gossipnode get`, `set`, `delete` and `list`."""
 
 import sys
-from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
 
 import typer
 
 from gossip.utils.escaping import in_line
 from gossipnode.cli.connection import node, read_entry
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.options import CopiesText, Json, Key, Parse, Token, Url, Value, parsed_copies
+from gossipnode.cli.options import (
+    EMPTY_URL,
+    CopiesText,
+    Json,
+    Key,
+    Parse,
+    Token,
+    Url,
+    Value,
+    parsed_copies,
+)
 from gossipnode.cli.output import (
     as_json,
     as_text,
@@ -25,6 +35,8 @@ from gossipnode.cli.output import (
 
 if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Copies, Entry
+
+_RUN_AGAIN: Final = "Run the same command again to delete any remaining keys."
 
 IfVersion: TypeAlias = Annotated[
     int | None,
@@ -81,13 +93,13 @@ def set_value(
     The exit code is 4 if the condition of --if-absent or --if-version isn't met.
     """
     if if_absent and if_version:
-        raise Failure("--if-absent and --if-version exclude each other", ExitCode.USAGE)
+        raise Failure("Use either --if-absent or --if-version, but not both.", ExitCode.USAGE)
     nodes = parsed_copies(copies)
     warn_of_dash(value)
     given = read_input() if value is None else value
     wanted = parsed(given) if parse else given
     if not parse and sys.stderr.isatty() and given.lstrip()[:1] in {"{", "["}:
-        print_stderr("this is stored as a text; with --parse it is what the JSON says")
+        print_stderr("The value is stored as a string. To store it as JSON, add --parse.")
     with node(url, token) as client:
         entry = client.set(
             key, wanted, ttl=ttl, if_absent=if_absent, if_version=if_version, copies=nodes
@@ -120,13 +132,13 @@ def delete(
 ) -> None:
     """Delete a key, or all keys with a prefix, on all nodes."""
     if prefix and if_version is not None:
-        raise Failure("--prefix and --if-version exclude each other", ExitCode.USAGE)
+        raise Failure("Use either --prefix or --if-version, but not both.", ExitCode.USAGE)
     if dry_run and not prefix:
-        raise Failure("--dry-run needs --prefix", ExitCode.USAGE)
+        raise Failure("--dry-run needs --prefix. To check one key, use `get`.", ExitCode.USAGE)
     if prefix and "" in (url, ctx.find_root().params["url"]):
         # Don't fall back to the default URL. An unset variable in a script could otherwise delete
         # keys in the wrong cluster.
-        raise Failure("--url is empty", ExitCode.USAGE)
+        raise Failure(EMPTY_URL, ExitCode.USAGE)
     nodes = parsed_copies(copies)
     with node(url, token) as client:
         if dry_run:
@@ -150,12 +162,15 @@ def _delete_prefix(client: "Client", prefix: str, copies: "Copies | None") -> No
                 if deletion.count:
                     show_progress(f"deleted {_keys(deletion.count)}")
     except Unconfirmed:
-        unconfirmed = f"{len(deletion.in_flight):,} with too few copies"
-        print_stderr(f"stopped after deleting {_keys(deletion.count)}, and {unconfirmed}")
+        unconfirmed = len(deletion.in_flight)
+        print_stderr(
+            f"Stopped after deleting {_keys(deletion.count + unconfirmed)}, {unconfirmed:,} of them"
+            f" with too few copies. {_RUN_AGAIN}"
+        )
         raise
     except (ClientError, KeyboardInterrupt):
         if deletion.count:
-            print_stderr(f"stopped after deleting {_keys(deletion.count)}")
+            print_stderr(f"Stopped after deleting {_keys(deletion.count)}. {_RUN_AGAIN}")
         raise
     print_stderr(f"deleted {_keys(deletion.count)}")
 

@@ -10,7 +10,7 @@ import typer
 from typer.core import TyperCommand
 
 from gossipnode.cli.exit_codes import ExitCode, Failure
-from gossipnode.cli.options import COPIES
+from gossipnode.cli.options import COPIES, EMPTY_URL
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
@@ -100,19 +100,28 @@ def run_django_command(
 def _refuse_unused(name: str, given: "Namespace") -> None:
     """Raise `Failure` if `--url`, `--token` or `--copies` would have no effect."""
     if getattr(given, "copies", None) is not None and given.url is None:
-        raise Failure(f"--copies needs --url: without it `{name}` is local", ExitCode.USAGE)
+        raise Failure(_needs_url("--copies", name), ExitCode.USAGE)
     if given.url is None and given.token is None:
         return
     if name not in BY_URL:
         option = "--token" if given.url is None else "--url"
         raise Failure(
-            f"`{name}` works on this machine alone, and takes no {option}", ExitCode.USAGE
+            f"`{name}` works only on this machine, so it takes no {option}. Remove that option, and"
+            " run the command on the node's machine.",
+            ExitCode.USAGE,
         )
     if given.url is None:
-        raise Failure(f"--token needs --url: without it `{name}` is local", ExitCode.USAGE)
+        raise Failure(_needs_url("--token", name), ExitCode.USAGE)
     if not given.url:
         # Reject an empty URL, or an unset variable in a script would make the command run locally.
-        raise Failure("--url is empty", ExitCode.USAGE)
+        raise Failure(EMPTY_URL, ExitCode.USAGE)
+
+
+def _needs_url(option: str, name: str) -> str:
+    return (
+        f"{option} needs --url, because `{name}` otherwise opens the database on this machine."
+        f" Add --url, or remove {option}."
+    )
 
 
 def _verb(name: str) -> tuple[str, ...]:

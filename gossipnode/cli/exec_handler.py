@@ -80,9 +80,14 @@ class Program:
         try:
             self._words = shlex.split(text)
         except ValueError as error:
-            raise Failure(f"--exec cannot be read: {error}", ExitCode.USAGE) from error
+            line = f"The command in --exec can't be parsed: {error}. Check its quotes."
+            raise Failure(line, ExitCode.USAGE) from error
         if not self._words or shutil.which(self._words[0]) is None:
-            raise Failure(f"--exec names no program: {text!r}", ExitCode.USAGE)
+            raise Failure(
+                f"The command in --exec, {text!r}, doesn't start with an executable program. Check"
+                " the program's path and permissions. To use shell syntax, run it with `sh -c`.",
+                ExitCode.USAGE,
+            )
         # Turn these signals into `SystemExit`, so that a running program is stopped before we exit.
         for number in (signal.SIGTERM, signal.SIGHUP):
             if signal.getsignal(number) != signal.SIG_IGN:
@@ -95,13 +100,19 @@ class Program:
         """
         subject, output = report.subject, subprocess.PIPE if capture else None
         if any("\0" in text for text in report.variables.values()):
-            print_stderr(f"--exec cannot be told of {subject!r}: a variable holds no NUL")
+            print_stderr(
+                f"Skipped --exec for {subject!r}, because a NUL character can't be passed in an"
+                " environment variable."
+            )
             return ExitCode.FAILED, b""
         variables = {f"{self._prefix}{name}": text for name, text in report.variables.items()}
         with self._started(os.environ | variables, report.input.encode(), output) as process:
             read = _read_output(process, process.stdout) if process.stdout else b""
             if len(read) > LONGEST_INPUT:
-                print_stderr(f"--exec prints too much for {subject!r}")
+                print_stderr(
+                    f"The --exec program was stopped, because its reply to {subject!r} is too"
+                    " large. A reply can have up to 128 KiB."
+                )
                 return ExitCode.FAILED, b""
             code = process.wait()
         # A negative code means that a signal killed the program. Report 128 + signal, as shells do.
@@ -136,7 +147,10 @@ class Program:
             )
         except OSError as error:
             release_signals()
-            line = f"--exec cannot run {self._words[0]!r}: {error.strerror}"
+            line = (
+                f"--exec cannot run {self._words[0]!r}: {error.strerror}. If it is a script, check"
+                " that its first line names an interpreter, as in `#!/bin/sh`."
+            )
             raise Failure(line, ExitCode.FAILED) from error
         finally:
             os.close(reading)
@@ -226,7 +240,10 @@ def _stop(process: Process, *, own_group: bool) -> None:
                 if process.poll() is not None and own_group:
                     _reap(process.pid)
                 send(0)
-            print_stderr(f"--exec has not ended {STOP_TIMEOUT:g} s after SIGTERM, and is killed")
+            print_stderr(
+                f"Killing the --exec program, because it is still running {STOP_TIMEOUT:g} seconds"
+                " after SIGTERM."
+            )
         finally:
             # This is in `finally` so that a second signal to the command kills the program
             # immediately.

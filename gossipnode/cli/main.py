@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _AFTER_DASHES: Final = (
     "An argument that begins with a dash goes after the options and `--`, as in"
-    " `gossipnode set KEY -- -1`"
+    " `gossipnode set KEY -- -1`."
 )
 
 
@@ -77,16 +77,30 @@ def _parse_and_run(arguments: Sequence[str]) -> int:
     try:
         status: int | None = command.main(arguments, prog_name="gossipnode", standalone_mode=False)
     except typer.TyperException as error:
-        line = error.format_message().replace("Value error, ", "")
-        # Add a hint about `--` to an unknown-option error, unless Typer has suggested a similar
-        # option. Recognize the error by its message, because Typer doesn't export its class.
-        if line.startswith("No such option") and "(Possible options" not in line:
-            line += f". {_AFTER_DASHES}"
-        print_stderr(line)
+        print_stderr(_usage_error(error))
         return error.exit_code
     except typer.Abort:
         return ExitCode.INTERRUPTED
     return status or ExitCode.DONE
+
+
+def _usage_error(error: "typer.TyperException") -> str:
+    """Return Typer's message about an invalid command line, followed by what to do."""
+    line = error.format_message().replace("Value error, ", "")
+    context = getattr(error, "ctx", None)
+    command = context.command_path if context else "gossipnode"
+    # Recognize the errors by their messages, because Typer doesn't export their classes.
+    if "(Possible options" in line:
+        return line
+    if line.startswith("No such option"):
+        advice = f"Run `{command} --help` to see the options. {_AFTER_DASHES}"
+    elif line.startswith("No such command"):
+        advice = "Run `gossipnode --help` to see the commands, such as `get` and `set`."
+    elif line.startswith("Got unexpected extra argument"):
+        advice = f"Put quotes around an argument that contains spaces, or see `{command} --help`."
+    else:
+        advice = f"Run `{command} --help` for its usage."
+    return f"{line} {advice}" if line.endswith((".", "?")) else f"{line}. {advice}"
 
 
 def application() -> "typer.Typer":

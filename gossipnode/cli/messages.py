@@ -75,7 +75,7 @@ def ask(
     """
     if to is not None:
         if count not in {None, 1}:
-            raise Failure("--to asks one member, so --count can only be 1", ExitCode.USAGE)
+            raise Failure("--to asks one member, so --count can only be 1.", ExitCode.USAGE)
         count = 1
     given = _value(value, parse=parse)
     replied: set[str] = set()
@@ -91,10 +91,12 @@ def ask(
             replied.add(reply.sender)
             if len(replied) == count:
                 return
+    advice = "Check that programs are listening to this topic, or increase --wait."
     if not replied:
-        raise Failure("no member replied in time", ExitCode.TIMEOUT)
+        raise Failure(f"No member replied in time. {advice}", ExitCode.TIMEOUT)
     if count is not None:
-        raise Failure(f"only {len(replied)} of {count} members replied in time", ExitCode.TIMEOUT)
+        line = f"Only {len(replied)} of {count} members replied in time. {advice}"
+        raise Failure(line, ExitCode.TIMEOUT)
 
 
 def listen(
@@ -129,7 +131,10 @@ def listen(
 ) -> None:
     """Print messages as they arrive, or run a program for each message."""
     if parse and command is None:
-        raise Failure("--parse needs --exec", ExitCode.USAGE)
+        line = (
+            "--parse needs --exec, because it parses that program's replies. Did you mean --json?"
+        )
+        raise Failure(line, ExitCode.USAGE)
     program = None if command is None else Program(command, "GOSSIP_MESSAGE_")
     with node(url, token) as client, client.listen(prefix) as stream:
         # Scripts wait for this line before they send, so that the first message isn't missed.
@@ -143,6 +148,7 @@ def _handle(
 ) -> int:
     """Deliver a message, and reply to a query if the program succeeds. Return the exit code."""
     from gossipnode.client import ClientError
+    from gossipnode.client.errors import explained
 
     report = _of_message(message, whole=whole)
     if program is None or not message.reply:
@@ -151,11 +157,12 @@ def _handle(
     if status != 0:
         return status
     try:
-        text = decoded(output, "the output of --exec").removesuffix("\n")
+        text = decoded(output, "The output of --exec").removesuffix("\n")
         client.reply(message, parsed(text) if parse else text)
     except (Failure, ClientError) as error:
         # Report the error and continue, so that one failed reply doesn't stop the listener.
-        print_stderr(f"cannot reply to {message.topic!r}: {error}")
+        cause = explained(error) if isinstance(error, ClientError) else error
+        print_stderr(f"The reply to {message.topic!r} failed. {cause}")
         return ExitCode.FAILED
     return ExitCode.DONE
 

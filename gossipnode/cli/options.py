@@ -46,6 +46,8 @@ Parse: TypeAlias = Annotated[
     bool, typer.Option("--parse", help="Parse VALUE as JSON. By default, it is a string.")
 ]
 
+EMPTY_URL: Final = "--url is empty. If its value comes from a variable, check that it is set."
+
 MAX_COMPLETIONS: Final = 50
 """The maximum number of keys that shell completion offers."""
 COMPLETION_TIMEOUT: Final = 1.0
@@ -82,7 +84,8 @@ def parsed_copies(given: str | None) -> "Copies | None":
         return "all"
     if re.fullmatch("[1-9][0-9]{0,8}", given):
         return int(given)
-    raise Failure(f"--copies takes a whole number from 1, or `all`, not {given!r}", ExitCode.USAGE)
+    line = f"--copies must be a positive integer or `all`, but it is {given!r}."
+    raise Failure(line, ExitCode.USAGE)
 
 
 def global_options(

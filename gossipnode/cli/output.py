@@ -45,7 +45,7 @@ Row = tuple[str, ...]
 
 def read_input() -> str:
     """Return standard input as a string. Raises `Failure` if it is too large or isn't UTF-8."""
-    return decoded(sys.stdin.buffer.read(LONGEST_INPUT + 1), "the input")
+    return decoded(sys.stdin.buffer.read(LONGEST_INPUT + 1), "The input")
 
 
 def warn_of_dash(value: str | None) -> None:
@@ -58,17 +58,19 @@ def warn_of_dash(value: str | None) -> None:
         return
     # Skip the hint for terminals and `/dev/null`, which are both character devices.
     if not stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode):
-        print_stderr("the value is a dash; to read it from standard input, leave VALUE out")
+        print_stderr("The value is a literal dash. To read it from standard input, omit VALUE.")
 
 
 def decoded(read: bytes, source: str) -> str:
     """Decode bytes from a pipe. Raises `Failure` if they are too long or aren't UTF-8."""
     if len(read) > LONGEST_INPUT:
-        raise Failure(f"{source} is too large for a value", ExitCode.USAGE)
+        line = f"{source} is too large for a value, which can have up to 128 KiB. Send less data."
+        raise Failure(line, ExitCode.USAGE)
     try:
         return read.decode()
     except UnicodeDecodeError as error:
-        raise Failure(f"{source} is not UTF-8", ExitCode.USAGE) from error
+        line = f"{source} is not UTF-8 text. Encode binary data first, for example with base64."
+        raise Failure(line, ExitCode.USAGE) from error
 
 
 def parsed(text: str) -> Any:
@@ -90,7 +92,11 @@ def parsed(text: str) -> Any:
     except EntryFault as fault:
         raise Failure(str(fault), ExitCode.USAGE) from fault
     except (ValueError, RecursionError) as error:
-        raise Failure(f"the value is not JSON: {error}", ExitCode.USAGE) from error
+        raise Failure(
+            f"The value is not JSON: {error}. JSON needs double quotes around names and strings,"
+            """ as in '{"on": true}'. To use the value as a plain string, omit --parse.""",
+            ExitCode.USAGE,
+        ) from error
     lost = losses(given, kept)
     for loss in lost:
         print_stderr(loss.message)
@@ -182,7 +188,7 @@ def show(headings: Row, rows: Iterable[Row]) -> None:
             _draw(headings, [(*map(visible, row[:-1]), _cut(row[-1])) for row in first])
             if any(len(row[-1]) > CELL for row in first):
                 print_stderr(
-                    f"values are cut at … after {CELL} characters; --json or a pipe shows all"
+                    f"Values are truncated to {CELL} characters. Add --json to see them in full."
                 )
             return
         _print_lines(first)

@@ -29,7 +29,6 @@ from gossipnode.cli.exit_codes import ExitCode, Failure
 from gossipnode.cli.options import parsed_copies
 from gossipnode.cli.output import print_stderr
 from gossipnode.client import (
-    AnswerLost,
     BadRequest,
     Client,
     ClientError,
@@ -38,13 +37,12 @@ from gossipnode.client import (
     Refused,
     Unavailable,
     Unconfirmed,
-    UnexpectedAnswer,
-    Unsupported,
     Write,
     in_batches,
 )
 from gossipnode.client.batches import Checked, check
 from gossipnode.client.endpoints import json_text
+from gossipnode.client.errors import with_hint
 
 FEW: Final = 100
 """To find out which of an import's keys exist, look up each one if there are at most this many.
@@ -52,12 +50,6 @@ Listing their common prefix could return a million other keys.
 """
 _LONGEST_TTL: Final = 3_155_760_000
 """The longest TTL that a node accepts, in seconds (100 years)."""
-_FORMER_TEXTS: Final = {
-    "damaged": "is damaged, and no peer has replaced it yet",
-    "owner": "belongs to the node whose id is in it",
-    "version": "is too far ahead",
-}
-"""Maps an error's `reason` to a phrase in its message, for older nodes that send no `reason`."""
 
 
 def transfer(name: str, given: Namespace) -> None:
@@ -97,7 +89,7 @@ def _export(client: Client, file: str, prefix: str) -> str:
         # there was a different cause, this request fails too.
         lines, why = _begun(client.export(prefix, partial=True)), refusal
     if why and would_replace(file):
-        raise Unavailable(not_replaced(file, why))
+        raise Unavailable(not_replaced(file, str(why).removesuffix(".")))
     progress, count = Progress("exported"), 0
     with atomic_write(file) as target:
         write = writer(target)
@@ -106,7 +98,8 @@ def _export(client: Client, file: str, prefix: str) -> str:
             count += _is_entry(line)
             progress.at(count)
     if why:
-        raise Unavailable(f"exported {count:,} entries, but some may be missing: {why}")
+        error = Unavailable(f"exported {count:,} entries, but some may be missing: {why}")
+        raise with_hint(error, why.hint)
     return f"exported {count:,} entries"
 
 
@@ -184,7 +177,7 @@ def _probe_merge(client: Client, key: str) -> None:
     except (BadRequest, Unavailable) as error:
         # The node checks the signature before the version, so a version error means that it doesn't
         # require signatures.
-        if not _has_reason(error, "version"):
+        if error.reason != "version":
             raise
 
 
@@ -207,7 +200,7 @@ def _probe_writes(client: Client, plan: ImportPlan) -> None:
             with suppress(ConditionFailed):
                 client.batch([Write(key, None), _impossible_write(other)])
         except Refused as error:
-            if not _has_reason(error, "owner"):
+            if error.reason != "owner":
                 raise
             plan.drop_owned(owner)
 
@@ -253,7 +246,7 @@ def _compare_value(client: Client, plan: ImportPlan, key: str) -> None:
         if client.get(key) is not None:
             plan.note_value(key)
     except Unavailable as error:
-        if not _has_reason(error, "damaged"):
+        if error.reason != "damaged":
             raise
         plan.note_damaged(key)
 
@@ -261,21 +254,6 @@ def _compare_value(client: Client, plan: ImportPlan, key: str) -> None:
 def _common_prefix(first: str, last: str) -> str:
     pairs = zip(first, last, strict=False)
     return "".join(same for same, _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
-
-
-def _has_reason(error: ClientError, reason: str) -> bool:
-    return error.reason == reason if error.reason else _FORMER_TEXTS[reason] in str(error)
-
-
-def _wrote_nothing(error: BaseException) -> bool:
-    """Return whether the request that ended with this error is known to have had no effect.
-
-    The caller must handle `Unconfirmed` first. This returns True for that error, although the node
-    has stored the write.
-    """
-    if isinstance(error, AnswerLost | UnexpectedAnswer):
-        return isinstance(error, Unsupported)
-    return isinstance(error, ClientError)
 
 
 class _Sender:
@@ -298,19 +276,21 @@ class _Sender:
 
     def describe_failure(self, error: BaseException) -> str:
         """Return a message that says how much was imported before this error."""
-        message = "nothing was imported"
+        count, sentences = f"{self._in_flight:,}", []
         if self._done:
             total = len(self._plan.spool)
-            message = f"imported {self._done:,} of {total:,} entries, up to the key {self._last!r}"
+            sentences.append(
+                f"Imported {self._done:,} of {total:,} entries, up to the key {self._last!r}."
+            )
+        batch = f"The next {count}" if self._done else f"The first {count} entries"
+        wrote_nothing = isinstance(error, ClientError) and error.effect == "none"
         if isinstance(error, Unconfirmed):
-            message = f"{message}; the next" if self._done else "the first"
-            message += f" {self._in_flight:,} are written, but with too few copies"
-        elif self._in_flight and not _wrote_nothing(error):
-            message = message if self._done else "the node has acknowledged nothing"
-            message += f"; the next {self._in_flight:,} may have been written"
-        elif not self._done:
-            return message
-        return f"{message}; run the same command again to complete the import"
+            sentences.append(f"{batch} were written, but with too few copies.")
+        elif self._in_flight and not wrote_nothing:
+            sentences.append(f"{batch} may have been written.")
+        if not sentences:
+            return "Nothing was imported."
+        return " ".join([*sentences, "Run the same command again to complete the import."])
 
     def _merge(self) -> int:
         newer = 0
@@ -328,7 +308,7 @@ class _Sender:
                 for batch in in_batches(writes):
                     self._write_batch(batch)
             except Refused as error:
-                if owner is None or not _has_reason(error, "owner"):
+                if owner is None or error.reason != "owner":
                     raise
                 self._plan.drop_owned(owner)
                 self._in_flight = 0
@@ -346,7 +326,7 @@ class _Sender:
                 if isinstance(error, ConditionFailed):
                     # Someone else wrote this key after we compared the values, so keep their value.
                     self._plan.keep(cast("str", error.key))
-                elif _has_reason(error, "damaged"):
+                elif error.reason == "damaged":
                     # The node's copy of this key is corrupt. `_compare_values` may have missed
                     # that, because the node leaves corrupt keys out of its listings.
                     self._plan.note_damaged(cast("str", error.key))

@@ -113,7 +113,8 @@ class Debouncer(Generic[T]):
                 # The changes to retry after a failed `--exec`, plus the new changes, exceed the
                 # limit. Drop the oldest ones.
                 print_stderr(
-                    f"the oldest {len(burst) - MAX_BURST_ITEMS:,} changes are not repeated"
+                    f"Too many changes are waiting for --exec to succeed, so the oldest"
+                    f" {len(burst) - MAX_BURST_ITEMS:,} won't be passed to it again."
                 )
             self._burst, self._failed, self._due = {}, [], math.inf
             self._changed.notify_all()
@@ -195,9 +196,13 @@ def watch(
 ) -> None:
     """Print changes as they happen, or run a program for each change."""
     if members and (prefix or exact):
-        raise Failure("--members takes no PREFIX and no --exact", ExitCode.USAGE)
+        raise Failure("--members can't be combined with a PREFIX or --exact.", ExitCode.USAGE)
     if debounce is not None and not 0 < debounce <= LONGEST_QUIET:
-        raise Failure(f"--debounce must be above 0 and at most {LONGEST_QUIET:g}", ExitCode.USAGE)
+        raise Failure(
+            f"--debounce must be above 0 and at most {LONGEST_QUIET:g} seconds, but it is"
+            f" {debounce:g}.",
+            ExitCode.USAGE,
+        )
     program = None if command is None else Program(command, "GOSSIP_WATCH_")
     bursts = None
     if debounce is not None:

@@ -10,7 +10,7 @@ import httpx
 
 from gossip import __version__
 from gossip.utils.secrecy import without_secrets
-from gossipnode.client.errors import BadRequest
+from gossipnode.client.errors import BadRequest, as_sentence
 from gossipnode.client.proxies import proxy_for
 
 URL: Final = "GOSSIP_URL"
@@ -33,7 +33,10 @@ def clients(kind: type[C], nodes: Sequence[dict[str, Any]]) -> list[C]:
     except (ImportError, ValueError, httpx.InvalidURL) as error:
         # Everything except the proxy settings has been validated already. For example, a SOCKS
         # proxy fails here if its optional package isn't installed.
-        raise BadRequest(f"the proxy in the environment cannot be used: {error}") from None
+        raise BadRequest(
+            f"The proxy in the environment cannot be used: {as_sentence(error)} Correct HTTP_PROXY,"
+            " HTTPS_PROXY or ALL_PROXY, or add the node's host to NO_PROXY."
+        ) from None
 
 
 def options(
@@ -57,7 +60,10 @@ def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
     text = given if isinstance(given, str) else ",".join(given)
     if re.search(r"://[^/]*@", text):
         # Credentials in the URL would override the token and appear in error messages.
-        raise BadRequest("the URL of a node has no login: give the token apart")
+        raise BadRequest(
+            "The node's URL can't contain a user name or password. Remove them, and put the access"
+            f" token in {TOKEN} instead."
+        )
     parts: list[str] = []
     for part in filter(str.strip, text.split(",")):
         # A comma can also be part of a URL's path. If this part has no scheme and the previous URL
@@ -67,7 +73,7 @@ def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
         else:
             parts.append(part)
     if not 0 < len(parts) <= MAX_URLS:
-        raise BadRequest(f"a client takes 1 to {MAX_URLS} URLs, not {len(parts)}")
+        raise BadRequest(f"A client needs 1 to {MAX_URLS} URLs, but {len(parts)} were given.")
     return list(dict.fromkeys(_url(part.strip()) for part in parts))
 
 
@@ -77,16 +83,27 @@ def _url(text: str) -> httpx.URL:
     try:
         url = httpx.URL(text)
     except httpx.InvalidURL as error:
-        raise BadRequest(f"{shown!r} is no URL of a node: {error}") from None
-    if url.scheme not in {"http", "https"} or not url.host or url.query or url.fragment:
-        raise BadRequest(f"{shown!r} is no URL of a node, such as {DEFAULT}")
-    return url
+        raise BadRequest(
+            f"{shown!r} isn't a valid URL ({error}). Use a URL such as {DEFAULT}."
+        ) from None
+    if url.scheme in {"ws", "wss"}:
+        advice = "Only other nodes use the WebSocket URL. Use the node's HTTP address instead"
+    elif url.scheme not in {"http", "https"} or not url.host:
+        advice = "It must start with http:// or https:// and a host name"
+    elif url.query or url.fragment:
+        advice = "Remove the part that starts with ? or #, to get a plain address"
+    else:
+        return url
+    raise BadRequest(f"{shown!r} can't be used as a node's URL. {advice}, as in {DEFAULT}.")
 
 
 def _token(text: str) -> str:
     token = text.strip()
     if not (token.isascii() and token.isprintable()) or " " in token:
-        raise BadRequest("the token has characters that no token has")
+        raise BadRequest(
+            "The token contains a space, a control character or a non-ASCII character. Check that"
+            ' it was copied correctly, and without the word "Bearer".'
+        )
     return token
 
 

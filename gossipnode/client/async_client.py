@@ -33,9 +33,9 @@ from gossipnode.client.retry import (
     RETRIES,
     TIMEOUT,
     Attempts,
-    to_client_error,
 )
 from gossipnode.client.sse import AsyncStream
+from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget, WatchTarget
 
@@ -433,8 +433,9 @@ class AsyncClient:
             2
         """
         deletion = batches.PrefixDeletion(prefix, copies, dry_run=dry_run)
-        while deletion.call is not None:
-            deletion.take(await self._call(deletion.call))
+        with deletion.tracking_effect():
+            while deletion.call is not None:
+                deletion.take(await self._call(deletion.call))
         return deletion.count
 
     async def merge(self, lines: Sequence[bytes], *, copies: Copies | None = None) -> int:
@@ -1101,7 +1102,7 @@ class AsyncClient:
             ...     await node.get("banner")
             ... except BadRequest as error:
             ...     print(error)
-            the client is closed
+            The client is closed. Create a new one for further calls.
         """
         await self._connections.get().close()
 

@@ -1,11 +1,13 @@
 """Requests with many keys: batches, deletes by prefix, and exports. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import PurePath
 from typing import Any, Final, NamedTuple, TypeVar
 
 import httpx
 
+from gossipnode.client import older_nodes
 from gossipnode.client.arguments import json_number, query_text
 from gossipnode.client.endpoints import (
     FIRST,
@@ -17,9 +19,16 @@ from gossipnode.client.endpoints import (
     page,
     required_version,
 )
-from gossipnode.client.errors import BadRequest, Unavailable, UnexpectedAnswer
+from gossipnode.client.errors import (
+    BadRequest,
+    ClientError,
+    Unavailable,
+    UnexpectedAnswer,
+    as_sentence,
+    with_hint,
+)
 from gossipnode.client.models import Change, Copies, Write
-from gossipnode.client.responses import STALE, fields, not_caught_up, require_route
+from gossipnode.client.responses import CHECK_URL, STALE, fields, not_caught_up, require_route
 from gossipnode.client.sse import LONGEST
 
 KEYS: Final = 1_000
@@ -122,7 +131,7 @@ def check(keys: Sequence[bytes]) -> Call[Checked | None]:
     """
 
     def read(response: httpx.Response) -> Checked | None:
-        if response.status_code == 400 and "unknown field `check`" in response.text:
+        if older_nodes.rejects_field(response.status_code, response.text, "check"):
             return None
         found = _fields(response)
         return Checked(found["foreign"], found["signaturesRequired"])
@@ -133,7 +142,7 @@ def check(keys: Sequence[bytes]) -> Call[Checked | None]:
 def checked_prefix(prefix: str) -> str:
     """Return the prefix as text, or raise `BadRequest` if it is empty."""
     if not (prefix and (text := query_text("prefix", prefix))):
-        raise BadRequest("the prefix is empty: that would delete every key")
+        raise BadRequest("The prefix is empty, so it would delete every key. Use a longer prefix.")
     return text
 
 
@@ -148,6 +157,7 @@ class PrefixDeletion:
         """The number of keys deleted so far. In a dry run, the number that would be deleted."""
         self.in_flight: list[Write] = []
         """The deletes that `call` contains. The list is empty if `call` only lists keys."""
+        self._has_written = False
         self._copies = copies
         self._dry_run = dry_run
         self._prefix: object = prefix
@@ -156,11 +166,28 @@ class PrefixDeletion:
         self.call: Call[Any] | None = self._next_page
         """The next request; None at the end."""
 
+    @contextmanager
+    def tracking_effect(self) -> Iterator[None]:
+        """Make the `effect` of an error describe the whole deletion, instead of its last request.
+
+        The effect is unknown if only some of the keys have been deleted.
+        """
+        try:
+            yield
+        except ClientError as error:
+            is_last = self._next_page is None and len(self._listed) == len(self.in_flight)
+            if error.effect == "applied" and is_last:
+                raise
+            if error.effect == "applied" or self._has_written:
+                error.effect = "unknown"
+            raise
+
     def take(self, result: KeyPage | list[Change]) -> None:
         """Process the result of `call`, and set `call` to the next request."""
         if isinstance(result, KeyPage) and isinstance(self._prefix, PurePath):
             _check_inside(self._prefix, result)
         if not isinstance(result, KeyPage):
+            self._has_written = True
             self.count += sum(bool(change.version) for change in result)
             del self._listed[: len(result)]
         elif self._dry_run:
@@ -208,10 +235,12 @@ class Export:
         """Add a chunk of the response, and return the lines that it completes, with line breaks."""
         *lines, self._rest = (self._rest + received).split(b"\n")
         if len(self._rest) > LONGEST:
-            raise UnexpectedAnswer("the node sends a line without an end")
+            error = UnexpectedAnswer("The export has a line that is longer than any node's entry.")
+            raise with_hint(error, CHECK_URL)
         if lines and not self.has_begun:
             if b'"gossipnode-state"' not in lines[0]:
-                raise UnexpectedAnswer("the server sends no export of a node")
+                error = UnexpectedAnswer("The server's response isn't an export from a node.")
+                raise with_hint(error, CHECK_URL)
             self.has_begun = True
         if lines:
             self._last = lines[-1]
@@ -220,7 +249,8 @@ class Export:
     def finish(self) -> None:
         """Raise `Unavailable` if the response has ended before the last line of an export."""
         if self._rest or not self._last.startswith(b'{"entries":'):
-            raise Unavailable("the export ends before its last line")
+            error = Unavailable("The export is incomplete, because the response ended early.")
+            raise with_hint(error, "Check the node's log, and then run the export again.")
 
 
 def _check_inside(path: PurePath, listed: KeyPage) -> None:
@@ -251,7 +281,10 @@ def _write_text(write: Write) -> bytes:
     elif write.value is None:
         payload["delete"] = True
     else:
-        raise BadRequest(f"{write.key!r}: a delete has no value", key=write.key)
+        raise BadRequest(
+            f"The write of {write.key!r} has both a value and delete=True. Pass only one of them.",
+            key=write.key,
+        )
     try:
         version = json_number("if_version", required_version(write.only_if, write.if_version))
         options = {"ttl": json_number("ttl", write.ttl), "ifVersion": version}
@@ -267,20 +300,20 @@ def _body(name: bytes, items: Sequence[bytes], copies: Copies | None) -> bytes:
     body = b'{"%b":[%b]%b}' % (name, b",".join(item.strip() for item in items), option)
     if len(items) > KEYS or len(body) > BYTES:
         raise BadRequest(
-            f"a batch has at most {KEYS:,} keys and {BYTES:,} bytes,"
-            f" not {len(items):,} and {len(body):,}: `in_batches` cuts it"
+            f"A batch can have at most {KEYS:,} keys and {BYTES:,} bytes, but this one has"
+            f" {len(items):,} keys and {len(body):,} bytes. Split it with in_batches()."
         )
     return body
 
 
 def _fields(response: httpx.Response) -> dict[str, Any]:
-    require_route(response, "take batches")
+    require_route(response, "accept batches")
     try:
         return fields(response)
     except BadRequest as error:
         # A node that is too old for batches responds to a large one with 413 rather than 404,
         # because it checks the size before the path. Mention that possible cause in the error.
-        if response.status_code == 413 and error.key is None:
-            hint = "the node is too old for batches, or a proxy allows less than 1 MiB"
-            raise BadRequest(f"{error}: {hint}") from None
+        if response.status_code == 413 and error.key is None and error.reason is None:
+            hint = "Either the node is too old for batches, or a proxy allows less than 1 MiB."
+            raise BadRequest(f"{as_sentence(error)} {hint}") from None
         raise

@@ -21,7 +21,9 @@ import httpx
 
 from gossipnode.client.address import clients
 from gossipnode.client.errors import BadRequest
-from gossipnode.client.retry import AWAITS_TUNNEL, MAX_CONCURRENT
+from gossipnode.client.proxies import PROXY
+from gossipnode.client.retry import MAX_CONCURRENT
+from gossipnode.client.transport_errors import AWAITS_TUNNEL
 
 if TYPE_CHECKING:
     import asyncio
@@ -39,7 +41,7 @@ class _Closable:
     def check_open(self) -> None:
         """Raise `BadRequest` if the client has been closed."""
         if self.is_closed:
-            raise BadRequest("the client is closed") from None
+            raise BadRequest("The client is closed. Create a new one for further calls.") from None
 
 
 class Connections(_Closable):
@@ -47,6 +49,7 @@ class Connections(_Closable):
 
     def __init__(self, nodes: Sequence[dict[str, Any]]) -> None:
         self._clients = clients(httpx.Client, nodes)
+        self._nodes = nodes
         # Unlike a `WeakSet`, a plain set can be copied while other threads change it.
         self._sockets: set[weakref.ref[socket.socket]] = set()
 
@@ -54,7 +57,7 @@ class Connections(_Closable):
         """Send a request to a node. Raises `BadRequest` if the client has been closed."""
         self.check_open()
         http = self._clients[node]
-        built = http.build_request(**request)
+        built = http.build_request(**request, extensions={PROXY: self._nodes[node]["proxy"]})
         self._trace_request(built)
         try:
             return http.send(built, stream=stream)
@@ -192,7 +195,8 @@ class AsyncConnections(_Closable):
         Raises `BadRequest` if the client is closed before the request has been sent.
         """
         pool = await self._pool()
-        built = pool.clients[node].build_request(**request)
+        extensions = {PROXY: self._nodes[node]["proxy"]}
+        built = pool.clients[node].build_request(**request, extensions=extensions)
         async with self.interruptible() as scope:
 
             def before_sending() -> None:

@@ -11,21 +11,17 @@ from urllib.parse import quote
 import httpx
 
 from gossipnode.client.arguments import checked_text, json_number, query_text, tag_filters
-from gossipnode.client.errors import (
-    BadRequest,
-    KeyMissing,
-    MemberMissing,
-    UnexpectedAnswer,
-    Unsupported,
-)
+from gossipnode.client.errors import BadRequest, KeyMissing, Unsupported, as_sentence, with_hint
 from gossipnode.client.models import Absent, AtVersion, Change, Copies, Entry, Health, Member
 from gossipnode.client.responses import (
     STALE,
+    UPGRADE,
     fields,
     log_warnings,
     not_caught_up,
     require_copies,
     require_route,
+    unexpected,
 )
 
 PAGE: Final = 500
@@ -86,7 +82,7 @@ class Call(Generic[T]):
         try:
             result = self.read(response)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
-            raise UnexpectedAnswer(f"{response.url} answers in a form that is not known") from error
+            raise unexpected(response.request, "has a missing or invalid field") from error
         if self.waits_for_copies:
             require_copies(response)
         return result
@@ -130,7 +126,7 @@ def get(key: str) -> Call[Entry | None]:
             return None
         tag = re.search(r"(\d+)-", response.headers.get("ETag", ""))
         if tag is None:
-            raise UnexpectedAnswer(f"{response.url} does not say which version it has")
+            raise unexpected(response.request, "has no ETag header with the key's version")
         expires_at = response.headers.get("Expires-At")
         return Entry(key, value, int(tag[1]), None if expires_at is None else int(expires_at))
 
@@ -215,7 +211,7 @@ def members(status: str | None, tag: str | Iterable[str] | None = ()) -> Call[li
         peers = fields(response)["peers"]
         # A node that is too old for tags ignores the tag filter, and would return wrong matches.
         if wanted and not all("tags" in payload for payload in peers):
-            raise Unsupported(f"{response.url} ignores tags: the node is too old")
+            raise with_hint(Unsupported("The node is too old to search members by tag."), UPGRADE)
         return [_member(payload) for payload in peers]
 
     if status is None or status is DEFAULT_STATUS:
@@ -257,7 +253,7 @@ def tags() -> Call[dict[str, str]]:
     """Read the tags of the node at the first URL."""
 
     def read(response: httpx.Response) -> dict[str, str]:
-        require_route(response, "have tags")
+        require_route(response, "support tags")
         return dict(fields(response)["tags"])
 
     return Call(read, "GET", "gossip/tags", only=FIRST)
@@ -268,12 +264,10 @@ def forget(node_id: str) -> Call[None]:
 
     def read(response: httpx.Response) -> None:
         require_route(response, "forget members")
-        if response.status_code == 404:
-            raise MemberMissing(response.json()["message"])
         fields(response)
 
     if not checked_text("node_id", node_id):
-        raise BadRequest("the id of the member is empty")
+        raise BadRequest("The member's ID is empty. Pass the ID of the member to forget.")
     return Call(read, "DELETE", f"gossip/peers/{_segment(node_id)}")
 
 
@@ -295,13 +289,13 @@ def _version(response: httpx.Response) -> int:
 
 
 def _tagged(response: httpx.Response) -> None:
-    require_route(response, "have tags")
+    require_route(response, "support tags")
     fields(response)
 
 
 def _tag_path(name: str) -> str:
     if not checked_text("name", name):
-        raise BadRequest("the name of the tag is empty")
+        raise BadRequest("The tag's name is empty. Use a name such as 'role'.")
     return f"gossip/tags/{_segment(name)}"
 
 
@@ -332,11 +326,11 @@ def _member(payload: Mapping[str, Any]) -> Member:
 def checked_key(key: str) -> str:
     """Return the key unchanged, or raise `BadRequest` unless it is a valid, non-empty string."""
     if not checked_text("key", key):
-        raise BadRequest("the key is empty")
+        raise BadRequest("The key is empty. Use a key with at least one character.")
     try:
         key.encode()
     except UnicodeEncodeError:
-        raise BadRequest("the key is not valid Unicode") from None
+        raise BadRequest(f"The key {key!r:.80} is not valid Unicode. Check its encoding.") from None
     return key
 
 
@@ -345,17 +339,20 @@ def required_version(
 ) -> int | None:
     """Convert the condition arguments to an `ifVersion` value. Raises `BadRequest`."""
     if if_absent and if_version not in (None, 0):
-        raise BadRequest("if_absent and if_version cannot both hold: give one of them")
+        raise BadRequest("if_absent and if_version contradict each other. Pass only one of them.")
     if only_if is None:
         return 0 if if_absent else if_version
     if if_absent or if_version is not None:
-        raise BadRequest("only_if excludes if_absent and if_version")
+        raise BadRequest("only_if can't be combined with if_absent or if_version. Pass only one.")
     if isinstance(only_if, Absent):
         return 0
     # Reject `AtVersion(0)`, because to the node, version 0 means that the key must not exist.
     if isinstance(only_if, AtVersion) and type(only_if.version) is int and only_if.version > 0:
         return only_if.version
-    raise BadRequest("only_if is Absent() or AtVersion(integer from 1) of gossipnode.client")
+    raise BadRequest(
+        f"only_if is {only_if!r:.80}, but must be Absent() or AtVersion() with a positive integer."
+        " Import these classes from gossipnode.client."
+    )
 
 
 def copies_option(copies: Copies | None) -> dict[str, Copies]:
@@ -369,7 +366,7 @@ def copies_option(copies: Copies | None) -> dict[str, Copies]:
         return {"copies": "all"}
     if type(copies) is int and copies >= 1:
         return {"copies": copies}
-    raise BadRequest(f"copies must be a whole number from 1, or 'all', not {copies!r}")
+    raise BadRequest(f"copies must be a positive integer or 'all', but it is {copies!r}.")
 
 
 def _path(key: str) -> str:
@@ -391,6 +388,11 @@ def json_text(body: object) -> bytes:
         text = json.dumps(body, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
         return text.encode()
     except UnicodeEncodeError as error:
-        raise BadRequest("the key or a text of the value is not valid Unicode") from error
+        raise BadRequest(
+            "The key or a string in the value is not valid Unicode. Check its encoding."
+        ) from error
     except (TypeError, ValueError, RecursionError) as error:
-        raise BadRequest(f"JSON cannot say this: {error}") from error
+        raise BadRequest(
+            f"The value can't be converted to JSON: {as_sentence(error)} Use only dictionaries,"
+            " lists, strings, finite numbers, booleans and None."
+        ) from error

@@ -4,18 +4,30 @@ The `retry` module decides which requests are retried after `Unreachable` and `U
 which node.
 """
 
+from typing import Literal, TypeAlias, TypeVar
+
+Effect: TypeAlias = Literal["none", "applied", "unknown"]
+"""Whether a failed call changed anything, for example by storing a write."""
+
 
 class ClientError(Exception):
     """The base class of all exceptions that the client raises.
 
-    The message is one line of text for people to read. In code, use the exception's class and its
-    `reason` instead. This class is unrelated to `gossip.services.GossipError`.
+    The message is one line of text for people to read. In code, use the exception's class, its
+    `reason` and its `effect` instead. This class is unrelated to `gossip.services.GossipError`.
 
     Attributes:
         key: The key that caused the request to be rejected, or `None`. For a batch, it tells you
             which write failed.
         reason: The node's code for the cause, such as `"quota"`, or `None` if there is no code.
+        effect: `"none"` if the call changed nothing, `"applied"` if the write was stored despite
+            the error, or `"unknown"` if it may have been stored, completely or in part.
+        hint: Advice for people on what to do next, or `None`. Tracebacks show it below the message.
     """
+
+    effect: Effect = "none"
+
+    hint: str | None = None
 
     def __init__(self, *arguments: object, key: str | None = None) -> None:
         super().__init__(*arguments)
@@ -49,7 +61,8 @@ class KeyMissing(ClientError):
     """The key that you tried to delete doesn't exist on the node that handled the request.
 
     A delete without a condition normally still removes a value that hasn't replicated to that node
-    yet. Reading a missing key returns `None` instead of raising this exception.
+    yet, so `effect` can be `"applied"`. Reading a missing key returns `None` instead of raising
+    this exception.
     """
 
 
@@ -77,8 +90,8 @@ class Unavailable(ClientError):
     """The node, or a proxy in front of it, can't handle the request at the moment.
 
     For example, the node may still be downloading the data, too few nodes may be connected to
-    satisfy `copies`, or a rate limit may apply. The request had no effect, so it is safe to retry
-    later.
+    satisfy `copies`, or a rate limit may apply. It is safe to retry later. The request had no
+    effect, except that a node that is waiting for its cluster may have recorded a delete.
 
     Attributes:
         retry_after: How many seconds to wait if the response was 429 Too Many Requests. For every
@@ -127,6 +140,8 @@ class AnswerLost(ClientError):
     happened.
     """
 
+    effect: Effect = "unknown"
+
 
 class Unconfirmed(ClientError):
     """The write was stored, but fewer nodes than `copies` confirmed it in time.
@@ -138,6 +153,8 @@ class Unconfirmed(ClientError):
         copies: The number of nodes that are known to have the write on disk.
     """
 
+    effect: Effect = "applied"
+
     def __init__(self, *arguments: object, copies: int = 1, key: str | None = None) -> None:
         super().__init__(*arguments, key=key)
         self.copies = copies
@@ -146,13 +163,43 @@ class Unconfirmed(ClientError):
 class UnexpectedAnswer(ClientError):
     """The response doesn't look like a response from a node.
 
-    Check that the URL is correct, including its path, and that it doesn't redirect.
+    Check that the URL is correct, including its path, and that it doesn't redirect. After a write,
+    `effect` is normally `"unknown"`, because a proxy may have replaced the node's response.
     """
+
+    effect: Effect = "unknown"
 
 
 class Unsupported(UnexpectedAnswer):
     """The node runs a release that is too old for this request, so the request had no effect."""
 
+    effect: Effect = "none"
+
 
 class WaitTimeout(ClientError):
     """The key that `wait` was waiting for didn't appear or change within the time limit."""
+
+
+E = TypeVar("E", bound=ClientError)
+
+
+def with_hint(error: E, hint: str | None) -> E:
+    """Set the error's `hint`, add it as a note so that tracebacks show it, and return the error."""
+    if hint:
+        error.hint = hint
+        error.add_note(hint)
+    return error
+
+
+def as_sentence(text: object) -> str:
+    """Return the text with a final period, so that another sentence can follow it.
+
+    Most of a node's messages don't end with a period.
+    """
+    sentence = str(text).rstrip()
+    return sentence if sentence.endswith((".", "?", "!")) else f"{sentence}."
+
+
+def explained(error: ClientError) -> str:
+    """Return the error's message, followed by its hint if it has one."""
+    return f"{as_sentence(error)} {error.hint}" if error.hint else str(error)

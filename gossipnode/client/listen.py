@@ -26,11 +26,20 @@ import httpx
 from gossipnode.client import messages
 from gossipnode.client.arguments import query_text
 from gossipnode.client.endpoints import FIRST
-from gossipnode.client.errors import AnswerLost, BadRequest, Unavailable, UnexpectedAnswer
+from gossipnode.client.errors import (
+    AnswerLost,
+    BadRequest,
+    Unavailable,
+    UnexpectedAnswer,
+    as_sentence,
+    with_hint,
+)
 from gossipnode.client.failover import NodeSelector, Probe
 from gossipnode.client.models import Gap, Message
-from gossipnode.client.retry import Attempts, Startup, backoff, to_client_error
+from gossipnode.client.responses import CHECK_URL
+from gossipnode.client.retry import Attempts, Startup, backoff
 from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent, expected_fields
+from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import HEARTBEAT, IDLE_TIMEOUT, BacklogEstimator, log_move
 
 WAIT: Final = 5.0
@@ -43,6 +52,7 @@ MAX_RUNS: Final = 20_000
 """The maximum number of senders that a listener tracks in order to detect duplicate messages. It
 equals a node's member limit. A sender that restarts counts as a new sender.
 """
+_CLOSED: Final = "The node closed the stream."
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -160,7 +170,10 @@ class Subscriber(MessageReader[Message | Gap]):
                 # send expired queries. The node's clock was probably set back after we connected.
                 yield replace(item, deadline=None)
             else:
-                line = "skipping the query %r from %s: its asker gave up %.1f s ago"
+                line = (
+                    "Skipping the query %r from %s, because its sender stopped waiting for replies"
+                    " %.1f seconds ago."
+                )
                 _log.warning(line, item.topic, item.sender, late)
 
     def probes(self) -> Iterator[Probe]:
@@ -182,9 +195,10 @@ class Subscriber(MessageReader[Message | Gap]):
                 elif event.kind == "hello":
                     yield from self._on_hello(event.data)
                 elif not self._is_connected:
-                    raise UnexpectedAnswer(
-                        f"{self._urls[self._node]} sends events without a greeting"
+                    error = UnexpectedAnswer(
+                        f"The event stream from {self._urls[self._node]} didn't start with `hello`."
                     )
+                    raise with_hint(error, CHECK_URL)
                 elif event.kind == "message":
                     message = _message(event, self._urls[self._node], self._offset())
                     if self._advance(message.sender, event.data.get("position")):
@@ -238,10 +252,10 @@ class Subscriber(MessageReader[Message | Gap]):
             self._restart()
             self.nodes.prefer(move_to)
             return 0.0
-        error = error or Unavailable("the node ends the stream")
+        error = error or Unavailable(_CLOSED)
         if not self._is_connected or isinstance(error, UnexpectedAnswer):
             return self._attempts.retry_delay(error)
-        _log.warning("%s; listening again", to_client_error(error, is_read=True))
+        _log.warning("%s Reconnecting.", as_sentence(to_client_error(error, is_read=True)))
         self._restart()
         if isinstance(error, httpx.ReadTimeout):
             self.nodes.avoid(self._node)
@@ -300,10 +314,12 @@ class QueryStream(MessageReader[Message]):
 
     def retry_delay(self, error: Exception | None) -> float:
         if self._is_open or error is None:
-            cause = to_client_error(error, is_read=True) if error else "the node ends the stream"
-            lost = AnswerLost(f"{cause}: the query was sent, and replies may be missing")
+            cause = to_client_error(error, is_read=True) if error else _CLOSED
+            lost = AnswerLost(
+                f"{as_sentence(cause)} The query was sent, and replies may be missing."
+            )
             lost.__cause__ = error
-            error = lost
+            error = with_hint(lost, "If you ask again, listeners may handle the query twice.")
         return self._attempts.retry_delay(error)
 
 
@@ -316,4 +332,4 @@ def _message(event: ServerSentEvent, via: str = "", offset: float | None = None)
 
 
 def _reason(end: ServerSentEvent) -> str:
-    return str(end.data.get("message") or f"the node ends the stream: {end.data.get('reason')}")
+    return str(end.data.get("message") or f"The node closed the stream ({end.data.get('reason')}).")

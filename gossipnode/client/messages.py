@@ -8,7 +8,7 @@ import httpx
 
 from gossipnode.client.arguments import checked_text, json_number
 from gossipnode.client.endpoints import Call, json_text
-from gossipnode.client.errors import BadRequest, Congested, MemberMissing, Unavailable
+from gossipnode.client.errors import BadRequest, Congested, Unavailable, with_hint
 from gossipnode.client.models import Message
 from gossipnode.client.responses import fields, log_query_warnings, require_route
 from gossipnode.client.watch import check_stream
@@ -39,7 +39,9 @@ def reply(message: Message, value: object, urls: Sequence[str]) -> Call[None]:
     by its sender.
     """
     if not message.reply:
-        raise BadRequest("the message is no query, so it takes no reply")
+        raise BadRequest(
+            "This message isn't a query, so you can't reply to it. Check message.reply first."
+        )
     only = urls.index(message.via) if message.via in urls else None
     return replace(send(message.reply, value, message.sender), only=only)
 
@@ -64,15 +66,16 @@ def _message(topic: str, value: object, to: str | None) -> dict[str, object]:
     # Reject an empty ID, so that an unset variable in a script can't turn a private message into a
     # broadcast.
     if to == "":
-        raise BadRequest("the id of the member is empty")
+        raise BadRequest(
+            "The recipient's ID is empty. Pass a member's ID, or omit the recipient to send to all"
+            " members."
+        )
     recipient = {} if to is None else {"to": checked_text("to", to)}
     return {"topic": checked_text("topic", topic), "value": value, **recipient}
 
 
 def _sent(response: httpx.Response) -> None:
-    require_route(response, "carry messages")
-    if response.status_code == 404:
-        raise MemberMissing(response.json()["message"])
+    require_route(response, "support messages")
     try:
         fields(response)
     except Unavailable as error:
@@ -82,4 +85,5 @@ def _sent(response: httpx.Response) -> None:
         # one exception for every 429 response.
         refusal = Congested(str(error))
         refusal.throttled, refusal.retry_after = True, error.retry_after
-        raise refusal from None
+        refusal.reason = error.reason
+        raise with_hint(refusal, error.hint) from None

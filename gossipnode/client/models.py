@@ -99,7 +99,10 @@ class Write:
     def __post_init__(self) -> None:
         if self.value is _NO_VALUE:
             if not self.delete:
-                message = f"{self.key!r}: a write needs a value (None for null), or delete=True"
+                message = (
+                    f"The write of {self.key!r} has no value. Pass a value (None for JSON's null),"
+                    " or pass delete=True."
+                )
                 raise BadRequest(message, key=self.key)
             object.__setattr__(self, "value", None)
 

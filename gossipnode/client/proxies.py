@@ -16,6 +16,9 @@ import httpx
 
 from gossip.utils.loopback import is_loopback
 
+PROXY: Final = "gossipnode.proxy"
+"""The name of a request extension that holds the URL of the request's proxy, or None."""
+
 _ENTRY: Final = re.compile(
     r"(?:(?P<scheme>[a-z]+)://)?"
     r"(?P<host>(?:\[[^\]]+\]|\d+(?:\.\d+)*)(?:/\d+)?|\*?[\w.-]*)"
@@ -49,8 +52,28 @@ def proxy_for(url: httpx.URL) -> str | None:
         except ValueError:
             invalid.append(entry)
     for entry in invalid:
-        _log.warning("ignoring %r in NO_PROXY: it is not a host name, address or range", entry)
+        _log.warning(
+            "Ignoring %r in NO_PROXY, because it isn't a host name, an address or a range."
+            " Correct or remove that entry.",
+            entry,
+        )
     return proxy if "://" in proxy else f"http://{proxy}"
+
+
+def describe_server(request: httpx.Request) -> str:
+    """Return the origin of a request for an error message, and its proxy if it used one."""
+    origin = f"{request.url.scheme}://{request.url.netloc.decode()}"
+    if proxy := request.extensions.get(PROXY):
+        # Show only the host and the port, because the proxy's URL can contain a password.
+        return f"{origin} through the proxy {httpx.URL(proxy).netloc.decode()}"
+    return origin
+
+
+def with_proxy_advice(hint: str, request: httpx.Request) -> str:
+    """Return the hint, extended to say how to bypass the proxy if the request used one."""
+    if not request.extensions.get(PROXY):
+        return hint
+    return f"{hint} To connect without the proxy, add {request.url.host} to NO_PROXY."
 
 
 def _matches(entry: str, url: httpx.URL) -> bool:

@@ -3,32 +3,31 @@
 import json
 import logging
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 import httpx
 
+from gossipnode.client import older_nodes
 from gossipnode.client.errors import (
     AnswerLost,
     BadRequest,
     ClientError,
     ConditionFailed,
     Congested,
+    Effect,
     KeyMissing,
+    MemberMissing,
     Refused,
     StateFull,
     Unavailable,
     Unconfirmed,
     UnexpectedAnswer,
     Unsupported,
+    as_sentence,
+    with_hint,
 )
+from gossipnode.client.proxies import describe_server, with_proxy_advice
 from gossipnode.client.throttling import parse_retry_after
-
-MAY_STILL_HAPPEN: Final = "may still happen"
-"""The end of the message in a 503 response when the node doesn't know a write's outcome."""
-_CONGESTED: Final = "sent, try again later"
-"""The end of the message in a 429 response from a node whose message queue is full, or that has too
-many large requests waiting. Any other 429 response comes from a rate limit, such as a REST
-framework throttle or a proxy."""
 
 STALE: Final = "Gossip-Stale"
 """The header with which a node marks its responses while its data may be stale."""
@@ -36,6 +35,14 @@ INCOMPLETE: Final = frozenset({"provisional", "behind", "worker"})
 """The `Gossip-Stale` values that mean that a listing may be missing most of the data."""
 _CATCHING_UP: Final = frozenset({"provisional", "refused", "catching-up", "behind"})
 """The reason codes that `/readyz` reports while a node is still catching up with its cluster."""
+
+_UNKNOWN_OUTCOME: Final = frozenset({"unanswered", "internal"})
+"""The reasons with which the node itself, rather than a proxy, reports an unknown outcome."""
+
+CHECK_URL: Final = "Check the port and the path in the URL, and any proxy in front of the node."
+"""The hint for a response that doesn't seem to come from a node."""
+UPGRADE: Final = "Upgrade the node, or use a node that runs a newer release."
+"""The hint for a request that the node is too old for."""
 
 _log = logging.getLogger("gossipnode.client")
 
@@ -51,26 +58,25 @@ def fields(response: httpx.Response) -> dict[str, Any]:
     payload = _object(response)
     if response.is_success and payload.get("success") is True:
         return payload
-    error = _throttled(response) if response.status_code == 429 else _error(response, payload)
-    if isinstance(key := payload.get("key"), str):
-        error.key = key
-    if isinstance(reason := payload.get("reason"), str):
-        error.reason = reason
-    raise error
+    raise _error(response, payload)
 
 
 def not_caught_up(word: str) -> Unavailable:
     """Return the error for a node that reports keys as missing before it has caught up."""
-    error = Unavailable(f"the node has not caught up with its cluster ({word})")
+    error = Unavailable(
+        f"The node has not caught up with its cluster ({word}), so it may be missing keys."
+    )
     error.reason = "behind"
-    return error
+    return with_hint(
+        error, "Retry later, or use another node. `gossipnode health` shows the cause."
+    )
 
 
 def require_caught_up(readiness: httpx.Response) -> None:
     """Raise `Unavailable` unless this response of `/readyz` shows that the node has caught up."""
-    if readiness.status_code == 429:
-        raise _throttled(readiness)
     payload = _object(readiness)
+    if readiness.status_code == 429:
+        raise _error(readiness, payload)
     words = {str(reason).partition(":")[0] for reason in payload.get("reasons", ())}
     # The node has caught up if it is ready. It has also caught up if it reports `starting` without
     # any `_CATCHING_UP` reason. Reject all other states. For example, a node that reports
@@ -104,16 +110,52 @@ def require_route(response: httpx.Response, ability: str) -> None:
     """Raise `Unsupported` if the response says that the node does not have this path."""
     if response.status_code not in {404, 405}:
         return
-    message = str(_object(response).get("message", ""))
-    if response.status_code == 405 or not message or message.startswith("Cannot "):
-        url = response.url.copy_with(query=None)
-        raise Unsupported(f"{url} is not found: the node is too old to {ability}, or it is no node")
+    payload = _object(response)
+    if _is_outcome_unknown(response, payload):
+        return
+    reason = _reason(response, payload)
+    if response.status_code == 405 or not payload.get("message") or reason == "no-route":
+        error = Unsupported(
+            f"{_status_line(response)} Either the node is too old to {ability}, or the server"
+            " isn't a gossipnode node."
+        )
+        error.reason = reason
+        hint = "Check the port and the path in the URL. If they are correct, upgrade the node."
+        raise with_hint(error, with_proxy_advice(hint, response.request))
 
 
 def require_copies(response: httpx.Response) -> None:
     """Raise `Unconfirmed` if the node stored the write but is too old to support `copies`."""
     if "copies" not in _object(response):
-        raise Unconfirmed("the write is made with one copy: the node is too old to wait for more")
+        error = Unconfirmed(
+            "The node stored the write, but is too old to wait for more than one copy."
+        )
+        raise with_hint(error, "Don't retry the write. To use `copies`, upgrade the node.")
+
+
+def unexpected(request: httpx.Request, problem: str) -> UnexpectedAnswer:
+    """Return the error for a response that a node wouldn't send. `problem` says what is wrong."""
+    error = UnexpectedAnswer(f"The response from {describe_server(request)} {problem}.")
+    return with_hint(error, with_proxy_advice(CHECK_URL, request))
+
+
+def describe_doubt(request: httpx.Request) -> str:
+    """Return a clause that says what may have happened if the response to this request is lost."""
+    return (
+        "the message may have been sent" if _is_message(request) else "the write may have happened"
+    )
+
+
+def lost_response_hint(request: httpx.Request) -> str:
+    """Return what to do if it is unknown whether the node accepted this write or message."""
+    if _is_message(request):
+        return "If you send it again, listeners may receive it twice."
+    return "Check whether the change was made before you retry, for example by reading the key."
+
+
+def _is_message(request: httpx.Request) -> bool:
+    path, _, _ = request.url.raw_path.partition(b"?")
+    return path.endswith(b"/gossip/messages")
 
 
 def _object(response: httpx.Response) -> dict[str, Any]:
@@ -125,71 +167,158 @@ def _object(response: httpx.Response) -> dict[str, Any]:
     return payload if isinstance(payload, dict) else {}
 
 
-def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
+def _reason(response: httpx.Response, payload: dict[str, Any]) -> str | None:
+    if isinstance(reason := payload.get("reason"), str):
+        return reason
+    if payload.get("success") is not False:
+        return None
+    return older_nodes.infer_reason(response, str(payload.get("message", "")))
+
+
+def _is_unconfirmed(response: httpx.Response, payload: dict[str, Any]) -> bool:
+    # The `copies` field distinguishes a node's 504 (too few confirmations) from a proxy's timeout.
+    return response.status_code == 504 and type(payload.get("copies")) is int
+
+
+def _is_outcome_unknown(response: httpx.Response, payload: dict[str, Any]) -> bool:
+    """Return whether a write or message may have been accepted, although the response is an error.
+
+    An unconfirmed write is known to be stored, even if a proxy had to send it twice.
+    """
+    if response.request.method == "GET" or _is_unconfirmed(response, payload):
+        return False
     status, message = response.status_code, str(payload.get("message", ""))
-    # Check the message, because a wrong path also returns 404, with "Cannot GET …". With
-    # GOSSIP_COMPAT_MISSING_200, a node returns 200 for a missing key.
-    if status in {200, 404} and message.startswith("Key "):
+    if older_nodes.may_still_happen(status, message):
+        return True
+    if payload.get("effect") == "unknown":
+        # The node may be unsure whether it has recorded the delete of a missing key. The caller
+        # still needs `KeyMissing`, because the key has no value in either case.
+        return payload.get("reason") != "missing-key"
+    # With a 5xx status, a node rejects a write only with 503 or 507, and always with a message. Any
+    # other 5xx response is a crash, or comes from a proxy that may have forwarded the write.
+    return response.is_server_error and not (status in {503, 507} and message)
+
+
+def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
+    """Return the exception for an error response, with the response's fields as its attributes."""
+    reason, hint = _reason(response, payload), payload.get("hint")
+    error: ClientError
+    if _is_outcome_unknown(response, payload):
+        error = AnswerLost(_with_doubt(response, str(payload.get("message", ""))))
+        # After a proxy's retry, the node's hint is about the second attempt only.
+        if not (hint and reason in _UNKNOWN_OUTCOME):
+            hint = with_proxy_advice(lost_response_hint(response.request), response.request)
+    else:
+        error = _known_error(response, payload, reason)
+        if response.request.method == "GET":
+            error.effect = "none"
+        elif payload.get("effect") in get_args(Effect) and not isinstance(error, Unconfirmed):
+            error.effect = payload["effect"]
+        elif reason == "missing-key" and "ifVersion" not in response.url.params:
+            # Release 0.9.0 records the delete of a missing key, but earlier releases don't.
+            error.effect = "unknown"
+    if isinstance(key := payload.get("key"), str):
+        error.key = key
+    error.reason = error.reason or reason
+    return with_hint(error, hint) if isinstance(hint, str) and error.hint is None else error
+
+
+def _known_error(
+    response: httpx.Response, payload: dict[str, Any], reason: str | None
+) -> ClientError:
+    """Choose the exception for an error whose outcome isn't in doubt."""
+    status, message = response.status_code, str(payload.get("message", ""))
+    # Check the reason, because a wrong path also returns 404. With GOSSIP_COMPAT_MISSING_200, a
+    # node returns 200 for a missing key.
+    if reason == "missing-key":
         is_guess = response.headers.get(STALE) == "provisional"
         return not_caught_up("provisional") if is_guess else KeyMissing(message)
-    if status in _ERROR_BY_STATUS:
-        return _refusal(status, message or f"HTTP {status} {response.reason_phrase}")
-    # A 507 without a message comes from a proxy, which may have forwarded the write.
-    if status == 507 and message:
-        return StateFull(message)
-    if response.is_server_error:
-        return _failure(response, payload, message)
-    if response.has_redirect_location:
-        return UnexpectedAnswer(f"{response.url} leads to {response.headers['Location']}: use that")
-    return UnexpectedAnswer(f"{response.url} is no node: HTTP {status} {message}".rstrip())
-
-
-def _throttled(response: httpx.Response) -> Unavailable:
-    """Return the error for a 429 response, after which nothing was written or sent."""
-    seconds, payload = parse_retry_after(response), _object(response)
-    error: Unavailable
-    if payload.get("success") is False and str(payload.get("message")).endswith(_CONGESTED):
-        error = Congested("the node has too many messages to send: nothing was sent")
-    else:
-        origin = f"{response.url.scheme}://{response.url.netloc.decode()}"
-        error = Unavailable(
-            f"{origin} is limiting requests (HTTP 429, retry after {seconds:.0f} s)"
-        )
-    error.retry_after = seconds
-    return error
-
-
-def _refusal(status: int, message: str) -> ClientError:
+    if status == 404 and reason in {"missing-member", "unreachable"}:
+        return MemberMissing(message)
+    if status == 429:
+        return _throttled(response, is_overloaded=reason == "overloaded")
+    if _is_unconfirmed(response, payload):
+        text = message or "The write is stored, but too few nodes confirmed it in time."
+        return Unconfirmed(text, copies=payload["copies"])
     # Release 0.2 rejects `copies` in a request body. It ignores `copies` in a query string, which
     # `require_copies` detects.
-    if status == 400 and message.endswith("unknown field `copies`"):
-        return Unsupported("the node is too old for copies; nothing was written")
-    return _ERROR_BY_STATUS[status](message)
+    if older_nodes.rejects_field(status, message, "copies"):
+        error = Unsupported("The node is too old for `copies`, so nothing was written.")
+        return with_hint(error, UPGRADE)
+    return _error_by_status(response, payload)
 
 
-def _failure(response: httpx.Response, payload: dict[str, Any], message: str) -> ClientError:
-    """Return the error for a 5xx response.
+def _error_by_status(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
+    status, message = response.status_code, str(payload.get("message", ""))
+    if status == 507 and message:
+        return StateFull(message)
+    kind = Unavailable if response.is_server_error else _ERROR_BY_STATUS.get(status)
+    if kind is None:
+        return _not_from_node(response, payload)
+    if message:
+        return kind(message)
+    hint = (
+        "This response seems to come from a proxy rather than from the node. Check the proxy's"
+        " log, and that the node is running."
+    )
+    return with_hint(kind(_status_line(response)), with_proxy_advice(hint, response.request))
 
-    If the response comes from a proxy, a write may still have reached the node.
-    """
-    # The `copies` field distinguishes a node's 504 (too few confirmations) from a proxy's timeout.
-    if response.status_code == 504 and type(payload.get("copies")) is int:
-        return Unconfirmed(
-            message or "the write is made, but lacks copies", copies=payload["copies"]
+
+def _not_from_node(response: httpx.Response, payload: dict[str, Any]) -> UnexpectedAnswer:
+    """Return the error for a response that a node doesn't send if the client's URL is correct."""
+    server, message = describe_server(response.request), payload.get("message")
+    if response.has_redirect_location:
+        text = f"The server at {server} redirects to {response.headers['Location']}"
+        hint = "The client doesn't follow redirects. Use the new address as the node's URL."
+    elif payload.get("success") is False and message:
+        text = f"The server at {server} responded with HTTP {response.status_code}: {message}"
+        # The node's hint for an unknown path is meant for people who write the path themselves.
+        if payload.get("hint") and payload.get("reason") != "no-route":
+            return UnexpectedAnswer(text)
+        hint = (
+            "Check the path in the node's URL. It normally has none, as in http://localhost:3001."
         )
-    text = message or f"HTTP {response.status_code} {response.reason_phrase}"
-    is_read = response.request.method == "GET"
-    is_refusal = response.status_code == 503 and message and MAY_STILL_HAPPEN not in message
-    if is_read or is_refusal:
-        return Unavailable(text)
-    if MAY_STILL_HAPPEN not in text:
-        text = f"{text}: {lost_response_hint(response.request)}"
-    return AnswerLost(text)
+    else:
+        text = (
+            f"The server at {server} isn't a gossipnode node. It responded with"
+            f" {_status(response)}, but not with a node's JSON."
+        )
+        hint = CHECK_URL
+    return with_hint(UnexpectedAnswer(text), with_proxy_advice(hint, response.request))
 
 
-def lost_response_hint(request: httpx.Request) -> str:
-    """Return a text that says what may have happened if the response to this request is lost."""
-    path, _, _ = request.url.raw_path.partition(b"?")
-    if path.endswith(b"/gossip/messages"):
-        return "the message may have been sent"
-    return "the write may have happened"
+def _throttled(response: httpx.Response, *, is_overloaded: bool) -> Unavailable:
+    """Return the error for a 429 response, after which nothing was written or sent.
+
+    A node is overloaded if its message queue is full, or too many large requests are waiting. Any
+    other 429 response comes from a rate limit, such as a REST framework throttle or a proxy.
+    """
+    seconds = parse_retry_after(response)
+    error: Unavailable
+    if is_overloaded:
+        error = Congested(
+            "The node has too many messages or requests waiting, so nothing was sent."
+        )
+    else:
+        server = describe_server(response.request)
+        error = Unavailable(
+            f"The server at {server} is limiting requests (HTTP 429, retry after {seconds:.0f} s)."
+        )
+    error.retry_after = seconds
+    return with_hint(error, "Retry later, and send fewer requests per second.")
+
+
+def _with_doubt(response: httpx.Response, message: str) -> str:
+    """Return the message of an error, extended if it doesn't say that the outcome is unknown."""
+    if older_nodes.may_still_happen(response.status_code, message):
+        return message
+    cause = as_sentence(message) if message else _status_line(response)
+    return f"{cause} Despite this error, {describe_doubt(response.request)}."
+
+
+def _status_line(response: httpx.Response) -> str:
+    return f"The server at {describe_server(response.request)} responded with {_status(response)}."
+
+
+def _status(response: httpx.Response) -> str:
+    return f"HTTP {response.status_code} {response.reason_phrase}".rstrip()

@@ -23,19 +23,20 @@ from gossipnode.client.arguments import allows_retry, as_float
 from gossipnode.client.endpoints import Call
 from gossipnode.client.errors import (
     AnswerLost,
-    BadRequest,
     ClientError,
     ConditionFailed,
     Congested,
+    Effect,
     KeyMissing,
     Unavailable,
     Unconfirmed,
-    UnexpectedAnswer,
     Unreachable,
+    as_sentence,
+    with_hint,
 )
 from gossipnode.client.failover import NodeSelector, Probe
-from gossipnode.client.responses import lost_response_hint
 from gossipnode.client.throttling import MAX_CALL_WAIT, Throttles, retry_after
+from gossipnode.client.transport_errors import to_client_error
 
 TIMEOUT: Final = 10.0
 """The seconds without progress after which a request fails. This exceeds the node's usual waits,
@@ -72,13 +73,8 @@ rate limit's `Retry-After` header can make a delay longer.
 STARTUP_DELAY: Final = 0.5
 """The seconds to pause before trying all URLs again, while waiting for a node to start."""
 
-AWAITS_TUNNEL: Final = "gossipnode.awaits_tunnel"
-"""The name of a request extension. It is true if the client has sent a `CONNECT` request to a
-proxy, but hasn't yet sent the request itself through the tunnel.
-"""
 FAILURES: Final = (ClientError, httpx.HTTPError, httpx.InvalidURL, UnicodeEncodeError)
 """The exceptions that a request can raise. The last two mean that the key can't be put in a URL."""
-_NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
 
 _log = logging.getLogger("gossipnode.client")
 
@@ -98,7 +94,8 @@ class Startup:
             raise error
         if not self._has_warned:
             self._has_warned = True
-            _log.warning("%s; waiting up to %g s for the node to start", error, self._seconds)
+            line = "%s Waiting up to %g seconds for the node to start."
+            _log.warning(line, as_sentence(error), self._seconds)
         return STARTUP_DELAY
 
 
@@ -144,6 +141,8 @@ class Attempts:
 
         These nodes are skipped for the rest of the current round of attempts.
         """
+        self._effect: Effect = "none"
+        """The effect of the attempts that have failed so far."""
         self._startup = startup
         self._may_move = only is None
         self._next: int | None = None
@@ -192,6 +191,11 @@ class Attempts:
         Raises `ClientError` if the request must not be retried, or no retries are left.
         """
         failure = to_client_error(error, is_read=self._is_read)
+        # A node that is waiting for its cluster records a delete, and yet responds that it is
+        # unavailable. The errors of later attempts must not claim that nothing has changed.
+        if failure.effect == "none":
+            failure.effect = self._effect
+        self._effect = failure.effect
         if isinstance(failure, Congested) and not failure.throttled:
             return self._back_off(failure)
         if is_transient(failure) or isinstance(failure, AnswerLost):
@@ -242,7 +246,7 @@ class Attempts:
             # There is no limit on the wait, so wait until at least one node may be contacted.
             node = min(waits, key=waits.__getitem__)
             if waits[node] > delay:
-                _log.warning("%s; waiting", errors[node])
+                _log.warning("%s Waiting for the rate limit to end.", as_sentence(errors[node]))
                 delay = waits[node]
         else:
             # Wait for the shortest `Retry-After`, if it is within `max_wait`. Without this wait,
@@ -294,7 +298,7 @@ def combine_errors(errors: Sequence[ClientError]) -> ClientError:
     if len(errors) == 1:
         return errors[0]
     kind = Unreachable if all(isinstance(each, Unreachable) for each in errors) else Unavailable
-    message = "; ".join(map(str, errors))
+    message = " ".join(map(as_sentence, errors))
     error = kind(message)
     if any(isinstance(each, Congested) for each in errors):
         error = Congested(message)
@@ -302,8 +306,11 @@ def combine_errors(errors: Sequence[ClientError]) -> ClientError:
     if isinstance(error, Unavailable):
         delays = (delay for each in errors if (delay := retry_after(each)) is not None)
         error.retry_after = min(delays, default=None)
+    reasons = {each.reason for each in errors} - {None}
+    error.reason = reasons.pop() if len(reasons) == 1 else None
+    error.effect = next((each.effect for each in errors if each.effect != "none"), "none")
     error.__cause__ = errors[-1]
-    return error
+    return with_hint(error, " ".join(dict.fromkeys(each.hint for each in errors if each.hint)))
 
 
 def backoff(failed: int) -> float:
@@ -315,48 +322,3 @@ def backoff(failed: int) -> float:
 def is_transient(error: ClientError) -> bool:
     """Whether the same request may succeed later."""
     return isinstance(error, Unreachable | Unavailable)
-
-
-def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
-    """Convert an exception from a request to a `ClientError`, unless it already is one."""
-    if isinstance(error, ClientError):
-        return error
-    failure = _translate(error, is_read=is_read)
-    failure.__cause__ = error
-    return failure
-
-
-def _translate(error: Exception, *, is_read: bool) -> ClientError:
-    if not isinstance(error, httpx.HTTPError):
-        return BadRequest(f"this cannot be sent: {error}")
-    awaits_tunnel = isinstance(error, httpx.TransportError) and error.request.extensions.get(
-        AWAITS_TUNNEL
-    )
-    match error:
-        case _ if isinstance(error, _NEVER_SENT) or awaits_tunnel:
-            path = " through the proxy" if awaits_tunnel else ""
-            return Unreachable(f"cannot reach {_where(error)}{path}: {_cause(error)}")
-        case httpx.LocalProtocolError() | httpx.UnsupportedProtocol():
-            return BadRequest(f"this cannot be sent: {_cause(error)}")
-        case httpx.TransportError():
-            lost = f"no answer from {_where(error)}: {_cause(error)}"
-            if is_read:
-                return Unavailable(lost)
-            return AnswerLost(f"{lost}: {lost_response_hint(error.request)}")
-        case _:
-            return UnexpectedAnswer(f"{_where(error)} sends no answer of a node: {_cause(error)}")
-
-
-def _where(error: httpx.HTTPError) -> str:
-    url = error.request.url
-    return f"{url.scheme}://{url.netloc.decode()}"
-
-
-def _cause(error: BaseException) -> str:
-    """Return the message of the underlying `OSError` if there is one, or else the error's own."""
-    inner: BaseException | None = error
-    while inner is not None:
-        if isinstance(inner, OSError) and inner.strerror:
-            return inner.strerror
-        inner = inner.__cause__ or inner.__context__
-    return str(error) or type(error).__name__

@@ -20,6 +20,7 @@ _HEARTBEATS: Final = frozenset({b"", b"worker", b"provisional", b"behind", b"min
 """The comments that a node sends as heartbeats. Any other comment comes from a gateway, and says
 nothing about the node.
 """
+_CHECK_URL: Final = "Check that the URL belongs to a node, and that no proxy changes its responses."
 
 T = TypeVar("T")
 
@@ -39,8 +40,7 @@ def expected_fields() -> Iterator[None]:
         yield
     except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise UnexpectedAnswer(
-            f"The server sent an event with a missing or invalid field ({error!r})."
-            " Check that the URL belongs to a node, and that no proxy changes its responses."
+            f"The server sent an event with a missing or invalid field ({error!r}). {_CHECK_URL}"
         ) from error
 
 
@@ -63,7 +63,7 @@ class EventReader:
             elif event := self._finished():
                 yield event
         if max(len(self._rest), len(self._data)) > LONGEST:
-            raise UnexpectedAnswer("the node sends an event without an end")
+            raise UnexpectedAnswer(f"The server sent an event of more than 1 MiB. {_CHECK_URL}")
 
     def _lines(self, received: bytes) -> list[bytes]:
         """Return the lines that these bytes complete. A line ends with CR, LF or CRLF."""
@@ -102,7 +102,9 @@ class EventReader:
             event_id = found[b"id"].decode() if b"id" in found else None
             return ServerSentEvent(kind, json.loads(data), event_id)
         except ValueError as error:
-            raise UnexpectedAnswer("the node sends an event that cannot be read") from error
+            raise UnexpectedAnswer(
+                f"The server sent an event that isn't valid JSON in UTF-8. {_CHECK_URL}"
+            ) from error
 
 
 class Stream(Iterator[T]):

@@ -28,8 +28,9 @@ from gossipnode.client.models import (
     Write,
 )
 from gossipnode.client.responses import require_caught_up
-from gossipnode.client.retry import FAILURES, RETRIES, TIMEOUT, Attempts, to_client_error
+from gossipnode.client.retry import FAILURES, RETRIES, TIMEOUT, Attempts
 from gossipnode.client.sse import Stream
+from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget, WatchTarget
 
@@ -420,8 +421,9 @@ class Client:
             2
         """
         deletion = batches.PrefixDeletion(prefix, copies, dry_run=dry_run)
-        while deletion.call is not None:
-            deletion.take(self._call(deletion.call))
+        with deletion.tracking_effect():
+            while deletion.call is not None:
+                deletion.take(self._call(deletion.call))
         return deletion.count
 
     def merge(self, lines: Sequence[bytes], *, copies: Copies | None = None) -> int:
@@ -1078,7 +1080,7 @@ class Client:
             ...     node.get("banner")
             ... except BadRequest as error:
             ...     print(error)
-            the client is closed
+            The client is closed. Create a new one for further calls.
         """
         self._connections.get().close()
 

@@ -29,9 +29,9 @@ import httpx
 
 from gossipnode.client.arguments import allows_retry, as_float
 from gossipnode.client.endpoints import Call
-from gossipnode.client.errors import ClientError, Unavailable, UnexpectedAnswer, WaitTimeout
+from gossipnode.client.errors import ClientError, Unavailable, WaitTimeout, as_sentence, with_hint
 from gossipnode.client.failover import NodeSelector, Probe
-from gossipnode.client.responses import INCOMPLETE, fields
+from gossipnode.client.responses import INCOMPLETE, fields, unexpected
 from gossipnode.client.retry import (
     TIMEOUT,
     Attempts,
@@ -39,10 +39,10 @@ from gossipnode.client.retry import (
     backoff,
     combine_errors,
     is_transient,
-    to_client_error,
 )
 from gossipnode.client.sse import COMMENT, EventReader, expected_fields
 from gossipnode.client.throttling import Throttles, retry_after
+from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch_targets import WatchTarget
 
 IDLE_TIMEOUT: Final = 40.0
@@ -233,7 +233,8 @@ class Watcher(Generic[T]):
         if self._on_synced is not None and read.stale in INCOMPLETE:
             # Reject an incomplete listing. The `on_synced` callback would treat it as all of the
             # data, and might write an empty configuration file, for example.
-            raise Unavailable(f"the node may lack the state of its cluster ({read.stale})")
+            error = Unavailable(f"The node may be missing its cluster's data ({read.stale}).")
+            raise with_hint(error, "Run `gossipnode health` to see the cause.")
         yield from self._target.take(read)
         if self.to_read is not None:
             return
@@ -278,7 +279,8 @@ class Watcher(Generic[T]):
         left = self._left()
         is_over = left < 0.01
         if is_over and self._has_started:
-            raise WaitTimeout(f"{self._target.name!r} did not come in time")
+            timeout = WaitTimeout(f"Timed out while waiting for the key {self._target.name!r}.")
+            raise with_hint(timeout, "Check the key's spelling, or allow more time.")
         if self._move_to is not None:
             log_move(self.node, self._move_to, self.nodes)
             self.node, self._move_to, self._complete = self._move_to, None, False
@@ -294,7 +296,8 @@ class Watcher(Generic[T]):
         if self._has_hello and self._has_others and isinstance(error, httpx.ReadTimeout):
             return 0.0
         failure = to_client_error(
-            error or Unavailable("the node ends the stream at once"), is_read=True
+            error or Unavailable("The node closed the stream before sending any events."),
+            is_read=True,
         )
         if not is_transient(failure):
             raise failure
@@ -313,7 +316,7 @@ class Watcher(Generic[T]):
         if waits[self.node] > delay and not self._keeps_trying:
             # Warn that a rate limit is delaying the start of the watch. If `_keeps_trying` is true,
             # skip this warning, because `_fail()` has logged one for the first failure.
-            _log.warning("%s; waiting", self._errors[-1])
+            _log.warning("%s Waiting for the rate limit to end.", as_sentence(self._errors[-1]))
         return waits[self.node]
 
     @property
@@ -338,7 +341,8 @@ class Watcher(Generic[T]):
         if is_over and not into_round:
             raise combine_errors(self._errors)
         if self._keeps_trying and self._failed == 1:
-            _log.warning("%s; trying %s", error, "the next node" if self._has_others else "again")
+            target = "the next node" if self._has_others else "again"
+            _log.warning("%s Trying %s.", as_sentence(error), target)
         if into_round:
             return 0.0
         if self._keeps_trying or allows_retry(self._retries, rounds - 1):
@@ -381,9 +385,10 @@ class Watcher(Generic[T]):
 def log_move(node: int, other: int, nodes: NodeSelector) -> None:
     """Log why a stream moves to another node."""
     if nodes.has_marked(node):
-        _log.warning("the node of URL %d is in doubt; moving to URL %d", node + 1, other + 1)
+        line = "The node at URL number %d may have stale data. Switching to URL number %d."
+        _log.warning(line, node + 1, other + 1)
     else:
-        _log.warning("returning to the first URL")
+        _log.warning("The node at the first URL is healthy again. Switching back to it.")
 
 
 def check_stream(response: httpx.Response) -> None:
@@ -394,4 +399,4 @@ def check_stream(response: httpx.Response) -> None:
     if not response.is_success:
         fields(response)
     if not response.headers.get("Content-Type", "").startswith("text/event-stream"):
-        raise UnexpectedAnswer(f"{response.url} brings no events")
+        raise unexpected(response.request, "isn't an event stream")

@@ -185,7 +185,11 @@ class SeenVersions:
                 gone.append(Change(key, deleted=True))
                 self._forget(key)
         if count := self._reverted + len(gone):
-            _log.warning("the node has lost or forgotten changes; keys that go back: %d", count)
+            _log.warning(
+                "The node has lost or forgotten changes, for example because it was restored from a"
+                " backup. The watch reports the node's current state of the affected keys (%d).",
+                count,
+            )
         self._unseen, self._reverted = set(), 0
         return gone
 

@@ -23,7 +23,7 @@ def test_set_reads_value_from_stdin(script: Script) -> None:
     for text in ("{", "[" * 100_000):
         done = script("set", "long", "--parse", given=text)
         assert (done.code, done.output) == (2, "")
-        assert done.errors.startswith("gossipnode: the value is not JSON: ")
+        assert done.errors.startswith("gossipnode: The value is not JSON: ")
 
 
 @pytest.mark.parametrize("value", ["-1", "-0.5", "-----BEGIN KEY-----"])
@@ -39,7 +39,7 @@ def test_error_for_value_starting_with_dash_suggests_double_dash(
 def test_dash_value_is_stored_literally_with_hint_if_stdin_is_piped(script: Script) -> None:
     for command in ("set", "send"):
         done = script(command, "dash", "-", given="piped")
-        assert (done.code, "leave VALUE out" in done.errors) == (0, True)
+        assert (done.code, "omit VALUE" in done.errors) == (0, True)
     assert script("get", "dash").output == "-\n"
     assert on_terminal(script.environment, "set", "dash", "-") == Ended(0, "")
 
@@ -82,8 +82,16 @@ def test_errors_print_one_line_with_specific_exit_code(script: Script, tmp_path:
         (script("set", "codes", "2", "--if-absent"), 4, "'codes' has a value"),
         (script("set", "codes", "2", "--if-version", "1"), 4, "'codes' does not have the"),
         (script("delete", "codes", "--if-version", "1"), 4, "'codes' does not have the"),
-        (away("get", "codes"), 5, f"cannot reach http://127.0.0.1:{CLOSED}: Connection refused"),
-        (script("get", "codes", "--url", "localhost"), 2, "'localhost' is no URL of a node"),
+        (
+            away("get", "codes"),
+            5,
+            f"The client cannot reach http://127.0.0.1:{CLOSED}: Connection refused.",
+        ),
+        (
+            script("get", "codes", "--url", "localhost"),
+            2,
+            "'localhost' can't be used as a node's URL",
+        ),
         (script("set", "k" * 513, "1"), 2, "A key has 1 to 512 bytes, this one 513"),
     ):
         assert (done.code, done.output) == (code, "")

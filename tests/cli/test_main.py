@@ -87,7 +87,7 @@ def test_help_shows_untruncated_summary_for_each_command(
         (["get", "--nothing"], "No such option: --nothing"),
         (["set", "a", "b", "--ttl", "x"], "Invalid value for '--ttl': "),
         (["set", "a", "b", "--if-version", "-1"], "Invalid value for '--if-version': "),
-        (["set", "a", "b", "--if-absent", "--if-version", "1"], "--if-absent and --if-version "),
+        (["set", "a", "b", "--if-absent", "--if-version", "1"], "Use either --if-absent or "),
         (["members", "--status", "x"], "Invalid value for '--status': 'x' is not one of "),
     ],
 )

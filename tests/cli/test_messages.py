@@ -93,7 +93,10 @@ def test_ask_command_counts_two_replies_from_same_member_as_one(
 ) -> None:
     with listening(script, "twice", "--exec", "cat"), listening(script, "twice", "--exec", "cat"):
         asked = script("ask", "twice", "v", "--count", "2", "--wait", "1")
-    refusal = "gossipnode: only 1 of 2 members replied in time\n"
+    refusal = (
+        "gossipnode: Only 1 of 2 members replied in time. Check that programs are listening to this"
+        " topic, or increase --wait.\n"
+    )
     assert asked == Ended(124, f"{node.client.node_id()}\tv\n", refusal)
 
 

@@ -191,13 +191,13 @@ def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[A
 @pytest.mark.parametrize(
     ("failure", "code", "doubt"),
     [
-        (None, ExitCode.UNKNOWN, "; the next 1,000 may have been written"),
-        ((200, b"<html>"), ExitCode.FAILED, "; the next 1,000 may have been written"),
+        (None, ExitCode.UNKNOWN, " The next 1,000 may have been written."),
+        ((200, b"<html>"), ExitCode.FAILED, " The next 1,000 may have been written."),
         ((507, {"success": False, "message": "full"}), ExitCode.REFUSED, ""),
         (
             (504, {"success": False, "message": "made", "copies": 1}),
             ExitCode.UNCONFIRMED,
-            "; the next 1,000 are written, but with too few copies",
+            " The next 1,000 were written, but with too few copies.",
         ),
     ],
 )
@@ -208,7 +208,7 @@ def test_import_reports_progress_if_node_fails_halfway(
     with failing_node((200, {"success": True, "newer": 1_000}), failure) as (address, bodies):
         done = run("import", saved(*export_of(*entries)), "--url", address)
     assert (done.code, len(bodies)) == (code, 2)
-    assert f"imported 1,000 of 2,500 entries, up to the key '0999'{doubt}; run the" in done.errors
+    assert f"Imported 1,000 of 2,500 entries, up to the key '0999'.{doubt} Run the" in done.errors
 
 
 @pytest.mark.parametrize(
@@ -331,7 +331,7 @@ def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -
     with failing_node((200, listed), (504, late)) as (address, bodies):
         done = run("delete", "--prefix", "a", "--copies", "2", "--url", address)
     assert (done.code, len(bodies)) == (ExitCode.UNCONFIRMED, 1)
-    assert "and 1 with too few copies" in done.errors
+    assert "1 of them with too few copies" in done.errors
 
 
 def test_local_import_rejects_copies_option(run: Run) -> None:

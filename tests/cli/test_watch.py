@@ -56,7 +56,10 @@ def test_wait_command_exits_when_awaited_value_is_available_or_timeout_expires(
         assert process.communicate(timeout=30) == ("new\n", "")
     late = script("wait", "never", "--timeout", "0.2")
     assert (late.code, late.output) == (124, "")
-    assert late.errors == "gossipnode: 'never' did not come in time\n"
+    assert late.errors == (
+        "gossipnode: Timed out while waiting for the key 'never'. Check the key's spelling, or"
+        " allow more time.\n"
+    )
 
 
 def test_watch_prints_each_change_in_one_line(script: Script, node: NodeProcess) -> None:
@@ -136,7 +139,10 @@ def test_watch_reports_exec_program_that_cannot_run(
     program.chmod(0o700)
     done = script("watch", "broken/", "--current", "--exec", quote(str(program)))
     assert (done.code, done.output) == (1, "")
-    assert done.errors == f"gossipnode: --exec cannot run '{program}': Exec format error\n"
+    assert done.errors == (
+        f"gossipnode: --exec cannot run '{program}': Exec format error. If it is a script, check"
+        " that its first line names an interpreter, as in `#!/bin/sh`.\n"
+    )
 
 
 def test_watch_json_passes_json_to_exec_program(script: Script, node: NodeProcess) -> None:
@@ -153,7 +159,7 @@ def test_wait_survives_node_restart(script: Script, node: NodeProcess) -> None:
     with waiting(script, node, "wait", "after-restart") as process:
         node.kill()
         assert process.stderr is not None
-        assert process.stderr.readline().endswith("; trying again\n")
+        assert process.stderr.readline().endswith(". Trying again.\n")
         node.bring_up()
         node.client.set("after-restart", "here")
         assert process.communicate(timeout=30) == ("here\n", "")
@@ -219,7 +225,9 @@ def test_exec_children_ignoring_sigterm_are_killed(
         node.client.set("deaf/a", 1)
         eventually((tmp_path / "pid").exists)
         process.terminate()
-        assert process.communicate(timeout=30)[1].endswith("after SIGTERM, and is killed\n")
+        assert process.communicate(timeout=30)[1].endswith(
+            "still running 5 seconds after SIGTERM.\n"
+        )
         eventually(lambda: not is_running(tmp_path / "pid"))
 
 

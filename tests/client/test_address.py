@@ -40,7 +40,7 @@ def test_loopback_address_bypasses_proxy(monkeypatch: pytest.MonkeyPatch) -> Non
 def test_unusable_proxy_url_raises_bad_request(monkeypatch: pytest.MonkeyPatch, proxy: str) -> None:
     monkeypatch.setenv("ALL_PROXY", proxy)
     for client in (Client, AsyncClient):
-        with pytest.raises(BadRequest, match="the proxy in the environment cannot be used"):
+        with pytest.raises(BadRequest, match="The proxy in the environment cannot be used"):
             client("http://node.example")
 
 

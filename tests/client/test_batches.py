@@ -117,14 +117,14 @@ def test_error_for_unsupported_endpoint_says_node_is_too_old() -> None:
 def test_truncated_or_html_export_response_raises() -> None:
     export = batches.Export("")
     export.lines(b'{"format":"gossipnode-state","release":1}\n')
-    with pytest.raises(Unavailable, match="last line"):
+    with pytest.raises(Unavailable, match="ended early"):
         export.finish()
     with pytest.raises(UnexpectedAnswer):
         batches.Export("").lines(b"<html>\n")
 
 
 def test_write_requires_value_but_accepts_none() -> None:
-    with pytest.raises(BadRequest, match="'k': a write needs a value"):
+    with pytest.raises(BadRequest, match="The write of 'k' has no value"):
         Write("k", ttl=5)
     assert Write("k", None).value is Write("k", delete=True).value is None
 

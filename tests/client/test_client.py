@@ -113,13 +113,13 @@ def test_node_without_peers_reports_isolated_health_and_lists_only_itself(
 
 def test_invalid_key_value_or_ttl_raises_bad_request_with_reason(client: Client) -> None:
     for value in (float("nan"), object()):
-        with pytest.raises(BadRequest, match="JSON cannot say this"):
+        with pytest.raises(BadRequest, match="can't be converted to JSON"):
             client.set("bad", value)
     with pytest.raises(BadRequest, match="not valid Unicode"):
         client.set("bad", "\ud800")
     for key in ("", "\ud800"):
         for ask in (client.get, client.wait):
-            with pytest.raises(BadRequest, match="the key is"):
+            with pytest.raises(BadRequest, match="The key"):
                 ask(key)
     for key in ("\ud800", "k" * 70_000):
         for ask in (

@@ -185,7 +185,7 @@ async def test_close_ends_write_during_tls_handshake(kind, is_proxied, monkeypat
             error = await outcome_of_closing(client, lambda: client.set("k", 1), received.done)
         finally:
             (await received).close()
-    assert repr(error) == "BadRequest('the client is closed')"
+    assert repr(error) == "BadRequest('The client is closed. Create a new one for further calls.')"
 
 
 async def test_close_ends_watch_waiting_for_retry_after(kind, server, retry_is_pending):
@@ -198,7 +198,7 @@ async def test_close_ends_watch_waiting_for_retry_after(kind, server, retry_is_p
 async def test_close_makes_pending_wait_raise(kind, server, stream_is_idle):
     client = kind(server.url)
     error = await outcome_of_closing(client, lambda: client.wait("k", newer_than=5), stream_is_idle)
-    assert repr(error) == "BadRequest('the client is closed')"
+    assert repr(error) == "BadRequest('The client is closed. Create a new one for further calls.')"
 
 
 @pytest.mark.parametrize("method", ["set", "ask"])
@@ -222,6 +222,6 @@ async def test_closed_client_raises_bad_request(kind, server, method):
     client = kind(server.url)
     await call(client.close)
     await call(client.close)
-    with pytest.raises(BadRequest, match="the client is closed"):
+    with pytest.raises(BadRequest, match="The client is closed"):
         await call(getattr(client, method), "k")
     assert server.requests == []

@@ -120,7 +120,7 @@ def test_http_504_raises_different_errors_depending_on_whether_node_or_proxy_sen
 def test_client_raises_if_older_node_does_not_support_replica_count_option() -> None:
     ignored = answer(200, {"success": True, "version": 7}, "DELETE")
     for copies in (2, "all"):
-        with pytest.raises(Unconfirmed, match="is made with one copy"):
+        with pytest.raises(Unconfirmed, match="too old to wait for more than one copy"):
             endpoints.delete("k", if_version=None, copies=copies).parse_response(ignored)
     assert endpoints.delete("k", if_version=None, copies=1).parse_response(ignored) == 7
     unknown = refused(400, "Invalid request body: Object contains unknown field `copies`", "POST")

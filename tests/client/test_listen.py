@@ -138,7 +138,12 @@ def test_listener_skips_query_that_expires_while_caller_is_busy(
     assert getattr(next(heard), "deadline", None) == listener.clock.now + 2
     listener.clock.now += 4
     assert listener.receive(b"".join(later) + message("plain")) == [9, "plain"]
-    assert caplog.messages == ["skipping the query 't' from a: its asker gave up 1.0 s ago"]
+    assert caplog.messages == [
+        (
+            "Skipping the query 't' from a, because its sender stopped waiting for replies 1.0"
+            " seconds ago."
+        )
+    ]
 
 
 @pytest.mark.parametrize("pause", [0.01, 10])

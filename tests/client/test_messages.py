@@ -115,7 +115,7 @@ def test_invalid_message_query_or_tag_raises_immediately(
     for wait in (-1, 301, float("inf")):
         with pytest.raises(BadRequest):
             client.ask("topic", 1, wait=wait)
-    with pytest.raises(BadRequest, match="no query"):
+    with pytest.raises(BadRequest, match="isn't a query"):
         client.reply(Message("somebody", "topic", 1), 2)
     for name, value in (("", "v"), ("a b", "v"), ("..", "v"), ("long", "x" * 1_024)):
         with pytest.raises(BadRequest):

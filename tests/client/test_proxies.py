@@ -86,7 +86,7 @@ def test_invalid_no_proxy_entry_logs_warning_only_if_request_uses_proxy(monkeypa
     monkeypatch.setenv("NO_PROXY", f"{entry},node.example")
     assert (proxy_of("http://node.example"), caplog.messages) == (None, [])
     assert proxy_of("http://10.0.0.5") == PROXY
-    assert f"ignoring {entry!r} in NO_PROXY" in caplog.text
+    assert f"Ignoring {entry!r} in NO_PROXY" in caplog.text
 
 
 def test_ipv6_range_in_no_proxy_variable_does_not_break_direct_requests(

@@ -16,7 +16,7 @@ from gossipnode.client import (
     UnexpectedAnswer,
 )
 from gossipnode.client.batches import Export
-from gossipnode.client.responses import fields, lost_response_hint, require_caught_up
+from gossipnode.client.responses import describe_doubt, fields, require_caught_up
 from tests.client.responses import answer, refused
 
 
@@ -63,7 +63,7 @@ def test_error_response_raises_matching_exception(
 
 def test_redirect_error_includes_target_url() -> None:
     moved = answer(308, b"", Location="https://node.example/gossip/data/k")
-    with pytest.raises(UnexpectedAnswer, match=r"leads to https://node\.example/"):
+    with pytest.raises(UnexpectedAnswer, match=r"redirects to https://node\.example/"):
         fields(moved)
 
 
@@ -105,4 +105,4 @@ def test_export_with_stale_header_raises_unless_partial_export_is_allowed(mark: 
 
 def test_lost_response_to_query_reports_that_message_may_have_been_sent() -> None:
     query = httpx.Request("POST", "http://node.example/gossip/messages?heartbeat=2")
-    assert lost_response_hint(query) == "the message may have been sent"
+    assert describe_doubt(query) == "the message may have been sent"

@@ -51,8 +51,8 @@ def test_permanent_error_is_not_retried(error: ClientError) -> None:
     ("error", "meant", "text"),
     [
         (NEVER_SENT, Unreachable, "cannot reach http://node.example:3001: refused"),
-        (LOST, AnswerLost, "no answer from .*: timed out: the write may have happened"),
-        (httpx.LocalProtocolError("no", request=REQUEST), BadRequest, "cannot be sent: no"),
+        (LOST, AnswerLost, r"no answer from .* \(timed out\), so the write may have happened"),
+        (httpx.LocalProtocolError("no", request=REQUEST), BadRequest, r"can't be sent \(no\)"),
         (httpx.DecodingError("zip", request=REQUEST), UnexpectedAnswer, "zip"),
     ],
 )

@@ -171,7 +171,7 @@ def test_watch_retry_limit_applies_only_before_first_connection(
     with caplog.at_level(logging.WARNING, "gossipnode.client"):
         pauses = [following.retry_delay(Unavailable("restarting")) for _ in range(50)]
     assert 0 < max(pauses) <= 5
-    assert caplog.messages == ["restarting; trying again"]
+    assert caplog.messages == ["restarting. Trying again."]
     with pytest.raises(Refused):
         following.retry_delay(Refused("no more"))
 
@@ -179,7 +179,7 @@ def test_watch_retry_limit_applies_only_before_first_connection(
 def test_stream_that_ends_immediately_counts_as_failed_attempt() -> None:
     following = follow("", current=False, retries=0)
     following.request()
-    with pytest.raises(Unavailable, match="at once"):
+    with pytest.raises(Unavailable, match="before sending any events"):
         following.retry_delay(None)
 
 

@@ -1,0 +1,105 @@
+"""Converts the exceptions of httpx to the client's own, which give the cause and a hint."""
+
+import socket
+import ssl
+from typing import Final
+
+import httpx
+
+from gossipnode.client.errors import (
+    AnswerLost,
+    BadRequest,
+    ClientError,
+    Unavailable,
+    Unreachable,
+    with_hint,
+)
+from gossipnode.client.proxies import describe_server, with_proxy_advice
+from gossipnode.client.responses import describe_doubt, lost_response_hint, unexpected
+
+AWAITS_TUNNEL: Final = "gossipnode.awaits_tunnel"
+"""The name of a request extension. It is true if the client has sent a `CONNECT` request to a
+proxy, but hasn't yet sent the request itself through the tunnel.
+"""
+_NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+
+
+def to_client_error(error: Exception, *, is_read: bool) -> ClientError:
+    """Convert an exception from a request to a `ClientError`, unless it already is one.
+
+    If the request was a read, the result's `effect` is `"none"` whatever went wrong.
+    """
+    if isinstance(error, ClientError):
+        failure = error
+    else:
+        failure = _translate(error, is_read=is_read)
+        failure.__cause__ = error
+    if is_read:
+        failure.effect = "none"
+    return failure
+
+
+def _translate(error: Exception, *, is_read: bool) -> ClientError:
+    if not isinstance(error, httpx.HTTPError) or isinstance(
+        error, httpx.LocalProtocolError | httpx.UnsupportedProtocol
+    ):
+        return BadRequest(
+            f"The request can't be sent ({_cause(error)}). Check the URL, the token and the"
+            " arguments for invalid characters or excessive length."
+        )
+    request, cause = error.request, _cause(error)
+    if not isinstance(error, httpx.TransportError):
+        return unexpected(request, f"can't be read ({cause})")
+    server = describe_server(request)
+    failure: ClientError
+    if isinstance(error, _NEVER_SENT) or request.extensions.get(AWAITS_TUNNEL):
+        failure = Unreachable(f"The client cannot reach {server}: {cause}.")
+        hint = _connection_hint(error)
+    elif is_read:
+        failure = Unavailable(f"The client got no answer from {server}: {cause}.")
+        hint = _silence_hint(error)
+    else:
+        doubt = describe_doubt(request)
+        failure = AnswerLost(f"The client got no answer from {server} ({cause}), so {doubt}.")
+        hint = f"{lost_response_hint(request)} {_silence_hint(error)}"
+    return with_hint(failure, with_proxy_advice(hint, request))
+
+
+def _connection_hint(error: httpx.TransportError) -> str:
+    match _os_error(error):
+        case ssl.SSLCertVerificationError():
+            return (
+                "Check that the certificate is current and matches the host name. To trust your own"
+                " certificate authority, set SSL_CERT_FILE to the path of its certificate."
+            )
+        case ssl.SSLError():
+            return "If the node doesn't use TLS, start its URL with http:// instead of https://."
+        case socket.gaierror():
+            return "The host name can't be resolved. Check its spelling and your DNS settings."
+        case _:
+            return "Check that the node is running, and that the URL has its host and port."
+
+
+def _silence_hint(error: httpx.TransportError) -> str:
+    if isinstance(error, httpx.TimeoutException):
+        return "The node may be frozen or overloaded, so check its process and its log."
+    if error.request.url.scheme == "http":
+        return "Check the node's log. If the node uses TLS, start its URL with https://."
+    return "Check the node's log."
+
+
+def _cause(error: BaseException) -> str:
+    """Return the message of the underlying `OSError` if there is one, or else the error's own."""
+    inner = _os_error(error)
+    # The timeouts of the async client have no message.
+    fallback = "timed out" if isinstance(error, httpx.TimeoutException) else type(error).__name__
+    return ((inner and inner.strerror) or str(error) or fallback).rstrip(".")
+
+
+def _os_error(error: BaseException) -> OSError | None:
+    inner: BaseException | None = error
+    while inner is not None:
+        if isinstance(inner, OSError) and inner.strerror:
+            return inner
+        inner = inner.__cause__ or inner.__context__
+    return None

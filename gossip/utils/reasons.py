@@ -54,8 +54,8 @@ HINTS: Final = {
         " check that it is correct."
     ),
     "forbidden": (
-        "The node's access rules don't allow this request. Use a token that allows it, or ask the"
-        " node's operator for access."
+        "The node's access rules don't allow this request. Ask the node's operator for a token that"
+        " allows it, or to change the setting that the message mentions."
     ),
     "owner": "Only the node whose ID is in the key can write it. Send the write to that node.",
     "unproven": (

@@ -91,7 +91,7 @@ async def test_a_limit_that_is_no_positive_integer_is_refused(
 
 
 async def test_a_long_listing_lets_other_tasks_run(port: FakePort) -> None:
-    port.hold(*(Entry(f"k{number}", 1, None) for number in range(20 * STEP)))
+    port.hold(*(Entry(f"k{number}", 1, b"1", expires_at=1) for number in range(20 * STEP)))
     turns = 0
 
     async def other() -> None:

@@ -9,6 +9,8 @@ FOREIGN = f"@0x{'1' * 64}/status"
 
 def test_delete_of_missing_key_reports_whether_tombstone_was_stored(node: NodeProcess) -> None:
     node.settings["GOSSIP_MAX_STATE_BYTES"] = str(2**20)
+    # Keys belong to a node only if authentication is enabled.
+    node.settings["GOSSIP_ADMISSION"] = "accept"
     node.bring_up()
     client = node.client
 

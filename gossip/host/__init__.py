@@ -6,6 +6,7 @@ Start with `runner`, which describes the steps of startup and shutdown.
 |---|---|
 | `runner` | start-up and shutdown, under every server |
 | `builder` | builds the engine from the core, the store and the transport |
+| `announcing` | the startup lines, the `ready` event, and health problems on a terminal |
 | `preparation` | migrates the tables and checks the databases before the engine is built |
 | `election` | elects the process that runs the engine |
 | `same_node` | checks that the elected process belongs to the same node as this process |

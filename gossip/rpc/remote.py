@@ -133,7 +133,7 @@ class RemoteNode:
             return (Problem.WORKER.reason(self.client.last_error),)
         if self.client.last(RemotePort.vitals).ready:
             return ()
-        return self.client.last(RemotePort.overview).reasons or ("not serving",)
+        return self.client.last(RemotePort.overview).readiness_reasons or ("not serving",)
 
     # `NodePort`
 
@@ -334,7 +334,9 @@ class RemoteNode:
 
     async def overview(self) -> Overview:
         found = await self._latest(RemotePort.overview)
-        reasons = tuple(dict.fromkeys((*found.reasons, *self.reasons)))
+        # Don't list a problem a second time in the wording of `/readyz`.
+        own = (reason for reason in self.reasons if reason not in found.readiness_reasons)
+        reasons = tuple(dict.fromkeys((*found.reasons, *own)))
         # Callers use `me.last_seen` as the current time, so update it even if the overview is
         # cached.
         me = msgspec.structs.replace(found.me, last_seen=instant().wall)

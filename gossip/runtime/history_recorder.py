@@ -53,6 +53,8 @@ _log = get_logger()
 _LOG_ONLY: Final = {
     NoticeKind.BOOTSTRAP_SILENT,
     NoticeKind.OWN_URL,
+    NoticeKind.NEW_CLUSTER,
+    NoticeKind.CLOCK_DIFFERS,
     NoticeKind.SHARED_URL,
     NoticeKind.INPUT_REFUSED,
 }

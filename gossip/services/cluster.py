@@ -21,6 +21,7 @@ from gossip.core.stats import MemberView, Overview
 from gossip.runtime import registry
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals
+from gossip.runtime.journal_errors import readiness_reason
 from gossip.runtime.ports import NodePort
 from gossip.runtime.problems import process_problems
 from gossip.services.dispatch import (
@@ -709,7 +710,8 @@ def ready() -> Readiness:
         return Readiness(ready=False, reasons=(Problem.STOPPING.reason(),))
     if found.port.ready:
         return Readiness(ready=True)
-    return Readiness(ready=False, reasons=found.reasons or ("not serving",))
+    reasons = tuple(map(readiness_reason, found.reasons))
+    return Readiness(ready=False, reasons=reasons or ("not serving",))
 
 
 def stale_for() -> float:

@@ -11,7 +11,8 @@ from gossip.core.health import Mark
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import Written
-from gossip.runtime.ports import STEP, Incomplete, NodePort, Unavailable, Unsure
+from gossip.runtime.ports import STEP, Incomplete, NodePort, Unavailable
+from gossip.runtime.ports import Unsure as Unsure  # noqa: PLC0414  # for the interfaces
 from gossip.runtime.tasks import running_loop
 from gossip.runtime.timers import instant
 from gossip.services.dispatch import (

@@ -45,7 +45,7 @@ async def test_cached_view_round_trips_through_json(plain: Any, port: FakePort) 
 
 
 def test_cached_view_from_another_release_is_rejected(plain: Any) -> None:
-    with pytest.raises(ValueError, match="not of this release"):
+    with pytest.raises(ValueError, match="wasn't written by gossipnode"):
         parse(plain | {"release": "0.0.1"})
 
 

@@ -53,11 +53,11 @@ def test_local_access_mode_with_cluster_keys_has_no_startup_warnings(tmp_path: P
     ("change", "warned"),
     [
         ({"GOSSIP_HTTP_ACCESS": "open"}, "other machines can still read all data"),
-        ({"GOSSIP_PUBLIC_URL": ""}, "GOSSIP_PUBLIC_URL is not set and defaults to localhost"),
+        ({"GOSSIP_PUBLIC_URL": ""}, "GOSSIP_PUBLIC_URL isn't set and defaults to localhost"),
         ({"GOSSIP_PUBLIC_URL": "ws://localhost:3001/ws"}, "GOSSIP_PUBLIC_URL points to localhost"),
         (
             {"GOSSIP_TLS_CERT_FILE": "node.pem", "GOSSIP_PUBLIC_URL": "ws://a.example/ws"},
-            "change the URL to wss://",
+            "Change the URL to start with wss://",
         ),
     ],
 )

@@ -245,5 +245,5 @@ async def test_a_limit_is_a_positive_integer_in_plain_digits(
 async def test_batch_rejects_invalid_only_if_argument(
     port: FakePort, only_if: Any, what: dict[str, Any]
 ) -> None:
-    with pytest.raises(services.EntryFault, match="`only_if` is"):
+    with pytest.raises(services.EntryFault, match="`only_if` must be"):
         await services.abatch([services.Write("k", only_if=only_if, **what)])

@@ -47,7 +47,7 @@ def test_token_is_not_created_if_stdout_and_stderr_go_to_same_file(tmp_path):
         command = [*COMMAND, "token", "shop"]
         code = subprocess.call(command, cwd=tmp_path, env=environment(), stdout=both, stderr=both)
     [line] = file.read_text().splitlines()
-    assert (code, line.endswith("redirect only standard output")) == (1, True)
+    assert (code, "Redirect only standard output" in line) == (1, True)
 
 
 def test_generated_token_scope_is_enforced_for_import_and_dry_run(tmp_path):

@@ -60,8 +60,8 @@ def test_import_warns_about_rounded_integers_and_duplicate_fields(
     ended = run("import", str(file), "--url", url(node))
     rounded, repeated, _result = ended.errors.splitlines()
     assert ended.code == ExitCode.DONE
-    assert rounded.endswith(f"rounded, unless you write them as text: 1 key ('{form}/big')")
-    assert repeated.endswith(f"only its last value: 1 key ('{form}/twice')")
+    assert rounded.endswith(f"you put them in quotes. This affects 1 key ('{form}/big').")
+    assert repeated.endswith(f"only its last value. This affects 1 key ('{form}/twice').")
 
 
 def test_merge_with_far_future_version_raises_bad_request(node: NodeProcess) -> None:
@@ -136,7 +136,7 @@ def test_error_in_last_line_imports_nothing(run: Run, node: NodeProcess) -> None
     good = [{"key": f"fault/{number}", "value": 1} for number in range(1_500)]
     done = run("import", saved(*good, {"key": "fault/x"}), "--url", url(node))
     assert done.code == ExitCode.FAILED
-    assert "given.json: line 1501 cannot be taken: it has neither `value`" in done.errors
+    assert "given.json. Error on line 1501: the entry has neither `value`" in done.errors
     assert node.client.data("fault/") == {}
 
 
@@ -144,7 +144,7 @@ def test_error_in_last_line_imports_nothing(run: Run, node: NodeProcess) -> None
     ("arguments", "expected"),
     [
         (["missing"], "missing: No such file"),
-        (["."], "no backup"),
+        (["."], "isn't a backup"),
         (["given.json", "--prefix", "typo/"], "no key begins with 'typo/'"),
     ],
 )
@@ -295,7 +295,7 @@ def test_import_rejects_empty_prefix(run: Run) -> None:
     nobody = f"http://127.0.0.1:{free_port()}"
     done = run("import", saved({"a": 1}), "--overwrite", "--prefix", "", "--url", nobody)
     assert done.code == ExitCode.USAGE
-    assert "--prefix: it is empty" in done.errors
+    assert "--prefix: The prefix is empty" in done.errors
 
 
 @pytest.mark.parametrize(

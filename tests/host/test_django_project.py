@@ -147,17 +147,20 @@ def test_runserver_warns_if_management_commands_would_use_different_data_directo
 
 def test_invalid_gossip_prefixed_variable_is_rejected(environment: pytest.MonkeyPatch) -> None:
     environment.setenv("GOSSIP_PUBLIC_URL", "/static")
-    with pytest.raises(ImproperlyConfigured, match="GOSSIP_PUBLIC_URL='/static' must be"):
+    with pytest.raises(ImproperlyConfigured, match="GOSSIP_PUBLIC_URL='/static' is invalid"):
         configure(project())
 
 
 @pytest.mark.parametrize(
     ("given", "expected"),
     [
-        ({"GOSSIP_FANUOT": 5}, "'GOSSIP_FANUOT' is not a variable of a node: did you mean GOSSIP_"),
-        ({"FANOUT": 5}, "'FANOUT' is not a variable of a node: did you mean GOSSIP_FANOUT?"),
-        ({"GOSSIP_FANOUT": "many"}, "GOSSIP_FANOUT='many' must be an integer from 1 to 64"),
-        ({"PUBLIC_URL": "/static"}, "PUBLIC_URL='/static' must be a URL"),
+        ({"GOSSIP_FANUOT": 5}, "'GOSSIP_FANUOT' isn't a gossipnode setting. Did you mean GOSSIP_"),
+        ({"FANOUT": 5}, "'FANOUT' isn't a gossipnode setting. Did you mean GOSSIP_FANOUT?"),
+        (
+            {"GOSSIP_FANOUT": "many"},
+            "GOSSIP_FANOUT='many' is invalid. It must be an integer from 1",
+        ),
+        ({"PUBLIC_URL": "/static"}, "PUBLIC_URL='/static' is invalid. It must be an http://"),
         ({"DATABASE_URL": "postgres://db/x"}, "DATABASE_URL applies only to a standalone node"),
         (["GOSSIP_FANOUT"], "GOSSIP must be a dict"),
     ],

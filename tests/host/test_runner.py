@@ -189,7 +189,7 @@ async def test_unreadable_cluster_keys_file_prevents_startup(
     settings: NodeSettings, tmp_path: Path
 ) -> None:
     variables = {"GOSSIP_DATA_DIR": "data", "GOSSIP_CLUSTER_KEYS_FILE": "missing.keys"}
-    with pytest.raises(ConfigurationError, match=r"missing\.keys: it cannot be read"):
+    with pytest.raises(ConfigurationError, match=r"missing\.keys .* The file can't be read"):
         await start(load(variables, tmp_path))
     assert not settings.data_dir.exists()
 

@@ -410,7 +410,7 @@ async def test_invalid_tls_file_error_includes_variable_and_path(
     with pytest.raises(ConfigurationError) as error:
         await served.start(tls_cert_file=files[certificate], tls_key_file=files.get(key))
     file = files[certificate if blamed == "CERT" else key]
-    assert str(error.value) == f"GOSSIP_TLS_{blamed}_FILE={file}: {fault}"
+    assert str(error.value).startswith(f"GOSSIP_TLS_{blamed}_FILE={file}: {fault}. ")
 
 
 @pytest.mark.parametrize("secure", [False, True], ids=["plain", "TLS"])

@@ -138,7 +138,7 @@ def test_standby_takes_over_after_cluster_keys_file_is_deleted(
     standby.settings["GOSSIP_CLUSTER_KEYS_FILE"] = str(keys)
     code, error = standby.fail_to_start()
     assert code == 1
-    assert f"GOSSIP_CLUSTER_KEYS_FILE={keys}: it cannot be read" in error
+    assert f"GOSSIP_CLUSTER_KEYS_FILE={keys} can't be used. The file can't be read" in error
 
     keys.write_text(write_key(new_key()))
     with started(standby):

@@ -96,6 +96,7 @@ def test_full_disk_is_reported_until_space_is_freed(
         error = write_until_refused(node).removeprefix(REFUSED)
         assert error.startswith(errors)
         assert node.client.get("/readyz").status == 503
+        assert node.client.get("/readyz").json["reasons"] == [f"journal: {error}"]
 
         # Leave enough space for small transactions, whose success must not count as a recovery.
         os.truncate(filler, filler.stat().st_size - 300_000)

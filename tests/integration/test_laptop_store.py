@@ -108,7 +108,7 @@ def test_deployed_single_node_serves_development_data_but_rejects_peers(site, tm
         held.callback(peer.kill)
         peer.start()
         eventually(lambda: listens(peer.port), within=60)
-        eventually(lambda: b"a cluster is there" in peer.client.get("/gossip/health").body)
+        eventually(lambda: b"A cluster already exists" in peer.client.get("/gossip/health").body)
         assert (site.client.data(), peer.client.is_ready()) == ({"k": "laptop"}, False)
         assert site.tail().count("development_store") == 1
         [refusal] = re.findall("peer_refused.*", site.tail())

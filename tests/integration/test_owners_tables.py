@@ -159,7 +159,7 @@ def test_dumpdata_loaddata_and_flush_do_not_touch_separate_node_database(tmp_pat
     laptop = filled(Shop(tmp_path / "laptop"))
     dump = str(tmp_path / "dump.json")
     laptop.manage("dumpdata", "shop", "gossip", "-o", dump)
-    assert "replace the node's keys" in laptop.manage("loaddata", dump)
+    assert "replace the keys on this node" in laptop.manage("loaddata", dump)
     assert "deletes the node's keys" in laptop.manage("flush", "--noinput")
     shop = Shop(tmp_path / "shop", SEPARATE, **database)
     shop.manage("migrate")
@@ -334,7 +334,7 @@ def test_upgrade_from_0_7_moves_keys_out_of_project_database(tmp_path, database)
     # Starting once without the `separate()` call fails, and must not break the next start.
     settings = (file := shop.cwd / SETTINGS).read_text()
     file.write_text(settings.replace(SEPARATE, ""))
-    assert "lost `separate`" in shop.manage("rungossip", status=1)
+    assert "removed the `separate()` call" in shop.manage("rungossip", status=1)
     file.write_text(settings)
     assert "left_behind" not in assert_whole(shop)
     shutil.rmtree(shop.data_dir)
@@ -347,7 +347,7 @@ def test_existing_gossip_database_alias_is_ignored_until_separate_is_called(tmp_
     shop = of_0_7(tmp_path, IGNORED_ALIAS)
     assert_whole(shop)
     shop.add({SETTINGS: SEPARATE})
-    assert "gossip.sqlite3 holds a state that is not used" in shop.manage("rungossip", status=1)
+    assert "gossip.sqlite3 contains keys that are not used" in shop.manage("rungossip", status=1)
 
 
 def test_no_advice_to_drop_node_tables_when_both_aliases_use_same_database(tmp_path):

@@ -262,7 +262,7 @@ def test_rungossip_becomes_standby_for_daphne_behind_local_proxy(clone):
 def test_node_warns_about_dotenv_variables_missing_from_environment(clone, server):
     (clone.directory / ".env").write_text("GOSSIP_API_TOKENS=a-secret\nGOSSIP_FANOUT=4\n")
     [line] = clone.start(f"GOSSIP_FANOUT=4 {server.format(free_port())}").lines("dotenv_ignored")
-    assert "lacks GOSSIP_API_TOKENS: " in line
+    assert "ignores GOSSIP_API_TOKENS in that file" in line
     assert "set -a; . ./.env; set +a" in line
     assert "a-secret" not in line
 
@@ -310,7 +310,7 @@ def test_readme_commands_start_two_nodes_that_replicate_key(clone):
     program("curl")
     started = []
     for command in commands("README.md"):
-        line = command.text.partition(" #")[0].strip().replace("make run", RUNGOSSIP)
+        line = command.text.replace("make run", RUNGOSSIP)
         if re.search("daphne|rungossip", line):
             started.append(clone.start(line))
         elif command.shown:
@@ -318,7 +318,7 @@ def test_readme_commands_start_two_nodes_that_replicate_key(clone):
         elif line == ". .venv/bin/activate":
             # The README tells the reader to stop the first node here.
             started[0].stop()
-        elif line != "make test":
+        else:
             clone.run(line)
     entries, members = clone.admin(3001, "Entries", "Members")
     assert "banner" in entries
@@ -377,6 +377,6 @@ def test_second_runserver_fails_with_advice_to_set_port(clone):
     first, second = free_port(), free_port()
     clone.start(f"{RUNSERVER} {first}")
     refusal = clone.run(f"{RUNSERVER} {second}", status=1)
-    assert "For a second node, set the variable PORT" in refusal
+    assert "To start a second node, set the variable PORT" in refusal
     clone.start(f"PORT={second} {RUNSERVER} {second}")
     assert Client(first).node_id() != Client(second).node_id()

@@ -282,11 +282,23 @@ def test_simulategossip_prints_statistics_and_writes_svg_chart(tmp_path: Path) -
 @pytest.mark.parametrize(
     ("option", "value", "expected"),
     [
-        ("nodes", 2, "--nodes must be 3 to 20000"),
-        ("loss", 1.0, "--loss must be at least 0 and less than 1"),
-        ("latency", -1.0, "--latency must be a number that is not negative"),
-        ("churn", float("inf"), "--churn must be a number that is not negative"),
-        ("kills", 99, "--kills 99 must leave two of 5 nodes"),
+        ("nodes", 2, "--nodes must be 3 to 20000, not 2."),
+        (
+            *("loss", 1.0),
+            (
+                "--loss must be at least 0 and less than 1, not 1.0. For example, use 0.05 for a"
+                " loss of 5%."
+            ),
+        ),
+        ("latency", -1.0, "--latency must be a finite number of at least 0, not -1.0."),
+        ("churn", float("inf"), "--churn must be a finite number of at least 0, not inf."),
+        (
+            *("kills", 99),
+            (
+                "--kills 99 is too many, because two of the 5 nodes must remain. Use at most 3, or"
+                " raise --nodes."
+            ),
+        ),
         (
             "probe_interval",
             9,
@@ -311,7 +323,13 @@ def test_simulategossip_prints_statistics_and_writes_svg_chart(tmp_path: Path) -
                 " (30000). Raise the cleanup timeout, or lower the suspicion timeout."
             ),
         ),
-        ("picture", Path("/nowhere/x.svg"), "/nowhere/x.svg: cannot be written"),
+        (
+            *("picture", Path("/nowhere/x.svg")),
+            (
+                "Can't save the chart to /nowhere/x.svg. Check that its directory exists and is"
+                " writable."
+            ),
+        ),
     ],
 )
 def test_command_rejects_invalid_option_with_one_line_error(

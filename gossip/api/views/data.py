@@ -42,9 +42,8 @@ from gossip.core.replica.owned_keys import owner_of
 from gossip.core.stats import Overview
 from gossip.core.wire.encoding import encode_entry
 from gossip.formats.export import FIRST_LINE, last_line
-from gossip.runtime.ports import Unsure
 from gossip.services.batches import abatch_counted, amerge_counted
-from gossip.services.data import adelete_counted, aget_partial, aset_counted
+from gossip.services.data import Unsure, adelete_counted, aget_partial, aset_counted
 
 # The `Deprecation` header (RFC 9745) of the `/gossip/aside` endpoints: 2026-12-25 as a Unix time.
 _DEPRECATED = {"Deprecation": "@1798156800"}

@@ -1,0 +1,62 @@
+"""The command's errors say what to do, and `health` shows remedies on a terminal."""
+
+import re
+
+import pytest
+
+from gossip.utils.explanations import explain_reason, explain_status
+from gossip.utils.reasons import HINTS
+from gossipnode.cli.main import main
+from tests.support.asked_node import url
+from tests.support.command import Ended, Script, on_terminal
+from tests.support.ports import free_port
+from tests.support.process import NodeProcess
+from tests.support.waiting import eventually
+
+
+def unwrapped(text):
+    return " ".join(text.split())
+
+
+def test_error_line_ends_with_hint_from_node(script):
+    ended = script("set", "hinted", "x", "--copies", "9")
+    assert ended.code == 5
+    assert re.fullmatch(rf"gossipnode: .*[^.]\. {re.escape(HINTS['copies'])}\n", ended.errors)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "advice"),
+    [
+        (["put", "a", "b"], "Run `gossipnode --help`"),
+        (["set", "a", "Back", "soon"], "Put quotes around"),
+        (["get"], "Run `gossipnode get --help`"),
+        (["set", "a", "--parse", "{on: true}"], "double quotes"),
+        (["get", "a", "--url", "ws://localhost:3001/ws"], "Use the node's HTTP address"),
+    ],
+)
+def test_usage_error_says_what_to_do(capsys, arguments, advice):
+    assert main(arguments) == 2
+    assert advice in capsys.readouterr().err
+
+
+def test_health_explains_isolation_only_on_terminal(script):
+    assert script("health") == Ended(4, "isolated: 0 of 0 other members active\n")
+    shown = on_terminal(script.environment, "health")
+    assert shown.code == 4
+    assert explain_status("isolated").advice in unwrapped(shown.output)
+    assert len(on_terminal(script.environment, "health", "--json").output.splitlines()) == 1
+
+
+def test_health_shows_remedy_for_each_reason_only_on_terminal(tmp_path):
+    settings = {"GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{free_port()}/ws"}
+    node = NodeProcess(free_port(), tmp_path / "node", settings=settings)
+    script = Script(url(node), tmp_path)
+    node.start()
+    try:
+        eventually(lambda: "\nbootstrap: " in script("health").output, within=60)
+        piped, shown = script("health").output, on_terminal(script.environment, "health").output
+    finally:
+        node.kill()
+    advice = explain_reason("bootstrap").advice
+    assert advice in unwrapped(shown)
+    assert advice not in unwrapped(piped)

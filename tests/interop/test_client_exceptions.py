@@ -1,0 +1,117 @@
+"""Clients and nodes of different releases agree on the exception for each error."""
+
+import json
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster import Cluster
+from tests.support.process import ROOT, clean_environment
+from tests.support.released import RELEASE_0_8, RELEASE_0_9, checkout, run_from
+
+pytestmark = pytest.mark.full
+
+TOKEN = "a-token-of-the-test"
+SETTINGS = {
+    "GOSSIP_API_TOKENS": TOKEN,
+    "GOSSIP_MAX_STATE_BYTES": "1048576",
+    "GOSSIP_TAGS": "role=web",
+    # The paused peer must stay a member while the write waits for its confirmation.
+    "GOSSIP_SUSPICION_TIMEOUT": "60000",
+}
+RELEASES = {"0.8.0": RELEASE_0_8, "0.9.0": RELEASE_0_9}
+
+EXPECTED = {
+    "read of missing key": None,
+    "delete of missing key": ("KeyMissing", "applied"),
+    "conditional delete of missing key": ("KeyMissing", "none"),
+    "failed condition": ("ConditionFailed", "none"),
+    "failed condition in batch": ("ConditionFailed", "none"),
+    "invalid ttl": ("BadRequest", "none"),
+    "large value": ("BadRequest", "none"),
+    "wrong token": ("Refused", "none"),
+    "read at wrong path": ("UnexpectedAnswer", "none"),
+    "batch at wrong path": ("Unsupported", "none"),
+    "too many copies": ("Unavailable", "none"),
+    "forget of unknown member": ("MemberMissing", "none"),
+    "forget of running member": ("ConditionFailed", "none"),
+    "unknown recipient": ("MemberMissing", "none"),
+    "query to unknown recipient": ("MemberMissing", "none"),
+    "removal of configured tag": ("ConditionFailed", "none"),
+    "wait for missing key": ("WaitTimeout", "none"),
+    "full quota": ("StateFull", "none"),
+    "paused peer": ("Unconfirmed", "applied"),
+}
+"""The exception's class and `effect` for each mistake in `client_mistakes.py`."""
+
+
+@pytest.fixture(scope="module")
+def code(tmp_path_factory):
+    """The directory of each release's source code."""
+    directory = tmp_path_factory.mktemp("releases")
+    released = {name: checkout(directory / name, commit) for name, commit in RELEASES.items()}
+    return released | {"current": ROOT}
+
+
+@pytest.fixture(scope="module")
+def clusters(tmp_path_factory, code):
+    """A function that returns a running pair of nodes of a release."""
+    started = {}
+    with ExitStack() as stack:
+
+        def cluster_of(release):
+            if release not in started:
+                cluster = Cluster(tmp_path_factory.mktemp("nodes"), 2, settings=SETTINGS)
+                if release in RELEASES:
+                    for node in cluster:
+                        run_from(node, code[release])
+                stack.callback(cluster.kill)
+                # Unlike `bring_up`, this allows enough time to compile a release's source code.
+                cluster.revive()
+                started[release] = cluster
+            return started[release]
+
+        yield cluster_of
+
+
+def make_mistakes(client_code, cluster):
+    """Return the class and `effect` of each of this client's errors, and whether it has a key."""
+    node, peer = cluster
+    program = Path(__file__).with_name("client_mistakes.py")
+    done = subprocess.run(
+        [sys.executable, program, f"http://127.0.0.1:{node.port}", TOKEN, str(peer.pid)],
+        check=False,
+        env=clean_environment() | {"PYTHONPATH": str(client_code)},
+        capture_output=True,
+        text=True,
+        timeout=120,
+    )
+    assert done.returncode == 0, done.stderr
+    report = json.loads(done.stdout)
+    assert Path(report["client"]).is_relative_to(client_code)
+    return report["errors"]
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_old_client_raises_same_exceptions_for_current_node_as_for_own_release(
+    code, clusters, release
+):
+    own = make_mistakes(code[release], clusters(release))
+    assert make_mistakes(code[release], clusters("current")) == own
+    assert {name: error and error["class"] for name, error in own.items()} == {
+        name: error and error[0] for name, error in EXPECTED.items()
+    }
+
+
+@pytest.mark.parametrize("release", [*RELEASES, "current"])
+def test_current_client_raises_right_exception_and_effect_for_each_release(clusters, release):
+    errors = make_mistakes(ROOT, clusters(release))
+    expected = dict(EXPECTED)
+    if release in RELEASES:
+        # Release 0.9.0 records this delete and 0.8.0 doesn't, but their responses are the same.
+        expected["delete of missing key"] = ("KeyMissing", "unknown")
+    found = {name: error and (error["class"], error["effect"]) for name, error in errors.items()}
+    assert found == expected

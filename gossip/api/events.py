@@ -25,6 +25,7 @@ from gossip.conf.tokens import UNLIMITED, Rights
 from gossip.core.health import Mark
 from gossip.services import Change, ChangeKind, Entry, Watch
 from gossip.services.cluster import mark
+from gossip.services.data import Unsure
 from gossip.utils.sse import end, event
 
 HEARTBEAT: Final = 15.0
@@ -229,7 +230,8 @@ def _listing_mark() -> str | None:
     """
     stale = mark(listing=True)
     if stale in INCOMPLETE:
-        raise services.Unavailable(f"this node may lack entries of its cluster now ({stale})")
+        why = f"this node may lack entries of its cluster now ({stale})"
+        raise services.Unavailable(why) if stale == "worker" else Unsure("behind", why)
     return stale
 
 

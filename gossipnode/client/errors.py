@@ -90,8 +90,8 @@ class Unavailable(ClientError):
     """The node, or a proxy in front of it, can't handle the request at the moment.
 
     For example, the node may still be downloading the data, too few nodes may be connected to
-    satisfy `copies`, or a rate limit may apply. It is safe to retry later. The request had no
-    effect, except that a node that is waiting for its cluster may have recorded a delete.
+    satisfy `copies`, or a rate limit may apply. You can retry later. The request normally had
+    no effect, and `effect` reports the exceptions, such as a delete that the node has recorded.
 
     Attributes:
         retry_after: How many seconds to wait if the response was 429 Too Many Requests. For every

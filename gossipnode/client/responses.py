@@ -193,7 +193,8 @@ def _is_outcome_unknown(response: httpx.Response, payload: dict[str, Any]) -> bo
     if payload.get("effect") == "unknown":
         # The node may be unsure whether it has recorded the delete of a missing key. The caller
         # still needs `KeyMissing`, because the key has no value in either case.
-        return payload.get("reason") != "missing-key"
+        # Forgetting a member without a worker stays `Unavailable`, because it is safe to repeat.
+        return payload.get("reason") not in {"missing-key", "unavailable"}
     # With a 5xx status, a node rejects a write only with 503 or 507, and always with a message. Any
     # other 5xx response is a crash, or comes from a proxy that may have forwarded the write.
     return response.is_server_error and not (status in {503, 507} and message)
@@ -214,6 +215,8 @@ def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
             error.effect = "none"
         elif payload.get("effect") in get_args(Effect) and not isinstance(error, Unconfirmed):
             error.effect = payload["effect"]
+        elif isinstance(error, Unavailable | StateFull) and _is_gateway_error(response, payload):
+            error.effect = "unknown"
         elif reason == "missing-key" and "ifVersion" not in response.url.params:
             # Release 0.9.0 records the delete of a missing key, but earlier releases don't.
             error.effect = "unknown"
@@ -221,6 +224,11 @@ def _error(response: httpx.Response, payload: dict[str, Any]) -> ClientError:
         error.key = key
     error.reason = error.reason or reason
     return with_hint(error, hint) if isinstance(hint, str) and error.hint is None else error
+
+
+def _is_gateway_error(response: httpx.Response, payload: dict[str, Any]) -> bool:
+    """Return whether a 5xx response comes from a gateway, which may have forwarded the request."""
+    return response.is_server_error and payload.get("success") is not False
 
 
 def _known_error(

@@ -205,3 +205,14 @@ def test_error_response_names_proxy(connect, use_proxy, server):
     server.throttle(1, "50")
     with pytest.raises(Unavailable, match=f"through the proxy {httpx.URL(server.url).host}:"):
         connect("http://node.invalid").get("k")
+
+
+def test_forget_without_worker_raises_unavailable_with_unknown_effect():
+    response = failed(503, "no worker", "unavailable", effect="unknown")
+    error = raised_by(endpoints.forget("member"), response)
+    assert (type(error), error.effect) == (Unavailable, "unknown")
+
+
+def test_json_503_from_gateway_has_unknown_effect():
+    error = raised_by(DELETE, answer(503, b'{"message":"No upstream responded"}', "DELETE"))
+    assert (type(error), error.effect) == (Unavailable, "unknown")

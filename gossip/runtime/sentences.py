@@ -18,12 +18,14 @@ SENTENCES: Final = {
     "peer_left": "{peer} left.",
     "peer_removed": "{peer} hasn't responded, and is now considered lost.",
     "peer_updated": "{peer} changed its tags: {detail}",
-    "input_refused": "{peer}: {detail}",
-    "link_faulted": "{peer}: {detail}",
+    "input_refused": "Rejected a message or an update from a peer ({peer}).",
+    "link_faulted": "Disconnected a peer ({peer}), because it sent invalid input.",
     "dial_failed": "Can't connect to {url}.",
     "dialer_failed": "An unexpected error occurred while connecting to {url}.",
-    "fetch_refused": "Didn't download {url}.",
-    "fetcher_failed": "An unexpected error occurred while downloading {url}.",
+    "fetch_refused": "Can't download a legacy node's keys and values from {url}.",
+    "fetcher_failed": (
+        "An unexpected error occurred while downloading a legacy node's keys and values from {url}."
+    ),
     "rules_changed": "Reloaded the cluster keys and the list of allowed members.",
     "tls_reloaded": "Reloaded the TLS certificates.",
     # Starting and stopping
@@ -36,7 +38,7 @@ SENTENCES: Final = {
     "node_failed": "The node failed.",
     "task_failed": "The background task {task} failed.",
     "job_failed": "The job {job} failed.",
-    "site_startup_failed": "The site's own startup code failed.",
+    "site_startup_failed": "Your application's ASGI lifespan startup raised an exception.",
     "paused": (
         "This process didn't run for {seconds} seconds. Its machine may have been suspended or"
         " overloaded."
@@ -59,9 +61,9 @@ SENTENCES: Final = {
     "worker_recovered": "The node's worker is reachable again.",
     "node_connection_failing": "Can't reach the node.",
     "node_connection_recovered": "The node is reachable again.",
-    "lease_failing": "The election of the worker can't use Redis.",
-    "lease_recovered": "The election of the worker can use Redis again.",
-    "layer_failing": "The channel layer is failing.",
+    "lease_failing": "Can't use Redis, which decides which worker process runs the node.",
+    "lease_recovered": "Redis works again, so a standby worker can take over if necessary.",
+    "layer_failing": "Can't subscribe to the channel layer in Redis.",
     "layer_recovered": "The channel layer works again.",
     "publishing_failing": "Can't publish changes on the channel layer.",
     "publishing_recovered": "Changes are being published on the channel layer again.",
@@ -83,13 +85,69 @@ SENTENCES: Final = {
     "watcher_dropped": "Disconnected a watcher that read its events too slowly.",
     "listener_dropped": "Disconnected a listener that read its messages too slowly.",
     "template_read_failed": "A template couldn't read the key {key}.",
-    "constance_default": "Using the default values of {keys}.",
+    "constance_default": (
+        "Can't read the Constance settings {keys} from the node while the project is loading."
+    ),
     "query_expired": (
         "A listener skipped a query on the topic {topic}, because the sender had stopped waiting."
         " Give the sender a longer timeout, or make the listener faster."
     ),
 }
 """Maps an event to its sentence. The placeholders are the names of the event's fields."""
+
+_REPORT_BUG: Final = "This is probably a bug in gossipnode, so report it with the traceback."
+_CHECK_PEER: Final = "If this keeps happening, check that peer's settings and its log."
+_CHECK_REDIS: Final = "Check that Redis is running and isn't full, and check GOSSIP_REDIS_URL."
+
+ADVICE: Final = {
+    "input_refused": _CHECK_PEER,
+    "link_faulted": _CHECK_PEER,
+    "dialer_failed": _REPORT_BUG,
+    "fetch_refused": (
+        "If this keeps happening, check that the legacy node's HTTP API is reachable from this"
+        " machine."
+    ),
+    "fetcher_failed": _REPORT_BUG,
+    "node_failed": "Fix the cause, and start the node again unless it restarts automatically.",
+    "task_failed": f"{_REPORT_BUG} If the node misbehaves, restart this process.",
+    "job_failed": "The job restarts automatically. If it keeps failing, fix the cause.",
+    "site_startup_failed": (
+        "The server starts anyway. Fix the error in the traceback, and restart the server."
+    ),
+    "paused": "If this keeps happening, check the load on the machine or its hypervisor.",
+    "log_lines_dropped": "Check the terminal or the program that receives the log.",
+    "request_failed": _REPORT_BUG,
+    "lease_failing": (
+        "If a worker is already running the node, reads and writes continue to work, but no other"
+        f" worker can take over until Redis is back. {_CHECK_REDIS}"
+    ),
+    "layer_failing": (
+        "Until it works again, this process may be slower to notice that another worker has taken"
+        f" over. {_CHECK_REDIS}"
+    ),
+    "publishing_failing": (
+        "Your Channels consumers miss changes until this is fixed. Check whether the channel"
+        " layer's server is down or overloaded."
+    ),
+    "view_failing": (
+        "The node keeps serving requests, but if its worker stops, the web processes may report"
+        f" outdated members and health. {_CHECK_REDIS}"
+    ),
+    "admin_login_failed": "If you don't recognize repeated attempts, restrict access to the admin.",
+    "watcher_dropped": "If this keeps happening, make the watcher faster, or watch fewer keys.",
+    "listener_dropped": (
+        "The listener has missed messages. If this keeps happening, make it faster, or listen to"
+        " fewer topics."
+    ),
+    "template_read_failed": (
+        "If the read was in an `{% if %}` tag, the page may have shown the wrong branch."
+    ),
+    "constance_default": (
+        "Code that reads them this early may get their default values. Read them when they are"
+        " needed, such as in a view, instead of at import time."
+    ),
+}
+"""Maps an event to its consequences and its remedy, if the event's own fields don't give them."""
 
 _WITHOUT_DETAIL: Final = {
     "peer_joined",
@@ -104,7 +162,7 @@ _WITHOUT_DETAIL: Final = {
 
 
 def describe(fields: Mapping[str, object]) -> str:
-    """Return an event's sentence, followed by its `detail` and `remedy` fields.
+    """Return an event's sentence, followed by its `detail` and `remedy` fields and its advice.
 
     If the event has no usable sentence, the result also lists the fields whose values the text
     doesn't mention. The result isn't escaped, and may contain text from a peer.
@@ -119,6 +177,8 @@ def describe(fields: Mapping[str, object]) -> str:
     ]
     notes = [note for note in notes if note]
     if template:
+        if event in ADVICE:
+            notes.append(ADVICE[event])
         return " ".join([template.format_map(fields), *map(_as_sentence, notes)])
     text = " ".join(map(_as_sentence, notes or [event.replace("_", " ")]))
     hidden = {"event", "detail", "remedy"}

@@ -60,14 +60,26 @@ def _state_left_behind(alias: str) -> str | None:
         return None
     if not (left := _filled("default", belonging_in=alias)):
         return None
-    found = f"database still has the node's rows in {_names(left)}"
+    node = database_name(alias)
+    found = (
+        f"project's `default` database ({database_name()}) still has the node's rows in"
+        f" {_names(left)}"
+    )
+    guide = f'the script under "Drop the node\'s old tables" in {MOVE_GUIDE}'
     if contents().entries and not contents(alias=alias).entries:
         raise ConfigurationError(
-            f"The node's database {database_name(alias)} has no keys, and your {found}. Move the"
-            f" keys as {MOVE_GUIDE} describes. If you have already moved them, or have restored"
-            " your database from a backup, drop those tables instead."
+            f"Your settings give the node a separate database ({node}), but that database has no"
+            f" keys, and your {found}. Those rows may be the only copy of the keys, so move them to"
+            f' the separate database by following "Move existing data" in {MOVE_GUIDE}. If you'
+            " moved the keys earlier, or restored `default` from a backup of the node, and other"
+            " nodes have the current keys, this node can download them instead. In that case, back"
+            f" up `default`, and then drop those tables from it with {guide}."
         )
-    return f"Your {found}. To finish the move, drop those tables as {MOVE_GUIDE} describes."
+    return (
+        f"Your {found}. The node no longer uses those rows, because it now keeps its data in a"
+        f" separate database ({node}). Check that the running node has all of your keys, and back"
+        f" up `default`. Then drop those tables from `default` with {guide}."
+    )
 
 
 def _filled(alias: str, *, belonging_in: str) -> set[type[Model]]:

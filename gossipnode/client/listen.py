@@ -255,7 +255,11 @@ class Subscriber(MessageReader[Message | Gap]):
         error = error or Unavailable(_CLOSED)
         if not self._is_connected or isinstance(error, UnexpectedAnswer):
             return self._attempts.retry_delay(error)
-        _log.warning("%s Reconnecting.", as_sentence(to_client_error(error, is_read=True)))
+        _log.warning(
+            "%s Reconnecting. The listener may miss messages until then, and will report a gap."
+            " Missed messages can't be fetched again, so reload any data that depends on them.",
+            as_sentence(to_client_error(error, is_read=True)),
+        )
         self._restart()
         if isinstance(error, httpx.ReadTimeout):
             self.nodes.avoid(self._node)
@@ -332,4 +336,9 @@ def _message(event: ServerSentEvent, via: str = "", offset: float | None = None)
 
 
 def _reason(end: ServerSentEvent) -> str:
-    return str(end.data.get("message") or f"The node closed the stream ({end.data.get('reason')}).")
+    """Say why the node ended a stream. `retry_delay` adds what the caller may have missed."""
+    if message := end.data.get("message"):
+        return as_sentence(f"The node closed the stream: {message}")
+    if reason := end.data.get("reason"):
+        return f"The node closed the stream, and gave only the reason code {reason!r}."
+    return "The node closed the stream without giving a reason."

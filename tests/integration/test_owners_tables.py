@@ -134,7 +134,7 @@ def test_documented_procedure_restores_rows_from_backup_after_disk_loss(tmp_path
         assert "still uses" in shop.shell(DROP, status=1)
 
         shutil.rmtree(shop.data_dir)
-        assert "has no keys, and your database still" in shop.manage("rungossip", status=1)
+        assert "has no keys, and your project's `default`" in shop.manage("rungossip", status=1)
         peers = shop.settings.pop("GOSSIP_BOOTSTRAP_PEERS")
         assert "GOSSIP_BOOTSTRAP_PEERS" in shop.shell(DROP, status=1)
         shop.settings["GOSSIP_BOOTSTRAP_PEERS"] = peers
@@ -325,7 +325,7 @@ def test_upgrade_from_0_7_moves_keys_out_of_project_database(tmp_path, database)
         assert "node_url" in shop.manage("rungossip", status=1)
         (shop.data_dir / "database").unlink()
     for _ in range(2):
-        assert "has no keys, and your database still" in shop.manage("rungossip", status=1)
+        assert "has no keys, and your project's `default`" in shop.manage("rungossip", status=1)
     assert "has no keys" in shop.manage("migrate", "--database", "gossip")
     shop.shell(DROP, status=1)
     type_in(shop, IMPORT)

@@ -37,15 +37,19 @@ def lines(code, **options):
 
 
 def test_peers_are_called_by_name_even_in_events_that_have_only_their_id():
+    refused = (
+        "WARNING Rejected a message or an update from a peer ({}). Ignored a frame. If this keeps"
+        " happening, check that peer's settings and its log. [input_refused]"
+    )
     assert lines(
         f"refused = Notice(NoticeKind.INPUT_REFUSED, {ID!r}, 'Ignored a frame.')\n"
         "logs.log_notice(refused)\n"
         f"logs.log_notice(Notice(NoticeKind.PEER_JOINED, {ID!r}, 'ws://a/ws', 'web-1'))\n"
         "logs.log_notice(refused)"
     ) == [
-        "WARNING 0x01234567…abcdef: Ignored a frame. [input_refused]",
+        refused.format("0x01234567…abcdef"),
         "INFO    web-1 joined.",
-        "WARNING web-1: Ignored a frame. [input_refused]",
+        refused.format("web-1"),
     ]
 
 
@@ -73,7 +77,8 @@ def test_control_characters_from_peers_and_libraries_are_escaped():
     assert all(character.isprintable() or character == "\n" for character in output)
     assert f"{ESCAPED} changed its tags: {ESCAPED}\n" in output
     assert f"ERROR   {ESCAPED} [{ESCAPED}]\n" in output
-    _, traceback = output.split("The node failed. [node_failed]\n")
+    advice = "Fix the cause, and start the node again unless it restarts automatically."
+    _, traceback = output.split(f"The node failed. {advice} [node_failed]\n")
     assert "ValueError" in traceback
     assert all(line.startswith("    ") for line in traceback.splitlines())
 

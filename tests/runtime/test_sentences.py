@@ -7,7 +7,7 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.runtime.listeners import LISTENERS
-from gossip.runtime.sentences import SENTENCES, describe, placeholders
+from gossip.runtime.sentences import ADVICE, SENTENCES, describe, placeholders
 from gossip.runtime.watchers import OF_CHANGES
 from tests.support.process import ROOT
 
@@ -88,6 +88,12 @@ def test_sentences_use_only_existing_events_and_fields(events):
 )
 def test_event_without_usable_sentence_is_described_by_its_fields(fields, text):
     assert describe(fields) == text
+
+
+def test_advice_follows_sentence_and_detail():
+    assert ADVICE.keys() <= SENTENCES.keys()
+    text = describe({"event": "lease_failing", "detail": "Redis: refused"})
+    assert text == f"{SENTENCES['lease_failing']} Redis: refused. {ADVICE['lease_failing']}"
 
 
 def test_braces_in_field_values_are_not_expanded():

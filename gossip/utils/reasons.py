@@ -20,8 +20,9 @@ HINTS: Final = {
     # The request is wrong.
     "invalid": (
         "Correct the request and send it again. A body must be valid JSON, with strings in double"
-        ' quotes. For example, POST /gossip/data expects {"key": "banner", "value": "Hello"}. Open'
-        " /api/docs on the node to see what each endpoint expects."
+        ' quotes. For example, POST /gossip/data expects {"key": "banner", "value": "Hello"}, and'
+        " an optional `ttl` must be a number of seconds. Open /api/docs on the node to see what"
+        " each endpoint expects."
     ),
     "too-large": (
         "Send less data in each request. A value can be up to 128 KiB, and a batch up to 1 MiB."
@@ -30,7 +31,7 @@ HINTS: Final = {
     "media-type": "Send uncompressed JSON, and add the header `Content-Type: application/json`.",
     "method": (
         "Use one of the methods in the response's Allow header. To write a key, use"
-        " PUT /gossip/data/KEY or POST /gossip/data."
+        " PUT /gossip/data/KEY or POST /gossip/data. To delete a key, use DELETE /gossip/data/KEY."
     ),
     "no-route": (
         "Check the path in the URL. For example, the path of a key is /gossip/data/KEY. Open"
@@ -45,8 +46,8 @@ HINTS: Final = {
     "tags": "A node's tags can total up to 1,024 bytes. Remove or shorten some of them.",
     # The client isn't allowed to do this.
     "host": (
-        "The node doesn't recognize the host name in the URL. Add that name to the setting that"
-        " the message mentions, and restart the node."
+        "The node doesn't recognize the host name in the URL. Add that name, without the port, to"
+        " the setting that the message mentions, and restart the node."
     ),
     "unauthenticated": (
         "Send one of the node's tokens in the header `Authorization: Bearer TOKEN`. For the"
@@ -72,7 +73,9 @@ HINTS: Final = {
         "The recipient can't receive messages. Run `gossipnode members` to check its ID and status."
     ),
     "member-running": (
-        "A running member can't be forgotten. Stop it, and it leaves the cluster by itself."
+        "A running member can't be forgotten, and a node can't forget itself. Stop the member, and"
+        " it normally leaves the cluster by itself. If another node lists it as lost afterwards,"
+        " ask that node to forget it."
     ),
     "condition": (
         "The key doesn't have the version that you expected. Read it again, and retry with its"
@@ -137,6 +140,12 @@ _FULL_DISK_HINT: Final = (
     "The disk that holds the node's database is full. Free some space on it, and then retry. You"
     " don't need to restart the node."
 )
+_NOT_WEBSOCKET: Final = "This path speaks WebSocket"
+"""The start of the message for a plain HTTP request to `/ws`."""
+_NOT_WEBSOCKET_HINT: Final = (
+    "/ws is only for connections from other nodes. Clients use the paths under /gossip/, such as"
+    " /gossip/data/KEY. Open /api/docs on the node to see all paths."
+)
 _PARTIAL_HINT: Final = "Some or all of the request may have taken effect."
 
 _BY_STATUS: Final = {
@@ -158,6 +167,8 @@ def hint_for(reason: str, message: str) -> str:
     """Return the advice for an error with this reason and message, or "" for an unknown reason."""
     if reason == "journal" and any(words in message for words in _FULL_DISK_ERRORS):
         return _FULL_DISK_HINT
+    if reason == "unsupported" and message.startswith(_NOT_WEBSOCKET):
+        return _NOT_WEBSOCKET_HINT
     return HINTS.get(reason, "")
 
 

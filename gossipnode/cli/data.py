@@ -37,6 +37,10 @@ if TYPE_CHECKING:
     from gossipnode.client import Change, Client, Copies, Entry
 
 _RUN_AGAIN: Final = "Run the same command again to delete any remaining keys."
+_EQUALS_IN_KEY: Final = (
+    "The whole argument, including the `=`, is used as the key. To give a key and a value, separate"
+    " them with a space: `gossipnode set KEY VALUE`."
+)
 
 IfVersion: TypeAlias = Annotated[
     int | None,
@@ -96,7 +100,7 @@ def set_value(
         raise Failure("Use either --if-absent or --if-version, but not both.", ExitCode.USAGE)
     nodes = parsed_copies(copies)
     warn_of_dash(value)
-    given = read_input() if value is None else value
+    given = _read_value(key) if value is None else value
     wanted = parsed(given) if parse else given
     if not parse and sys.stderr.isatty() and given.lstrip()[:1] in {"{", "["}:
         print_stderr("The value is stored as a string. To store it as JSON, add --parse.")
@@ -106,6 +110,22 @@ def set_value(
         )
     if as_json:
         print_entry(entry, whole=True)
+
+
+def _read_value(key: str) -> str:
+    """Read the value from standard input, and print advice if VALUE may have been forgotten."""
+    if sys.stdin.isatty():
+        if "=" in key:
+            print_stderr(_EQUALS_IN_KEY)
+        print_stderr(
+            "Reading the value from the terminal, because VALUE was omitted. Press Ctrl-D on an"
+            " empty line to finish, or Ctrl-C to cancel."
+        )
+        return read_input()
+    value = read_input()
+    if "=" in key and not value:
+        print_stderr(f"The value is empty. {_EQUALS_IN_KEY}")
+    return value
 
 
 def delete(
@@ -164,8 +184,8 @@ def _delete_prefix(client: "Client", prefix: str, copies: "Copies | None") -> No
     except Unconfirmed:
         unconfirmed = len(deletion.in_flight)
         print_stderr(
-            f"Stopped after deleting {_keys(deletion.count + unconfirmed)}, {unconfirmed:,} of them"
-            f" with too few copies. {_RUN_AGAIN}"
+            f"Stopped after deleting {_keys(deletion.count + unconfirmed)}. The node deleted"
+            f" {unconfirmed:,} of them without confirmation from enough other nodes. {_RUN_AGAIN}"
         )
         raise
     except (ClientError, KeyboardInterrupt):

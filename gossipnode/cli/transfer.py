@@ -285,7 +285,7 @@ class _Sender:
         batch = f"The next {count}" if self._done else f"The first {count} entries"
         wrote_nothing = isinstance(error, ClientError) and error.effect == "none"
         if isinstance(error, Unconfirmed):
-            sentences.append(f"{batch} were written, but with too few copies.")
+            sentences.append(f"{batch} were written, but too few other nodes confirmed them.")
         elif self._in_flight and not wrote_nothing:
             sentences.append(f"{batch} may have been written.")
         if not sentences:

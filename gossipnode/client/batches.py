@@ -314,6 +314,9 @@ def _fields(response: httpx.Response) -> dict[str, Any]:
         # A node that is too old for batches responds to a large one with 413 rather than 404,
         # because it checks the size before the path. Mention that possible cause in the error.
         if response.status_code == 413 and error.key is None and error.reason is None:
-            hint = "Either the node is too old for batches, or a proxy allows less than 1 MiB."
+            hint = (
+                "If there is a proxy in front of the node, raise its limit for request bodies to"
+                " at least 1 MiB. Otherwise, the node is too old for batches, so upgrade it."
+            )
             raise BadRequest(f"{as_sentence(error)} {hint}") from None
         raise

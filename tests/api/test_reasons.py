@@ -87,6 +87,23 @@ async def test_hint_says_when_disk_is_full(
 
 
 @pytest.mark.parametrize(
+    ("request_line", "options", "advice"),
+    [
+        ("DELETE /gossip/data", {}, "DELETE /gossip/data/KEY"),
+        ("GET /ws", {}, "Clients use the paths under /gossip/"),
+        ("DELETE /gossip/peers/0xme", {}, "ask that node to forget it"),
+        ("POST /gossip/data", {"json": {"key": "k", "value": 1, "ttl": "60s"}}, "of seconds"),
+        ("GET /gossip/data", {"headers": {"Host": "other.example:3001"}}, "without the port"),
+    ],
+)
+async def test_hint_gives_remedy_for_common_mistake(
+    client: httpx.AsyncClient, request_line: str, options: dict[str, Any], advice: str
+) -> None:
+    response = await client.request(*request_line.split(), **options)
+    assert advice in response.json()["hint"]
+
+
+@pytest.mark.parametrize(
     "request_line", ["PUT /gossip/data/k", "DELETE /gossip/data/k", "PUT /v1/kv/k"]
 )
 async def test_unanswered_write_has_unknown_effect(

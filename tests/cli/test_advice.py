@@ -1,6 +1,10 @@
 """The command's errors say what to do, and `health` shows remedies on a terminal."""
 
+import os
+import pty
 import re
+import select
+import subprocess
 
 import pytest
 
@@ -8,7 +12,7 @@ from gossip.utils.explanations import explain_reason, explain_status
 from gossip.utils.reasons import HINTS
 from gossipnode.cli.main import main
 from tests.support.asked_node import url
-from tests.support.command import Ended, Script, on_terminal
+from tests.support.command import COMMAND, WITHIN, Ended, Script, on_terminal
 from tests.support.ports import free_port
 from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
@@ -16,6 +20,50 @@ from tests.support.waiting import eventually
 
 def unwrapped(text):
     return " ".join(text.split())
+
+
+def type_after_prompt(script, text, *arguments):
+    """Run the command with a terminal as its input, and type once it has printed something."""
+    keyboard, side = pty.openpty()
+    with subprocess.Popen(
+        [*COMMAND, *arguments], env=script.environment, stdin=side, stderr=subprocess.PIPE
+    ) as process:
+        try:
+            assert select.select([process.stderr], [], [], WITHIN)[0], "The command is silent."
+            os.write(keyboard, f"{text}\n\x04".encode())
+            errors = process.communicate(timeout=WITHIN)[1]
+        finally:
+            process.kill()
+            os.close(keyboard)
+            os.close(side)
+    return Ended(process.returncode, "", errors.decode())
+
+
+@pytest.mark.parametrize("key", ["typed", "typed=hello"])
+def test_set_says_that_it_reads_from_terminal(script, node, key):
+    ended = type_after_prompt(script, "text", "set", key)
+    assert (ended.code, node.client.data(key)[key]) == (0, "text\n")
+    assert "Reading the value from the terminal" in ended.errors
+    assert ("set KEY VALUE" in ended.errors) == ("=" in key)
+
+
+def test_import_says_that_it_reads_from_terminal(script, node):
+    ended = type_after_prompt(script, '{"pasted": 1}', "import", "-", "--url", url(node))
+    assert (ended.code, node.client.data("pasted")) == (0, {"pasted": 1})
+    assert "from the terminal" in ended.errors
+
+
+def test_set_shows_usage_for_key_with_equals_sign_only_without_value(script, node):
+    ended = script("set", "equals/a=b")
+    assert (ended.code, ended.output) == (0, "")
+    assert "set KEY VALUE" in ended.errors
+    assert script("set", "equals/c=d", given="piped") == Ended(0, "")
+    assert script("set", "equals/e=f", "") == Ended(0, "")
+    assert node.client.data("equals/") == {
+        "equals/a=b": "",
+        "equals/c=d": "piped",
+        "equals/e=f": "",
+    }
 
 
 def test_error_line_ends_with_hint_from_node(script):

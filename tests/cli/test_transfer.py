@@ -197,7 +197,7 @@ def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[A
         (
             (504, {"success": False, "message": "made", "copies": 1}),
             ExitCode.UNCONFIRMED,
-            " The next 1,000 were written, but with too few copies.",
+            " The next 1,000 were written, but too few other nodes confirmed them.",
         ),
     ],
 )
@@ -331,7 +331,7 @@ def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -
     with failing_node((200, listed), (504, late)) as (address, bodies):
         done = run("delete", "--prefix", "a", "--copies", "2", "--url", address)
     assert (done.code, len(bodies)) == (ExitCode.UNCONFIRMED, 1)
-    assert "1 of them with too few copies" in done.errors
+    assert "deleted 1 of them without confirmation from enough other nodes." in done.errors
 
 
 def test_local_import_rejects_copies_option(run: Run) -> None:

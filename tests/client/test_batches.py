@@ -110,7 +110,7 @@ def test_error_for_unsupported_endpoint_says_node_is_too_old() -> None:
     ):
         with pytest.raises(Unsupported, match="too old"):
             read(unknown)
-    with pytest.raises(BadRequest, match="too old"):
+    with pytest.raises(BadRequest, match=r"proxy.*raise its limit.*too old.*upgrade"):
         batch.parse_response(refused(413, "The body is too large", "POST"))
 
 

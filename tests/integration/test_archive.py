@@ -60,6 +60,15 @@ def test_import_fails_while_node_is_running(node: NodeProcess) -> None:
     assert "Traceback" not in errors
 
 
+def test_import_reports_missing_file_while_node_is_running(
+    node: NodeProcess, tmp_path: Path
+) -> None:
+    node.bring_up()
+    status, _, errors = gossip(node, "import", str(tmp_path / "nope.json"))
+    assert status == 1
+    assert "nope.json: No such file or directory. Check the path" in errors
+
+
 def test_import_and_export_errors_are_one_line(other: NodeProcess, tmp_path: Path) -> None:
     missing = tmp_path / "missing"
     for arguments, reason in (

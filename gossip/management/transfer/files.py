@@ -126,6 +126,11 @@ def _of_text(parts: Iterable[bytes], options: Options, spool: Spool) -> ImportPl
 @contextmanager
 def _reading(file: str) -> Iterator[BufferedReader]:
     if file == STDIO:
+        if sys.stdin.isatty():
+            sys.stderr.write(
+                "Reading the JSON to import from the terminal. Press Ctrl-D on an empty line to"
+                " finish, or Ctrl-C to cancel.\n"
+            )
         yield sys.stdin.buffer  # type: ignore[misc]  # it is a BufferedReader
     else:
         with Path(file).open("rb") as source:

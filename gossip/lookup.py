@@ -40,6 +40,7 @@ from gossip.core.replica.entries import Entry
 from gossip.runtime import registry
 from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
 from gossip.runtime.registry import NodeHandle
+from gossip.stores.files import file_in_the_way
 from gossip.stores.location import KEY_FILE, database_name, external_database
 from gossip.stores.lock import EngineLock
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads, is_tested
@@ -182,9 +183,7 @@ class Lookup(registry.Fallback):
     def why_no_node(self) -> str:
         node = settings.GOSSIP
         directory = f"GOSSIP_DATA_DIR={node.data_dir}"
-        # Choose the command to suggest. A site's web server already uses the default port, so
-        # suggest `--no-web`, unless the node needs its own port to communicate with peers.
-        if node.embedded and (node.redis_url or not node.bootstrap_peers):
+        if _needs_no_port(node):
             command = "`manage.py rungossip --no-web`"
         else:
             command = "`manage.py rungossip` on a free PORT,"
@@ -198,6 +197,20 @@ class Lookup(registry.Fallback):
             " directory"
         )
 
+    def no_node_advice(self) -> str | None:
+        node = settings.GOSSIP
+        if blocked := file_in_the_way(node.data_dir):
+            return blocked
+        if not can_have_threads():
+            return None
+        command = "rungossip --no-web`" if _needs_no_port(node) else "rungossip` on a free PORT"
+        redis = " and GOSSIP_REDIS_URL" if node.redis_url else ""
+        return (
+            f"This process can't find a running node for the data directory {node.data_dir}. Start"
+            f" one with `manage.py {command}. If the node is already running, run this code on the"
+            f" same machine, as the same user, and with the same GOSSIP_DATA_DIR{redis}."
+        )
+
     def _development_store(self) -> "Contents | None":
         """Return a summary of the node's database in development mode, or else None.
 
@@ -205,6 +218,15 @@ class Lookup(registry.Fallback):
         """
         stored, self._why_deployed = _judge_store() if _may_be_laptop() else (None, "")
         return stored
+
+
+def _needs_no_port(node: NodeSettings) -> bool:
+    """Return True if error messages should suggest `rungossip --no-web` instead of `rungossip`.
+
+    A site's web server already uses the default port, so its node should open a port only if it
+    needs one to communicate with peers.
+    """
+    return node.embedded and bool(node.redis_url or not node.bootstrap_peers)
 
 
 def _project_node() -> "RemoteNode | None":

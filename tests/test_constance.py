@@ -319,7 +319,9 @@ def test_missing_node_raises_operational_error_only_during_startup_and_migration
     project = Project(tmp_path, GUARDED | {"settings.py": FILES["settings.py"]})
     _, output = project.python("-c", PREPARES_AND_WORKS)
     assert output.count("guarded NoEngine no node") == output.count("constance_default") == 3
-    assert output.splitlines()[-1].startswith("gossip.services.dispatch.NoEngine: ")
+    *_, error, note = output.splitlines()
+    assert error.startswith("gossip.services.dispatch.NoEngine: ")
+    assert "manage.py rungossip" in note
 
 
 @pytest.mark.parametrize(

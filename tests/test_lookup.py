@@ -5,6 +5,7 @@ tests/integration/test_green.py and test_uwsgi.py.
 """
 
 import json
+import shutil
 import signal
 import sys
 from collections.abc import Iterator
@@ -65,7 +66,39 @@ def test_production_reads_need_existing_database_and_writes_need_running_node(
         assert refuses(shell, WRITE.format(3))
 
 
+def failed_write(project: Project) -> list[str]:
+    """Return the last two lines of the traceback of a write that fails."""
+    program = "import django; django.setup(); from gossip import services; services.set('k', 1)"
+    code, output = project.python("-c", program)
+    assert code == 1, output
+    return output.splitlines()[-2:]
+
+
+def test_traceback_of_write_without_node_says_how_to_start_one(project: Project) -> None:
+    message, note = failed_write(project)
+    assert "NoEngine: no node responds in" in message
+    assert "Start one with `manage.py rungossip --no-web`." in note
+
+
 # Development
+
+
+def test_traceback_names_file_in_place_of_data_directory(laptop: Project) -> None:
+    laptop.data_dir.parent.mkdir(parents=True, exist_ok=True)
+    laptop.data_dir.write_text("")
+    message, note = failed_write(laptop)
+    assert "NoEngine: no node responds in" in message
+    assert f"{laptop.data_dir} is a file, not a directory. Rename" in note
+
+
+def test_log_says_that_keys_are_gone_after_data_directory_is_deleted(laptop: Project) -> None:
+    with laptop.shell() as shell:
+        assert shell("services.set('old', 1).data") == 1
+        eventually(lambda: shell("logged"))
+        shutil.rmtree(laptop.data_dir)
+        eventually(lambda: "its keys are gone. The next write" in " ".join(shell("logged")))
+        assert "changes from its peers" not in " ".join(shell("logged"))
+        assert (shell(WRITE.format(2)), shell("value('old')")) == (2, None)
 
 
 def test_development_reads_return_empty_data_and_create_no_files(laptop: Project) -> None:

@@ -76,7 +76,8 @@ class Variable(Generic[T_co]):
             return self.parser.parse(text)
         except InvalidValue as invalid:
             shown = None if self.secret else invalid.text
-            why = f"is invalid. It must be {self.parser.allowed}."
+            subject = f"{invalid.problem} The value" if invalid.problem else "It"
+            why = f"is invalid. {subject} must be {self.parser.allowed}."
             if self.unit == "ms":
                 why += " The value is in milliseconds, so write 60000 for 60 seconds, for example."
             raise variable_error(self.name, shown, why) from None

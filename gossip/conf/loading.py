@@ -12,7 +12,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from gossip.conf.fields import Variable, text_of, variable_error
-from gossip.conf.parsers import AUTO
+from gossip.conf.parsers import AUTO, EVERY_ADDRESS
 from gossip.conf.settings import DEFAULT_PORT, NodeSettings
 from gossip.conf.variables import FIELDS, NAMES, OLD_BOOTSTRAP_PEERS, advice_for_unknown
 from gossip.core.config import SHORTEST_IDLE_TIMEOUT
@@ -32,6 +32,8 @@ _PLACEHOLDERS: Final = frozenset({"change-me-to-something-long", "replace-this-b
 """Example tokens from the documentation of earlier releases, which anyone could guess."""
 _HEARTBEATS: Final = 3
 """The suspicion timeout divided by the heartbeat interval, when one is derived from the other."""
+_SHORTEST_TIMEOUT: Final = SHORTEST_IDLE_TIMEOUT * 1000
+"""The shortest suspicion timeout that causes no warning, in milliseconds."""
 _OUR_PREFIXES: Final = ("GOSSIP_", "P2P_")
 _CLIENT_VARIABLES: Final = frozenset({"GOSSIP_TOKEN", "GOSSIP_URL"})
 """Variables of `gossipnode.client`, which may be set in the shell that starts a node."""
@@ -262,23 +264,27 @@ def likely_mistakes(environ: Mapping[str, str], node: NodeSettings) -> Iterator[
     """Yield a one-line warning for each setting that is accepted, but looks like a mistake."""
     yield from _deprecated_names(environ)
     yield from _unknown_names(environ)
+    yield from _wildcard_url_warnings(node)
     yield from _url_warnings(environ, node)
     yield from _exposure_warnings(node)
     yield from _token_warnings(node)
-    if node.suspicion_timeout < SHORTEST_IDLE_TIMEOUT * 1000:
+    if (timeout := node.suspicion_timeout) < _SHORTEST_TIMEOUT:
         yield (
-            f"GOSSIP_SUSPICION_TIMEOUT={node.suspicion_timeout} is in milliseconds, but the node"
-            f" always waits at least {SHORTEST_IDLE_TIMEOUT:g} seconds before it closes a silent"
-            f" connection. Set it to {SHORTEST_IDLE_TIMEOUT * 1000:g} or more, or unset it."
+            f"GOSSIP_SUSPICION_TIMEOUT={timeout} is in milliseconds, so it means"
+            f" {timeout / 1000:g} seconds, but the node always waits at least"
+            f" {SHORTEST_IDLE_TIMEOUT:g} seconds before it closes a silent connection. If you meant"
+            f" {timeout} seconds, set it to {timeout * 1000}. Otherwise, set it to"
+            f" {_SHORTEST_TIMEOUT:g} or more, or unset it."
         )
 
 
 def fixed_limits(node: NodeSettings) -> Iterator[str]:
     """Yield startup notes if `GOSSIP_SUSPICION_TIMEOUT` or `GOSSIP_MAX_TTL` is set to a number.
 
-    Each note compares the configured number with the default, `auto`.
+    Each note compares the configured number with the default, `auto`. A timeout that is too short
+    gets no note, because `likely_mistakes` already warns about it.
     """
-    if node.suspicion_timeout_given:
+    if node.suspicion_timeout_given and node.suspicion_timeout >= _SHORTEST_TIMEOUT:
         yield (
             f"GOSSIP_SUSPICION_TIMEOUT is {node.suspicion_timeout}, so a member must be silent for"
             f" at least {node.suspicion_timeout / 1000:g} seconds before this node suspects that"
@@ -347,6 +353,20 @@ def _unknown_names(environ: Mapping[str, str]) -> Iterator[str]:
             yield (
                 f"{name} is not a variable of this node, so the node ignores it."
                 f" {advice_for_unknown(name)}"
+            )
+
+
+def _wildcard_url_warnings(node: NodeSettings) -> Iterator[str]:
+    for name, url, who in (
+        ("GOSSIP_PUBLIC_URL", node.gossip_public_url, "Peers"),
+        ("PUBLIC_URL", node.public_url, "Clients on other machines"),
+    ):
+        if url and (host := place(url).host) in EVERY_ADDRESS:
+            example = url.replace(urlsplit(url).netloc, f"node1.example:{node.port}", 1)
+            yield (
+                f"{who} can't connect to {name}={url}, because {host} is only an address to listen"
+                f" on. Set {name} to an address that they can reach, such as {example}. To listen"
+                f" on all of this machine's addresses, set HOST={host}."
             )
 
 

@@ -31,6 +31,7 @@ HostRule: TypeAlias = str | Network
 """A lowercase host name, or an IP network that a peer's address is matched against."""
 
 AUTO = "auto"
+EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
 
 _HOST_NAME = re.compile(r"(?!-)[a-z0-9_-]{1,63}(?<!-)(\.(?!-)[a-z0-9_-]{1,63}(?<!-))*", re.ASCII)
 _URL = re.compile(r"(?P<scheme>\w+://)(?P<host>[^/:?#@\[\]]+)(?P<rest>.*)", re.DOTALL)
@@ -52,18 +53,22 @@ For example, with the prefix `/gossip/data/`, a request for `/gossip/data/admin/
 a key or the admin.
 """
 _FLAGS = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no": False}
-_EVERY_ADDRESS = ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
 _MAX_DIGITS = 18
 _MAX_DNS_LABEL = 63
 _VALID_HOST = "Its host must be an IP address, or a valid name whose last part isn't a number"
 
 
 class InvalidValue(ValueError):
-    """A variable's value is invalid. `text` is the invalid part, such as one item of a list."""
+    """A variable's value is invalid. `text` is the invalid part, such as one item of a list.
 
-    def __init__(self, text: str) -> None:
+    A parser with many rules can pass `problem`, which explains the broken rule in full sentences.
+    It must not quote the value, which may contain a secret.
+    """
+
+    def __init__(self, text: str, problem: str = "") -> None:
         super().__init__(text)
         self.text = text
+        self.problem = problem
 
 
 @dataclass(frozen=True)
@@ -187,7 +192,7 @@ def dialable_host() -> Parser[str]:
 
     def parse(text: str) -> str:
         found = _host(text)
-        if found in _EVERY_ADDRESS:
+        if found in EVERY_ADDRESS:
             raise InvalidValue(text)
         return found
 
@@ -288,10 +293,10 @@ def endpoint() -> Parser[str]:
     def parse(text: str) -> str:
         url = in_ascii(text)
         if gossip_url(url, Limits()) is None or not node_js_takes(url):
-            raise InvalidValue(text)
+            raise InvalidValue(text, _endpoint_problem(url))
         # DNS allows no label that is empty or longer than 63 characters.
         if not all(1 <= len(part) <= _MAX_DNS_LABEL for part in place(url).host.split(".")):
-            raise InvalidValue(text)
+            raise InvalidValue(text, "A part of the host name is empty or too long.")
         return url
 
     return Parser(
@@ -300,6 +305,21 @@ def endpoint() -> Parser[str]:
         f" can't have credentials, a query or a fragment, or be longer than {Limits().text} bytes."
         f" {_VALID_HOST}",
     )
+
+
+def _endpoint_problem(url: str) -> str:
+    """Return a sentence that says which rule an invalid WebSocket URL breaks."""
+    rules = {
+        "Write the value without brackets or quotes.": re.match(r"""[\[(]?\s*["']|\[ws""", url),
+        "The URL doesn't start with ws:// or wss://.": not re.match(r"(?i)wss?://", url),
+        "The URL contains whitespace.": re.search(r"\s", url),
+        "The URL contains credentials.": "@" in url,
+        "The URL has a query or a fragment.": "?" in url or "#" in url,
+        "The URL doesn't end in /ws.": not url.endswith("/ws"),
+        "The URL is too long.": len(url) > Limits().text,
+    }
+    broken = (problem for problem, is_broken in rules.items() if is_broken)
+    return next(broken, "The URL has an invalid host, port or character.")
 
 
 def token() -> Parser[str]:

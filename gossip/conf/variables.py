@@ -1,6 +1,7 @@
 """Lists a node's variables, formats them for `--help` and compares them between processes."""
 
 import difflib
+import re
 import textwrap
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -42,6 +43,38 @@ STANDALONE_ONLY: Final = frozenset(
 
 In the user's own Django project, these variables belong to the project, so the node ignores them.
 """
+_STEMS: Final = {variable.name.removeprefix("GOSSIP_"): variable.name for variable in VARIABLES}
+"""Maps each name without `GOSSIP_` to the full name. That prefix makes all names look similar."""
+_GUESSES: Final = {
+    r"(CLUSTER_|SHARED_)?(KEYS?|SECRET|PASSWORD)(_FILE)?|CLUSTER_TOKEN": (
+        "To let only your own nodes join, create a cluster key with `gossipnode key`, save it in a"
+        " file, and set GOSSIP_CLUSTER_KEYS_FILE to that file's path on every node."
+    ),
+    r"SECRET_KEY": (
+        "For a cluster key from `gossipnode key`, set GOSSIP_CLUSTER_KEYS_FILE to the path of a"
+        " file that contains it. For Django's secret key, set DJANGO_SECRET_KEY."
+    ),
+    r"(CLUSTER_|SEED_|BOOTSTRAP_)?(PEERS?|NODES|SEEDS?|JOIN)(_URLS?)?|(CLUSTER|BOOTSTRAP)_URLS?": (
+        "Did you mean GOSSIP_BOOTSTRAP_PEERS?"
+    ),
+    r"(HTTP|WS|WEB|SERVER|LISTEN|BIND)_PORT": "Did you mean PORT?",
+    r"(HTTP|SERVER|LISTEN|BIND)_(HOST|ADDRESS)|BIND|LISTEN": "Did you mean HOST?",
+    r"(API|AUTH|ADMIN|WRITE)_(KEYS?|TOKENS?)|TOKENS": "Did you mean GOSSIP_API_TOKENS?",
+    r"REDIS(_(HOST|PORT|PASSWORD|DB))?": "Did you mean GOSSIP_REDIS_URL?",
+    r"DATA(_PATH)?|DIR": "Did you mean GOSSIP_DATA_DIR?",
+    r"(TLS|SSL)_CA(_FILE)?": "Did you mean GOSSIP_CA_FILE?",
+    r"TLS_KEY": "Did you mean GOSSIP_TLS_KEY_FILE?",
+    r"MEMBERS": "Did you mean GOSSIP_MEMBERS_FILE?",
+    r"PUBLIC_(HOST|IP|ADDRESS|PORT)|WS_URL": "Did you mean GOSSIP_PUBLIC_URL?",
+    r"ALLOWED_ORIGINS": "Did you mean GOSSIP_CORS_ORIGINS?",
+    r"(CLUSTER_)?NAME": (
+        "To name the cluster, set GOSSIP_CLUSTER. To name this node, set GOSSIP_NODE_NAME."
+    ),
+}
+"""Advice for names that users are likely to guess, where spelling doesn't lead to the right one.
+
+Each regular expression must match the whole name, without `GOSSIP_`.
+"""
 
 
 def describe_variables() -> str:
@@ -50,11 +83,15 @@ def describe_variables() -> str:
 
 
 def advice_for_unknown(name: str) -> str:
-    """Return a sentence that suggests a similar variable name, or says where to find the names."""
-    if f"GOSSIP_{name}" in NAMES:
-        return f"Did you mean GOSSIP_{name}?"
-    if nearest := difflib.get_close_matches(name, NAMES, n=1, cutoff=0.75):
-        return f"Did you mean {nearest[0]}?"
+    """Suggest the variable that the user probably meant, or say where to find the names."""
+    stem = name.removeprefix("GOSSIP_")
+    for pattern, advice in _GUESSES.items():
+        if re.fullmatch(pattern, stem):
+            return advice
+    if nearest := difflib.get_close_matches(stem, _STEMS, n=1, cutoff=0.75):
+        # Both `PUBLIC_URL` and `GOSSIP_PUBLIC_URL` exist, so follow the user's choice of prefix.
+        is_bare = stem == name and nearest[0] in NAMES
+        return f"Did you mean {nearest[0] if is_bare else _STEMS[nearest[0]]}?"
     return "Check its spelling in docs/reference/settings.md, or remove it."
 
 

@@ -16,6 +16,7 @@ from typing import Final
 from django.conf import settings
 from django.db import connections
 
+from gossip.conf import NodeSettings
 from gossip.core.errors import GossipError
 from gossip.host.election import POLL_INTERVAL
 from gossip.host.launch import Role
@@ -24,6 +25,7 @@ from gossip.runtime import registry
 from gossip.runtime.ports import Unavailable
 from gossip.stores import sqlite
 from gossip.stores.lock import DirectoryTaken, EngineLock
+from gossip.stores.pinned_file import path_of
 from gossip.utils.log import get_logger
 
 START_WITHIN: Final = 10.0
@@ -127,3 +129,18 @@ class _NodeThread(Thread):
                 await asyncio.wait((running,), timeout=_WATCH_EVERY)
         runner.stop()
         await running
+        if runner.started.is_set():
+            _warn_if_data_is_gone(node)
+
+
+def _warn_if_data_is_gone(node: NodeSettings) -> None:
+    """Explain that the node has stopped because its directory and its SQLite file were deleted."""
+    is_sqlite = connections[node.database_alias].vendor == "sqlite"
+    files = (EngineLock(node.data_dir).path, path_of(node.database_alias))
+    if is_sqlite and not any(map(os.path.exists, files)):
+        detail = (
+            f"The data directory {node.data_dir} was deleted or moved, so the development node has"
+            " stopped and its keys are gone. The next write starts a new, empty node. If you need"
+            " the old keys, restore the directory from a backup."
+        )
+        _log.warning("data_dir_lost", data_dir=str(node.data_dir), detail=detail)

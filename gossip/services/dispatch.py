@@ -48,8 +48,11 @@ class NoEngine(GossipError):
 
     def __init__(self, *, ours: bool = False) -> None:
         """Build the error message. `ours` is True if this process is supposed to run the node."""
-        why = _OWN_NODE_DOWN if ours else registry.fallback().why_no_node()
-        super().__init__(registry.why_given_up() or registry.fallback().why_refused() or why)
+        fallback = registry.fallback()
+        known = registry.why_given_up() or fallback.why_refused()
+        super().__init__(known or (_OWN_NODE_DOWN if ours else fallback.why_no_node()))
+        if not (known or ours) and (advice := fallback.no_node_advice()):
+            self.add_note(advice)
 
 
 class UnknownKey(GossipError, KeyError):

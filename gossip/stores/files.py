@@ -29,12 +29,24 @@ def prepare_directory(data_dir: Path) -> None:
         with tempfile.TemporaryFile(dir=data_dir):
             pass
     except OSError as error:
-        advice = write_advice(
+        advice = file_in_the_way(data_dir) or write_advice(
             error, "Let this user create and write to that directory, or choose another one."
         )
         raise ConfigurationError(
             f"GOSSIP_DATA_DIR={data_dir} cannot be written ({error.strerror}). {advice}"
         ) from error
+
+
+def file_in_the_way(data_dir: Path) -> str | None:
+    """Return the cause and the remedy if the data directory or one of its parents is a file."""
+    for path in data_dir, *data_dir.parents:
+        # The methods of `Path` would raise an exception for the directory of another user.
+        if os.path.isfile(path):  # noqa: PTH113
+            return (
+                f"The data directory can't be created, because {path} is a file, not a directory."
+                " Rename or remove that file, or set GOSSIP_DATA_DIR to another path."
+            )
+    return None
 
 
 def write_advice(

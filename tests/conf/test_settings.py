@@ -318,6 +318,12 @@ def test_suspicion_timeout_below_two_seconds_causes_warning() -> None:
     assert settings(GOSSIP_SUSPICION_TIMEOUT="2000").warnings == ()
 
 
+def test_suspicion_timeout_meant_as_seconds_is_explained_only_once() -> None:
+    node = settings(GOSSIP_SUSPICION_TIMEOUT="30")
+    [text] = (*node.warnings, *fixed_limits(node))
+    assert "If you meant 30 seconds, set it to 30000." in text
+
+
 def test_startup_log_mentions_explicit_suspicion_timeout_and_hop_limit() -> None:
     timeout, hops = fixed_limits(settings(GOSSIP_SUSPICION_TIMEOUT="30000", GOSSIP_MAX_TTL="5"))
     assert "silent for at least 30 seconds" in timeout
@@ -356,6 +362,26 @@ def test_invalid_websocket_url_is_rejected(name: str, url: str) -> None:
     line = refusal(**{name: url})
     assert line.startswith(f"{name}='")
     assert "a ws:// or wss:// URL whose path ends in /ws" in line
+
+
+@pytest.mark.parametrize(
+    ("url", "problem"),
+    [
+        ("localhost:3001", "The URL doesn't start with ws:// or wss://."),
+        ("[::1]:3001", "The URL doesn't start with ws:// or wss://."),
+        ("http://h/ws", "The URL doesn't start with ws:// or wss://."),
+        ('["ws://h/ws"]', "Write the value without brackets or quotes."),
+        ("ws://a/ws ws://b/ws", "The URL contains whitespace."),
+        ("ws://user:pass@h/ws", "The URL contains credentials."),
+        ("ws://h/ws?a=1", "The URL has a query or a fragment."),
+        ("ws://h:3001", "The URL doesn't end in /ws."),
+        pytest.param(f"ws://h/{'a' * 512}/ws", "The URL is too long.", id="long"),
+        ("ws://h:65536/ws", "The URL has an invalid host, port or character."),
+        ("ws://a..example/ws", "A part of the host name is empty or too long."),
+    ],
+)
+def test_invalid_bootstrap_url_error_names_broken_rule(url: str, problem: str) -> None:
+    assert f"is invalid. {problem} " in refusal(GOSSIP_BOOTSTRAP_PEERS=url)
 
 
 def test_error_hides_url_credentials_and_query() -> None:
@@ -714,6 +740,51 @@ def test_unknown_variable_warning_suggests_similar_name() -> None:
         f"GOSSIP_ZZZ {unknown} Check its spelling in docs/reference/settings.md, or remove it.",
         f"P2P_PORTS {unknown} Did you mean P2P_PORT?",
     )
+
+
+@pytest.mark.parametrize("guess", ["CLUSTER_KEY", "CLUSTER_SECRET", "KEYS_FILE", "SECRET_KEY"])
+def test_guessed_cluster_key_variable_points_to_key_file(guess: str) -> None:
+    [warning] = settings(**{f"GOSSIP_{guess}": "hunter2"}).warnings
+    assert "GOSSIP_CLUSTER_KEYS_FILE" in warning
+    assert "`gossipnode key`" in warning
+    assert "hunter2" not in warning
+
+
+@pytest.mark.parametrize(
+    ("guess", "advice"),
+    [
+        ("PORT", "Did you mean PORT?"),
+        ("WS_PORT", "Did you mean PORT?"),
+        ("HOST", "Did you mean HOST?"),
+        ("BIND", "Did you mean HOST?"),
+        ("NODE_ID", "Did you mean NODE_ID?"),
+        ("PEERS", "Did you mean GOSSIP_BOOTSTRAP_PEERS?"),
+        ("CLUSTER_NODES", "Did you mean GOSSIP_BOOTSTRAP_PEERS?"),
+        ("WRITE_TOKENS", "Did you mean GOSSIP_API_TOKENS?"),
+        ("REDIS_HOST", "Did you mean GOSSIP_REDIS_URL?"),
+        ("TLS_CA_FILE", "Did you mean GOSSIP_CA_FILE?"),
+        ("ALLOWED_ORIGINS", "Did you mean GOSSIP_CORS_ORIGINS?"),
+        ("DEFAULT_TTL", "Check its spelling"),
+        ("CONFIG_FILE", "Check its spelling"),
+    ],
+)
+def test_guessed_variable_gets_no_misleading_suggestion(guess: str, advice: str) -> None:
+    [warning] = settings(**{f"GOSSIP_{guess}": "1"}).warnings
+    assert advice in warning
+
+
+@pytest.mark.parametrize(
+    ("name", "url"),
+    [
+        ("GOSSIP_PUBLIC_URL", "ws://0.0.0.0:3001/ws"),
+        ("GOSSIP_PUBLIC_URL", "ws://[::]:3001/ws"),
+        ("PUBLIC_URL", "http://0.0.0.0:3001"),
+    ],
+)
+def test_wildcard_address_in_public_url_causes_warning(name: str, url: str) -> None:
+    [warning] = settings(GOSSIP_API_TOKENS="long-enough-a-token", **{name: url}).warnings
+    assert f"can't connect to {name}={url}" in warning
+    assert f"Set {name} to an address that they can reach" in warning
 
 
 def test_help_lists_every_variable_once() -> None:

@@ -38,6 +38,14 @@ def test_a_data_directory_that_cannot_be_created_is_refused(tmp_path: Path) -> N
         assert "\n" not in str(refusal.value)
 
 
+@pytest.mark.parametrize("data_dir", ["data", "data/8000"])
+def test_file_in_place_of_data_directory_is_named(tmp_path: Path, data_dir: str) -> None:
+    (tmp_path / "data").write_text("")
+    with pytest.raises(ConfigurationError) as refusal:
+        prepare_directory(tmp_path / data_dir)
+    assert f"{tmp_path / 'data'} is a file, not a directory. Rename" in str(refusal.value)
+
+
 def test_unwritable_data_directory_is_rejected() -> None:
     with pytest.raises(ConfigurationError, match=r"^GOSSIP_DATA_DIR=/proc cannot be written"):
         prepare_directory(Path("/proc"))

@@ -12,6 +12,7 @@ from websockets.asyncio.server import ServerConnection, serve
 from websockets.http11 import Request, Response
 
 from gossip.core.effects import Dial, Fetch
+from gossip.core.members.dial_failures import explain_failure
 from gossip.runtime.ports import DialRefused
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
@@ -167,6 +168,16 @@ async def test_non_http_server_is_reported_as_invalid_http_response() -> None:
     async with http_peer(b"220 mail.example ESMTP\r\n") as peer:
         said = str(await refusal(f"ws://{HERE}:{peer.port}/ws"))
     assert said.startswith("did not receive a valid HTTP response")
+
+
+async def test_http_1_0_web_server_is_explained_as_not_being_node() -> None:
+    async with http_peer(b"HTTP/1.0 404 File not found\r\n\r\n") as peer:
+        url = f"ws://{HERE}:{peer.port}/ws"
+        cause = str(await refusal(url))
+    expected = f"The server at {url} isn't a gossipnode node (HTTP 404). Check the port."
+    assert explain_failure(url, cause).startswith(expected)
+    # The host name may have a second address, at which nothing listens.
+    assert explain_failure(url, f"connection refused; {cause}").startswith(expected)
 
 
 def trusted(monkeypatch: pytest.MonkeyPatch, file: Path) -> None:

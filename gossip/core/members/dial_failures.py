@@ -44,7 +44,13 @@ NEW_ID: Final = (
 )
 
 _PATH: Final = "/ws"
-_STATUS: Final = re.compile(r"server rejected WebSocket connection: (HTTP [245]\d\d)")
+_STATUS: Final = re.compile(
+    # A name such as `localhost` can have a second address, at which nothing listens.
+    r"(?:connection refused; )?"
+    r"(?:server rejected WebSocket connection: HTTP"
+    r"|did not receive a valid HTTP response \(.*: HTTP/1\.0) ([245]\d\d)"
+)
+"""Matches the cause for an HTTP/1.1 or HTTP/1.0 response, and captures the status code."""
 _PROXY_STATUSES: Final = ("HTTP 502", "HTTP 503", "HTTP 504")
 _ADVICE: Final = {
     f"^{REDIRECTED}": "Correct GOSSIP_PUBLIC_URL on that peer, so that it works from this machine.",
@@ -103,7 +109,7 @@ _ADVICE: Final = {
 def explain_failure(url: str, cause: str) -> str:
     """Return full sentences that say why this node can't join at `url`, and what to do."""
     if status := _STATUS.match(cause):
-        return _explain_status(url, status[1])
+        return _explain_status(url, f"HTTP {status[1]}")
     found = (advice for pattern, advice in _ADVICE.items() if re.search(pattern, cause))
     advice = next(found, "Check the URL and the peer's log.")
     return f"Can't join {url} ({cause.removesuffix('.')}). {advice}"

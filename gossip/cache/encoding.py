@@ -70,7 +70,7 @@ def _check_round_trip(value: object, depth: int) -> None:
         if type(value) is dict and (others := [key for key in value if type(key) is not str]):
             raise TypeError(
                 f"{_SUPPORTED}, not a key of type {type(others[0]).__name__}. Convert the"
-                " dictionary's keys with str()."
+                " dictionary's keys to plain strings."
             )
         for item in value.values() if type(value) is dict else value:
             _check_round_trip(item, depth - 1)

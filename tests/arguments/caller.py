@@ -76,7 +76,7 @@ class Caller:
             # As in Django, a cache key means `str(key)`. The cache also refuses a value that it
             # couldn't return with the same type.
             is_exempt = function.family == "cache" and (
-                "TypeError('GossipCache stores JSON" in observed
+                re.match(r"\[TypeError\(.GossipCache stores JSON", observed)
                 or (kind == "(str, Enum)" and parameter in ("key", "keys", "data"))
             )
             if observed != expected and not is_exempt:

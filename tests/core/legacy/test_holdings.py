@@ -1,5 +1,7 @@
 """Tests that a legacy node receives only keys that it already has once the data is too large."""
 
+import re
+
 import pytest
 
 from gossip.core.events import Started
@@ -33,7 +35,9 @@ def passed_on(subject: Subject, *entries: Entry, link: int = 1) -> list[str]:
 
 
 def named(subject: Subject) -> list[str]:
-    return [each.split(": ")[1] for each in subject.reasons() if each.startswith("legacy-state")]
+    return re.findall(
+        r"legacy-state: .*? these legacy nodes: (.*?)\. ", "\n".join(subject.reasons())
+    )
 
 
 def test_data_exactly_at_size_limit_is_sent_to_legacy_node() -> None:

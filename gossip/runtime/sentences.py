@@ -48,7 +48,7 @@ SENTENCES: Final = {
     ),
     "log_lines_dropped": "Dropped {count} lines of the log, because nothing was reading it.",
     # The node's other processes
-    "standing_by": "This process is a standby worker.",
+    "standing_by": "This process is a standby worker for the node whose data is in {data_dir}.",
     "forwarding": "This process forwards requests to the node's worker.",
     "lease_taken": "This process was elected as the node's worker.",
     "taking_over": "This process is taking over the node.",
@@ -116,6 +116,12 @@ ADVICE: Final = {
     ),
     "paused": "If this keeps happening, check the load on the machine or its hypervisor.",
     "log_lines_dropped": "Check the terminal or the program that receives the log.",
+    "standing_by": (
+        "A standby worker waits, and takes over the node when the process that runs it stops. To"
+        " run a second node instead, set a different PORT. If you have set GOSSIP_DATA_DIR,"
+        " DATABASE_URL or GOSSIP_REDIS_URL, also give the second node its own data directory,"
+        " database or GOSSIP_REDIS_PREFIX."
+    ),
     "request_failed": _REPORT_BUG,
     "lease_failing": (
         "If a worker is already running the node, reads and writes continue to work, but no other"
@@ -155,7 +161,6 @@ _WITHOUT_DETAIL: Final = {
     "peer_refuted",
     "peer_left",
     "peer_removed",
-    "standing_by",
     "forwarding",
 }
 """The events whose `detail` is left out, because it adds little to the sentence."""

@@ -422,6 +422,14 @@ def _checked_writes(writes: Iterable[Write]) -> list[KeyWrite]:
     checked: dict[str, KeyWrite] = {}
     size = 0
     for write in _checked_count(writes):
+        # Don't check the class, because `gossipnode.client.Write` is accepted too.
+        if not hasattr(write, "key"):
+            raise EntryFault(
+                "batch",
+                "Each item of a batch must be a Write, but one has the type"
+                f" {type(write).__name__}. Pass a list of Write(key, value) objects. To convert a"
+                " dictionary, use [Write(key, value) for key, value in data.items()].",
+            )
         # Check the type first, because the lookup and the error message below need a string.
         key = checked_string("key", write.key)
         try:

@@ -19,10 +19,10 @@ Clients use this to decide whether to retry, so it must be `unknown` whenever th
 HINTS: Final = {
     # The request is wrong.
     "invalid": (
-        "Correct the request and send it again. A body must be valid JSON, with strings in double"
-        ' quotes. For example, POST /gossip/data expects {"key": "banner", "value": "Hello"}, and'
-        " an optional `ttl` must be a number of seconds. Open /api/docs on the node to see what"
-        " each endpoint expects."
+        "Correct the request and send it again. Open /api/docs on the node to see what each"
+        " endpoint expects. For example, a `ttl` must be a number of seconds. If the request has a"
+        " body, the body must be valid JSON, with strings in double quotes, such as"
+        ' {"key": "banner", "value": "Hello"} for POST /gossip/data.'
     ),
     "too-large": (
         "Send less data in each request. A value can be up to 128 KiB, and a batch up to 1 MiB."

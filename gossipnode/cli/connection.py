@@ -42,7 +42,8 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
     """Yield a `Client` for the node, and convert its errors to a `Failure` with an exit code."""
     _load_httpx()
     from gossipnode.client import Client, ClientError, Unreachable
-    from gossipnode.client.errors import explained
+    from gossipnode.client.address import with_path_advice
+    from gossipnode.client.errors import BadRequest, KeyMissing, UnexpectedAnswer, explained
 
     handler = _WarningPrinter()
     CLIENT_LOG.addHandler(handler)
@@ -51,6 +52,10 @@ def node(url: str | None, token: str | None) -> Iterator["Client"]:
             yield client
     except ClientError as error:
         line = explained(error)
+        # A `BadRequest` without a reason comes from the client itself, such as for an invalid URL.
+        rejected_by_node = isinstance(error, BadRequest) and error.reason is not None
+        if rejected_by_node or isinstance(error, KeyMissing | UnexpectedAnswer):
+            line = with_path_advice(line, url)
         if isinstance(error, Unreachable) and not (url or os.environ.get("GOSSIP_URL")):
             line += " To use a node at another address, pass --url or set GOSSIP_URL."
         if isinstance(error, Unreachable) and os.access("manage.py", os.F_OK):
@@ -79,8 +84,10 @@ def read_entry(key: str, url: str | None, token: str | None) -> "Entry":
     with node(url, token) as client:
         entry = client.get(key)
     if entry is None:
+        from gossipnode.client.address import with_path_advice
+
         line = f"Key '{key}' not found. Run `gossipnode list` to see the keys."
-        raise Failure(line, ExitCode.NOT_FOUND)
+        raise Failure(with_path_advice(line, url), ExitCode.NOT_FOUND)
     return entry
 
 

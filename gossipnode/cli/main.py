@@ -98,6 +98,9 @@ def _usage_error(error: "typer.TyperException") -> str:
         advice = "Run `gossipnode --help` to see the commands, such as `get` and `set`."
     elif line.startswith("Got unexpected extra argument"):
         advice = f"Put quotes around an argument that contains spaces, or see `{command} --help`."
+    elif "should be a valid number" in line:
+        # Every option that accepts a float is a duration.
+        advice = "Give a number of seconds without a unit, such as 300 for five minutes."
     else:
         advice = f"Run `{command} --help` for its usage."
     return f"{line} {advice}" if line.endswith((".", "?")) else f"{line}. {advice}"

@@ -19,6 +19,12 @@ DEFAULT: Final = "http://localhost:3001"
 """The URL of the node that `make run` starts by default."""
 MAX_URLS: Final = 64
 """The maximum number of URLs. A call may try each one, so more would only delay its error."""
+_API_PATH: Final = re.compile(
+    r"/(gossip(/(aside|batch|data|events|export|health|history|messages"
+    r"|peers|state|stats|tags)(/.*)?)?"
+    r"|p2p/(peers|stats)|api/(docs|schema)|metrics|healthz|readyz|ws)/?$"
+)
+"""Matches a path of the HTTP API at the end of a URL's path."""
 
 C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
@@ -43,7 +49,7 @@ def options(
     url: str | Sequence[str] | None, token: str | None, timeout: float, tls: ssl.SSLContext | None
 ) -> list[dict[str, Any]]:
     """Return the arguments of an `httpx` client for each node. Raises `BadRequest`."""
-    bases = _urls(url or os.environ.get(URL) or DEFAULT)
+    bases = _urls(url)
     headers = {"User-Agent": f"gossipnode/{__version__}"}
     if secret := _token(token or os.environ.get(TOKEN) or ""):
         headers["Authorization"] = f"Bearer {secret}"
@@ -56,7 +62,23 @@ def options(
     return [shared | {"base_url": base, "proxy": proxy_for(base)} for base in bases]
 
 
-def _urls(given: str | Sequence[str]) -> list[httpx.URL]:
+def with_path_advice(message: str, url: str | None) -> str:
+    """Return an error message, extended with advice if a node's URL ends with a path of the API.
+
+    Such a URL isn't rejected, because a site can serve the API under any prefix, even `/gossip`.
+    """
+    for base in _urls(url):
+        if found := _API_PATH.search(base.path):
+            return (
+                f"{as_sentence(message)} The node's URL ends with {found[0]}, which looks like a"
+                " path of the HTTP API. The API's paths are added automatically, so remove that"
+                " part from the URL, unless the node is really served under that prefix."
+            )
+    return message
+
+
+def _urls(url: str | Sequence[str] | None) -> list[httpx.URL]:
+    given = url or os.environ.get(URL) or DEFAULT
     text = given if isinstance(given, str) else ",".join(given)
     if re.search(r"://[^/]*@", text):
         # Credentials in the URL would override the token and appear in error messages.

@@ -38,6 +38,7 @@ from gossipnode.client.sse import AsyncStream
 from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget, WatchTarget
+from gossipnode.client.wrong_with import WrongWith
 
 T = TypeVar("T")
 
@@ -1105,6 +1106,11 @@ class AsyncClient:
             The client is closed. Create a new one for further calls.
         """
         await self._connections.get().close()
+
+    __enter__ = WrongWith(
+        "AsyncClient can't be used in a plain `with` statement. Use `async with AsyncClient()`, or"
+        " use Client in synchronous code."
+    )
 
     async def __aenter__(self) -> Self:
         return self

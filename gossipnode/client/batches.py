@@ -271,10 +271,18 @@ def _measure(item: Write | bytes) -> tuple[str | None, int]:
     """Return the item's key, if it is a `Write`, and its encoded size including the comma."""
     if isinstance(item, bytes):
         return None, len(item) + 1
-    return item.key, len(_write_text(item)) + 1
+    text = _write_text(item)
+    return item.key, len(text) + 1
 
 
 def _write_text(write: Write) -> bytes:
+    # Don't check the class, because any object with the attributes of a `Write` works.
+    if not hasattr(write, "key"):
+        raise BadRequest(
+            f"Each item of a batch must be a Write, but one has the type {type(write).__name__}."
+            " Pass a list of Write(key, value) objects. To convert a dictionary, use"
+            " [Write(key, value) for key, value in data.items()]."
+        )
     payload: dict[str, object] = {"key": checked_key(write.key)}
     if not write.delete:
         payload["value"] = write.value

@@ -41,6 +41,10 @@ _UNKNOWN_OUTCOME: Final = frozenset({"unanswered", "internal"})
 
 CHECK_URL: Final = "Check the port and the path in the URL, and any proxy in front of the node."
 """The hint for a response that doesn't seem to come from a node."""
+_INCLUDE_URLS: Final = (
+    "A Django site serves the API only if its URLconf includes gossip.urls. For example, with"
+    ' path("cluster/", include("gossip.urls")), the node\'s URL is http://localhost:8000/cluster.'
+)
 UPGRADE: Final = "Upgrade the node, or use a node that runs a newer release."
 """The hint for a request that the node is too old for."""
 
@@ -121,6 +125,8 @@ def require_route(response: httpx.Response, ability: str) -> None:
         )
         error.reason = reason
         hint = "Check the port and the path in the URL. If they are correct, upgrade the node."
+        if response.status_code == 404 and not payload:
+            hint += f" {_INCLUDE_URLS}"
         raise with_hint(error, with_proxy_advice(hint, response.request))
 
 
@@ -291,7 +297,7 @@ def _not_from_node(response: httpx.Response, payload: dict[str, Any]) -> Unexpec
             f"The server at {server} isn't a gossipnode node. It responded with"
             f" {_status(response)}, but not with a node's JSON."
         )
-        hint = CHECK_URL
+        hint = f"{CHECK_URL} {_INCLUDE_URLS}" if response.status_code == 404 else CHECK_URL
     return with_hint(UnexpectedAnswer(text), with_proxy_advice(hint, response.request))
 
 

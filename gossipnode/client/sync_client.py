@@ -33,6 +33,7 @@ from gossipnode.client.sse import Stream
 from gossipnode.client.transport_errors import to_client_error
 from gossipnode.client.watch import Watcher, check_stream
 from gossipnode.client.watch_targets import KeysTarget, MembersTarget, WatchTarget
+from gossipnode.client.wrong_with import WrongWith
 
 T = TypeVar("T")
 
@@ -1083,6 +1084,11 @@ class Client:
             The client is closed. Create a new one for further calls.
         """
         self._connections.get().close()
+
+    __aenter__ = WrongWith(
+        "Client can't be used in an `async with` statement. Use AsyncClient in async code, or use"
+        " a plain `with Client()`."
+    )
 
     def __enter__(self) -> Self:
         return self

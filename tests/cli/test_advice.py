@@ -79,12 +79,28 @@ def test_error_line_ends_with_hint_from_node(script):
         (["set", "a", "Back", "soon"], "Put quotes around"),
         (["get"], "Run `gossipnode get --help`"),
         (["set", "a", "--parse", "{on: true}"], "double quotes"),
+        (["set", "a", "b", "--ttl", "5m"], "seconds without a unit, such as 300"),
+        (["tag", "a", "b", "--ttl", "5m"], "seconds without a unit, such as 300"),
+        (["wait", "a", "--timeout", "5m"], "seconds without a unit, such as 300"),
+        (["watch", "a", "--debounce", "1s"], "seconds without a unit, such as 300"),
+        (["ask", "a", "b", "--wait", "5s"], "seconds without a unit, such as 300"),
+        (["set", "a", "b", "--if-version", "5m"], "Run `gossipnode set --help`"),
         (["get", "a", "--url", "ws://localhost:3001/ws"], "Use the node's HTTP address"),
     ],
 )
 def test_usage_error_says_what_to_do(capsys, arguments, advice):
     assert main(arguments) == 2
     assert advice in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code"), [(["get", "a"], 3), (["set", "a", "b"], 1), (["list"], 2)]
+)
+def test_error_says_to_remove_api_path_from_url(node, tmp_path, arguments, code):
+    ended = Script(f"{url(node)}/gossip/data", tmp_path)(*arguments)
+    assert ended.code == code
+    assert "URL ends with /gossip/data, which" in ended.errors
+    assert "remove that part from the URL" in ended.errors
 
 
 def test_health_explains_isolation_only_on_terminal(script):

@@ -6,6 +6,7 @@ from collections import defaultdict
 import pytest
 
 from gossip.core.effects import NoticeKind
+from gossip.host.election import RUNS_ELSEWHERE
 from gossip.runtime.listeners import LISTENERS
 from gossip.runtime.sentences import ADVICE, SENTENCES, describe, placeholders
 from gossip.runtime.watchers import OF_CHANGES
@@ -99,3 +100,10 @@ def test_advice_follows_sentence_and_detail():
 def test_braces_in_field_values_are_not_expanded():
     fields = {"event": "peer_updated", "peer": "{detail}", "detail": "a={peer.__class__}"}
     assert describe(fields) == "{detail} changed its tags: a={peer.__class__}"
+
+
+def test_standby_names_data_directory_and_explains_second_node():
+    text = describe({"event": "standing_by", "data_dir": "data/3001", "detail": RUNS_ELSEWHERE})
+    assert "data/3001. Another process runs the node" in text
+    assert "takes over the node" in text
+    assert "To run a second node instead, set a different PORT." in text

@@ -1,0 +1,68 @@
+"""The errors for common mistakes with a client name the cause and the remedy."""
+
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+
+import httpx
+import pytest
+
+from gossip import services
+from gossip.api.urls import VIEWS
+from gossip.core.errors import EntryFault
+from gossipnode.client import AsyncClient, BadRequest, Client, UnexpectedAnswer, in_batches
+from gossipnode.client.address import with_path_advice
+from gossipnode.client.responses import fields, require_route
+from tests.client.responses import answer
+from tests.support.asked_node import url
+
+
+@pytest.mark.parametrize("prefix", ["", "/cluster", "/gossip"])
+def test_path_advice_recognizes_every_api_route(prefix):
+    for route in ["gossip", *VIEWS]:
+        text = with_path_advice("Failed", f"http://localhost:3001{prefix}/{route}")
+        assert text.startswith(f"Failed. The node's URL ends with /{route}, ")
+
+
+@pytest.mark.parametrize("path", ["", "/", "/cluster", "/gossip/eu", "/news", "/gossip/database"])
+def test_path_advice_ignores_other_prefixes(path):
+    assert with_path_advice("Failed", f"http://gossip{path}") == "Failed"
+
+
+@pytest.mark.parametrize("read", [fields, lambda response: require_route(response, "export")])
+def test_html_404_says_to_include_node_urls(read):
+    with pytest.raises(UnexpectedAnswer) as raised:
+        read(answer(404, b"<h1>Page not found</h1>"))
+    assert 'include("gossip.urls")' in raised.value.hint
+
+
+async def test_wrong_with_statement_names_alternatives(server):
+    async with AsyncClient(server.url) as async_client:
+        with pytest.raises(TypeError, match=r"`async with AsyncClient.*use Client"), async_client:
+            pass
+    with Client(server.url) as client, pytest.raises(TypeError, match="Use AsyncClient"):
+        async with client:
+            pass
+
+
+async def test_each_client_looks_like_only_one_kind_of_context_manager(server):
+    async with AsyncClient(server.url) as async_client:
+        assert not hasattr(async_client, "__enter__")
+        assert not isinstance(async_client, AbstractContextManager)
+    with Client(server.url) as client:
+        assert not hasattr(client, "__aenter__")
+        assert not isinstance(client, AbstractAsyncContextManager)
+
+
+@pytest.mark.parametrize("writes", [{"a": 1}, [("a", 1)], [{"key": "a", "value": 1}]])
+def test_batch_without_write_objects_shows_write(connect, server, writes):
+    with pytest.raises(BadRequest, match=r"Write\(key, value\)"):
+        connect(server.url).batch(writes)
+    with pytest.raises(BadRequest, match=r"Write\(key, value\)"):
+        list(in_batches(writes))
+    with pytest.raises(EntryFault, match=r"Write\(key, value\)"):
+        services.batch(writes)
+
+
+def test_hint_for_invalid_query_does_not_assume_body(node):
+    response = httpx.get(f"{url(node)}/gossip/state?limit=many", trust_env=False)
+    assert response.json()["reason"] == "invalid"
+    assert "If the request has a body" in response.json()["hint"]

@@ -112,7 +112,7 @@ def test_invalid_startup_timeout_is_rejected(connect, node):
         {"retries": "2"},
         {"startup_timeout": SimpleLazyObject(lambda: 1)},
     ],
-    ids=str,
+    ids=",".join,
 )
 def test_client_works_with_options_of_other_types(connect, node, options):
     client = connect(url(node), **options)

@@ -40,3 +40,10 @@ def test_error_shared_with_http_keeps_message_and_has_advice_in_note(check, give
     assert str(raised.value) == message
     [note] = raised.value.__notes__
     assert advice in note
+
+
+@pytest.mark.parametrize(("key", "suggests_str"), [(7, True), (None, False)])
+def test_non_string_key_error_suggests_str_except_for_none(key, suggests_str):
+    with pytest.raises(EntryFault, match="must be a string") as raised:
+        checked_key(key)
+    assert ("str()" in str(raised.value)) == suggests_str

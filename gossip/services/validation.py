@@ -97,10 +97,12 @@ def checked_string(argument: str, given: object, reason: str = "") -> str:
     if type(given) is str:
         return given
     if not isinstance(given, str):
+        advice = "Convert it first, for example with str()."
+        if given is None:
+            advice = "Check that the variable you passed has a value."
         raise EntryFault(
             reason or argument,
-            f"`{argument}` must be a string, not {type(given).__name__}. Convert it first, for"
-            " example with str().",
+            f"`{argument}` must be a string, not {type(given).__name__}. {advice}",
         )
     return plain_string(given)
 

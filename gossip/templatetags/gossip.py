@@ -1,13 +1,18 @@
 """A template filter that reads keys: `{% load gossip %}{% if "flags/sale"|gossip_value %}`."""
 
-from typing import Any
+from typing import Any, Final
 
 from django.template import Library
 
-from gossip.core.errors import GossipError
+from gossip.core.errors import EntryFault, GossipError
 from gossip.utils.log import ThrottledWarnings
 
 register = Library()
+
+_UNQUOTED_KEY: Final = (
+    'In a template, a literal key needs quotes, as in {% if "sale"|gossip_value %}. Without them,'
+    " Django looks for a variable with that name."
+)
 
 _warnings = ThrottledWarnings()
 
@@ -21,7 +26,12 @@ def gossip_value(key: str, default: Any = None) -> Any:
     try:
         return services.get_value(key, default)
     except GossipError as error:
+        detail = str(error)
+        # The key isn't a string. In `{% if %}`, an unquoted key is usually None.
+        if isinstance(error, EntryFault):
+            error.add_note(_UNQUOTED_KEY)
+            detail += f" {_UNQUOTED_KEY}"
         # Log the error before raising it. Operators in `{% if %}`, such as `not` and `==`, turn
         # every exception into False, so the failure would otherwise go unnoticed.
-        _warnings.warn("template_read_failed", key=key, detail=str(error))
+        _warnings.warn("template_read_failed", key=key, detail=detail)
         raise

@@ -146,6 +146,15 @@ _NOT_WEBSOCKET_HINT: Final = (
     "/ws is only for connections from other nodes. Clients use the paths under /gossip/, such as"
     " /gossip/data/KEY. Open /api/docs on the node to see all paths."
 )
+_NOT_JSON: Final = (
+    "The value is not valid JSON: Input data was truncated",
+    "The value is not valid JSON: JSON is malformed",
+)
+"""How the message starts for a PUT request whose body is missing or isn't JSON."""
+_NOT_JSON_HINT: Final = (
+    'PUT /gossip/data/KEY takes the value itself as its JSON body, such as true or "Back soon".'
+    " A string needs the double quotes."
+)
 _PARTIAL_HINT: Final = "Some or all of the request may have taken effect."
 
 _BY_STATUS: Final = {
@@ -169,6 +178,8 @@ def hint_for(reason: str, message: str) -> str:
         return _FULL_DISK_HINT
     if reason == "unsupported" and message.startswith(_NOT_WEBSOCKET):
         return _NOT_WEBSOCKET_HINT
+    if reason == "invalid" and message.startswith(_NOT_JSON):
+        return _NOT_JSON_HINT
     return HINTS.get(reason, "")
 
 

@@ -87,7 +87,7 @@ def _parse_and_run(arguments: Sequence[str]) -> int:
 def _usage_error(error: "typer.TyperException") -> str:
     """Return Typer's message about an invalid command line, followed by what to do."""
     line = error.format_message().replace("Value error, ", "")
-    context = getattr(error, "ctx", None)
+    context, cause = getattr(error, "ctx", None), error.__cause__
     command = context.command_path if context else "gossipnode"
     # Recognize the errors by their messages, because Typer doesn't export their classes.
     if "(Possible options" in line:
@@ -101,6 +101,10 @@ def _usage_error(error: "typer.TyperException") -> str:
     elif "should be a valid number" in line:
         # Every option that accepts a float is a duration.
         advice = "Give a number of seconds without a unit, such as 300 for five minutes."
+    elif "should be a valid integer" in line and cause and hasattr(cause, "errors"):
+        # Typer's message omits the value, but the Pydantic error that caused it has the value.
+        given = cause.errors()[0]["input"]
+        advice = f"You gave {given!r}. Run `{command} --help` for its usage."
     else:
         advice = f"Run `{command} --help` for its usage."
     return f"{line} {advice}" if line.endswith((".", "?")) else f"{line}. {advice}"

@@ -105,9 +105,10 @@ def _url(text: str) -> httpx.URL:
     try:
         url = httpx.URL(text)
     except httpx.InvalidURL as error:
-        raise BadRequest(
-            f"{shown!r} isn't a valid URL ({error}). Use a URL such as {DEFAULT}."
-        ) from None
+        advice = f"Use a URL such as {DEFAULT}."
+        if re.search(r"\shttps?://", text):
+            advice = f"Separate several URLs with commas, as in {DEFAULT},http://localhost:3002."
+        raise BadRequest(f"{shown!r} isn't a valid URL ({error}). {advice}") from None
     if url.scheme in {"ws", "wss"}:
         advice = "Only other nodes use the WebSocket URL. Use the node's HTTP address instead"
     elif url.scheme not in {"http", "https"} or not url.host:

@@ -90,6 +90,12 @@ async def test_hint_says_when_disk_is_full(
     ("request_line", "options", "advice"),
     [
         ("DELETE /gossip/data", {}, "DELETE /gossip/data/KEY"),
+        ("PUT /gossip/data/k", {"headers": {"Content-Type": "application/json"}}, "value itself"),
+        (
+            "PUT /gossip/data/k",
+            {"headers": {"Content-Type": "application/json"}, "content": "Back soon"},
+            "value itself",
+        ),
         ("GET /ws", {}, "Clients use the paths under /gossip/"),
         ("DELETE /gossip/peers/0xme", {}, "ask that node to forget it"),
         ("POST /gossip/data", {"json": {"key": "k", "value": 1, "ttl": "60s"}}, "of seconds"),

@@ -4,13 +4,17 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
+from django.template import Context, Template
 from django.utils.safestring import SafeString
+from structlog.testing import capture_logs
 
 from gossip import services
 from gossip.cache import GossipCache
 from gossip.core.events import KeyWrite
 from gossip.core.user_messages import Outgoing
 from gossip.services import Absent, All, AtVersion, EntryFault, OneOf, Present, Write, dispatch
+from gossip.templatetags import gossip as filters
+from gossip.utils.log import ThrottledWarnings
 
 ANY: Any = None
 CONDITIONS: list[Any] = [
@@ -162,3 +166,14 @@ def test_memory_node_converts_numbers_in_members_to_strings(node):
     node.set_member(7, tags={"port": 80})
     assert [member.record.node_id for member in services.members()] == ["7", "a"]
     assert [member.record.node_id for member in services.members(tag="port=80")] == ["7"]
+
+
+def test_unquoted_key_in_template_error_and_warning_say_to_add_quotes(
+    node: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(filters, "_warnings", ThrottledWarnings())
+    template = Template("{% load gossip %}{% if sale|gossip_value %}Sale!{% endif %}")
+    with capture_logs() as logged, pytest.raises(EntryFault, match="literal key needs quotes"):
+        template.render(Context())
+    [warning] = logged
+    assert "literal key needs quotes" in warning["detail"]

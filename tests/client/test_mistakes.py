@@ -8,7 +8,15 @@ import pytest
 from gossip import services
 from gossip.api.urls import VIEWS
 from gossip.core.errors import EntryFault
-from gossipnode.client import AsyncClient, BadRequest, Client, UnexpectedAnswer, in_batches
+from gossipnode.client import (
+    AsyncClient,
+    BadRequest,
+    Client,
+    Entry,
+    UnexpectedAnswer,
+    Write,
+    in_batches,
+)
 from gossipnode.client.address import with_path_advice
 from gossipnode.client.responses import fields, require_route
 from tests.client.responses import answer
@@ -66,3 +74,19 @@ def test_hint_for_invalid_query_does_not_assume_body(node):
     response = httpx.get(f"{url(node)}/gossip/state?limit=many", trust_env=False)
     assert response.json()["reason"] == "invalid"
     assert "If the request has a body" in response.json()["hint"]
+
+
+@pytest.mark.parametrize("separator", [" ", "\n"])
+def test_urls_separated_by_whitespace_error_says_to_use_commas(monkeypatch, separator):
+    monkeypatch.setenv("GOSSIP_URL", f"http://localhost:3001{separator}http://localhost:3002")
+    with pytest.raises(BadRequest, match="Separate several URLs with commas"):
+        Client()
+
+
+def test_entry_as_if_version_error_asks_for_integer_version(connect, server):
+    client, entry = connect(server.url), Entry("a", 1, 7, None)
+    advice = r"if_version must be an integer, such as entry\.version, but it is Entry"
+    with pytest.raises(BadRequest, match=advice):
+        client.set("a", 2, if_version=entry)
+    with pytest.raises(BadRequest, match=advice):
+        client.batch([Write("a", 2, if_version=entry)])

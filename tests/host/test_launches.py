@@ -173,6 +173,8 @@ def test_non_local_host_address_prevents_startup_with_one_line_error(tmp_path: P
         assert process.ended() == 1
     [line] = complaints(process)
     assert f"HOST={host}: cannot listen on {host}:{port}: " in line
+    assert "HOST must be one of this machine's own addresses" in line
+    assert "0.0.0.0" in line
 
 
 @LAUNCHES

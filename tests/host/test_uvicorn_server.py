@@ -1,6 +1,7 @@
 """Tests for the timeouts, socket limit and TLS of `rungossip`'s server, run with small limits."""
 
 import asyncio
+import errno
 import gc
 import json
 import socket
@@ -310,6 +311,20 @@ async def test_port_in_use_error_mentions_port_variable(served: Served) -> None:
     with socket.create_server(("127.0.0.1", served.port)), pytest.raises(ConfigurationError) as e:
         await served.start()
     assert str(e.value).startswith(f"PORT={served.port}: cannot listen on 127.0.0.1:")
+    assert "Stop the program that uses the port, or set PORT to a free port." in str(e.value)
+
+
+async def test_privileged_port_error_says_to_use_higher_port(
+    served: Served, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Simulate the error, because root and many containers are allowed to use any port.
+    def deny(self: socket.socket, address: object) -> None:
+        raise PermissionError(errno.EACCES, "Permission denied")
+
+    monkeypatch.setattr(socket.socket, "bind", deny)
+    served.port = 80
+    with pytest.raises(ConfigurationError, match=r"^PORT=80: .*Set PORT to 1024 or higher"):
+        await served.start()
 
 
 # TLS

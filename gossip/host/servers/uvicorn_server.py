@@ -245,19 +245,33 @@ def _listen(settings: NodeSettings) -> socket.socket:
         number = error.errno or 0
         reason = os.strerror(number) if number > 0 else str(error)
         wrong = f"PORT={port}" if number in (errno.EADDRINUSE, errno.EACCES) else f"HOST={host}"
-        taken = (
-            "if that is your web server, run `rungossip --no-web` beside it; otherwise"
-            " stop what listens there, or set PORT to a free one"
-        )
-        if settings.embedded:
-            taken = (
-                "if that is the site, run `rungossip --no-web`; if other machines must reach the"
-                f" node, set PORT to a free one, and GOSSIP_DATA_DIR={settings.data_dir}"
-            )
-        remedy = taken if number == errno.EADDRINUSE else "see PORT and HOST"
-        line = f"{wrong}: cannot listen on {_in_url(host, port)}: {reason}; {remedy}"
+        remedy = _listen_advice(number, settings)
+        line = f"{wrong}: cannot listen on {_in_url(host, port)}: {reason}. {remedy}"
         raise ConfigurationError(line) from error
     return listening
+
+
+def _listen_advice(number: int, settings: NodeSettings) -> str:
+    """Return what to do when opening the listening socket fails with this error number."""
+    if number == errno.EACCES:
+        return "Ports below 1024 usually need root privileges. Set PORT to 1024 or higher."
+    if number != errno.EADDRINUSE:
+        return (
+            "HOST must be one of this machine's own addresses, or a name that resolves to one. Set"
+            " it to 127.0.0.1 for local connections only, or to 0.0.0.0 to accept connections from"
+            " other machines too."
+        )
+    if settings.embedded:
+        # Don't end with a period, because it would look like a part of the path.
+        return (
+            "If your site uses this port, run `rungossip --no-web` instead. If other machines must"
+            " reach the node, set PORT to a free port, and keep the node's data by setting"
+            f" GOSSIP_DATA_DIR={settings.data_dir}"
+        )
+    return (
+        "Stop the program that uses the port, or set PORT to a free port. If that program is this"
+        " node's web server, run `rungossip --no-web` instead."
+    )
 
 
 def _in_url(host: str, port: int) -> str:

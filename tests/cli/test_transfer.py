@@ -136,7 +136,7 @@ def test_error_in_last_line_imports_nothing(run: Run, node: NodeProcess) -> None
     good = [{"key": f"fault/{number}", "value": 1} for number in range(1_500)]
     done = run("import", saved(*good, {"key": "fault/x"}), "--url", url(node))
     assert done.code == ExitCode.FAILED
-    assert "given.json. Error on line 1501: the entry has neither `value`" in done.errors
+    assert "given.json. Error on line 1501: it has neither `value`" in done.errors
     assert node.client.data("fault/") == {}
 
 

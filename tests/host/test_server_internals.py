@@ -74,7 +74,7 @@ def test_renamed_server_internal_prevents_startup_with_one_line_error(
         process.wait_for(named)
         assert process.ended() == 1
     [line] = process.lines
-    assert line.startswith(f"gossipnode: {package} ")
+    assert line.startswith(f"gossipnode: gossipnode doesn't support {package} ")
     assert f" lacks {named}" in line
 
 
@@ -90,5 +90,5 @@ def test_startup_check_fails_if_server_api_does_not_accept_required_keyword_argu
 @pytest.mark.parametrize("package", TESTED)
 def test_error_message_recommends_version_pinned_in_constraints(package):
     [pin] = re.findall(rf"^{package}==\S+", (ROOT / "constraints.txt").read_text(), re.MULTILINE)
-    with pytest.raises(ConfigurationError, match=f"install {pin},"):
+    with pytest.raises(ConfigurationError, match=f"`pip install {pin}`"):
         check({package: Needs(has="absent")})

@@ -70,7 +70,7 @@ def test_node_starts_without_custom_user_table_and_creates_admin_after_migrate(t
     shop.manage("makemigrations", "people")
     shop.manage("migrate", "shop")
     with shop:
-        assert "applies people.0001_initial, admin.0001_initial" in shop.log()
+        assert "pending migrations: people.0001_initial, admin.0001_initial" in shop.log()
         assert "administrator_not_made" in shop.log()
     shop.manage("migrate")
     with shop:

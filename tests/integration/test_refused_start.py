@@ -72,4 +72,7 @@ def test_invalid_members_file_error_includes_line_number(tmp_path: Path) -> None
 def test_a_node_refuses_a_ca_file_that_it_cannot_read(tmp_path: Path) -> None:
     file = tmp_path / "ca.pem"
     line = _only_line(_node(tmp_path, GOSSIP_CA_FILE=str(file)))
-    assert line == f"GOSSIP_CA_FILE={file}: it cannot be read (No such file or directory)\n"
+    assert line == (
+        f"GOSSIP_CA_FILE={file}: it cannot be read (No such file or directory). Check the path, and"
+        " that the user who runs the node may read the file.\n"
+    )

@@ -313,6 +313,7 @@ VALUE: Final = inline_serializer(
             required=False, help_text="The error message, if `success` is false"
         ),
         "key": serializers.CharField(required=False),
+        **{name: ErrorSerializer().get_fields()[name] for name in ("reason", "effect", "hint")},
     },
 )
 STATE: Final = inline_serializer(

@@ -275,7 +275,8 @@ def assert_only_loading_commands_get_the_default(machine: Project, error: str) -
     # Load the site as a WSGI server or a task queue would, outside a management command.
     code, output = machine.python("-c", "import django; django.setup()")
     assert f"{error}: " in output
-    assert "WhilePreparing: " in output.splitlines()[-1]
+    # The exception may be followed by a note with advice.
+    assert "WhilePreparing: " in "\n".join(output.splitlines()[-2:])
 
 
 GUARDED = {

@@ -47,11 +47,6 @@ def about(node_id: str, endpoint: str | None = NOWHERE) -> dict[str, Any]:
     return {"nodeId": node_id} | ({} if endpoint is None else {"gossipEndpoint": endpoint})
 
 
-def gossip(key: str, version: Any = 1, **entry: Any) -> dict[str, Any]:
-    """The data of a `gossip` message, with the value 1 by default."""
-    return {"key": key, "value": 1, "version": version} | entry
-
-
 class RawSocket:
     """A WebSocket connection to a fake legacy node, on which the test sends and reads frames."""
 
@@ -84,18 +79,6 @@ class RawSocket:
         while (message := await self.next())["type"] != kind:
             pass
         return message
-
-    async def came(self) -> list[dict[str, Any]]:
-        """Wait until the node has handled everything sent so far, and return the unread frames.
-
-        This sends a `join` with a new ID, which the node always answers with a `sync`, and reads up
-        to that `sync`. It works because the node handles the frames of a socket in order.
-        """
-        await self.send("join", {}, **{"from": f"newcomer-{next(_ids)}"})
-        frames: list[dict[str, Any]] = []
-        while (message := await self.next())["type"] != "sync":
-            frames.append(message)
-        return frames
 
     async def closed(self) -> int:
         """Wait until the connection is closed; return the code."""

@@ -1,34 +1,36 @@
-"""The fake legacy node sends and reads frames as described in `double.wire`."""
+"""The fake legacy node sends what real ones were seen to send, and fails when they do.
+
+Other tests assert that a native node does no harm to the fake. They would pass by accident if the
+fake couldn't be harmed, so each of its weaknesses is tested here.
+"""
 
 import asyncio
 import re
-import struct
 import uuid
 from dataclasses import replace
 from typing import Any
 
 import pytest
 from websockets.asyncio.client import connect
-from websockets.exceptions import InvalidStatus
 
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings
-from tests.interop.double.sockets import MAX_FRAME
 from tests.interop.double.wire import now_ms
 from tests.interop.raw import (
     FAST,
     NOWHERE,
+    QUICK_DIALS,
     QUICK_HEARTBEATS,
     QUICK_ROUNDS,
     RawServer,
     about,
     dialed,
-    gossip,
     settings,
     until,
 )
 
 ENVELOPE = ["type", "from", "data", "timestamp", "ttl", "messageId", "version"]
+DEEP = '{"a":' * 100_000 + "1" + "}" * 100_000
 
 
 def me(peer: Double) -> dict[str, Any]:
@@ -43,84 +45,6 @@ def me(peer: Double) -> dict[str, Any]:
         "version": "1.0.0",
         "status": "active",
     }
-
-
-# Handshakes and frames
-
-
-async def test_legacy_server_accepts_handshake_without_origin_and_declines_compression() -> None:
-    async with Double(settings()) as peer, connect(peer.url, origin=None) as connection:
-        assert connection.response is not None
-        assert "Sec-WebSocket-Extensions" not in connection.response.headers
-        assert connection.subprotocol is None
-
-
-@pytest.mark.parametrize("path", ["/", "x", "?query"])
-async def test_legacy_node_accepts_websockets_only_at_ws_path(path: str) -> None:
-    async with Double(settings()) as peer:
-        if path == "?query":
-            async with dialed(peer, path) as raw:
-                await raw.join()
-            return
-        with pytest.raises(InvalidStatus) as refused:
-            async with dialed(peer, path):
-                pass
-        assert refused.value.response.status_code == 400
-
-
-async def test_legacy_client_offers_compression_and_sends_no_origin() -> None:
-    async with RawServer() as server, Double(replace(settings(), bootstrap=(server.url,))):
-        request = (await server.socket(0)).connection.request
-        assert request is not None
-        offered = request.headers["Sec-WebSocket-Extensions"]
-        assert offered == "permessage-deflate; client_max_window_bits"
-        assert "Origin" not in request.headers
-
-
-async def test_legacy_client_uses_compression_when_server_agrees() -> None:
-    async with RawServer() as server, Double(replace(settings(), bootstrap=(server.url,))) as peer:
-        raw = await server.socket(0)
-        assert raw.connection.protocol.extensions
-        await raw.send("gossip", gossip("k", value="long " * 100))
-        await raw.join()
-        assert peer.get("k") == "long " * 100
-
-
-async def test_legacy_node_accepts_binary_and_fragmented_json() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.send_text(b'{"type":"gossip","data":{"key":"k","value":1,"version":1}}')
-        parts = ['{"messageId":1,"type":"gossip",', '"data":{"key":"l","value":2,"version":1}}']
-        await raw.connection.send(parts)
-        assert await raw.came() == []
-        assert (peer.get("k"), peer.get("l")) == (1, 2)
-
-
-async def test_legacy_node_accepts_frame_above_1_mib() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.send("gossip", gossip("k", value="x" * 2**20))
-        assert await raw.came() == []
-        assert peer.get("k") == "x" * 2**20
-
-
-async def test_legacy_node_closes_connection_on_frame_above_100_mib() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        header = b"\x81\xff" + struct.pack("!Q", MAX_FRAME + 1) + b"mask"
-        raw.connection.transport.write(header)
-        assert MAX_FRAME == 104_857_600
-        assert await raw.closed() == 1009
-
-
-async def test_legacy_node_closes_connection_on_invalid_utf_8() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.connection.send(b"\xff", text=True)
-        assert await raw.closed() == 1007
-
-
-@pytest.mark.parametrize("text", ["{", "[]", "5", "null", '"x"', "{}", '{"type":"x"}', b"\xff"])
-async def test_legacy_node_ignores_invalid_messages(text: str | bytes) -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.send_text(text)
-        assert await raw.came() == []
 
 
 async def test_legacy_node_stops_without_sending_leave() -> None:
@@ -139,9 +63,6 @@ async def test_release_1_13_sends_signed_heartbeats_cosign_requests_and_leave() 
         assert (await raw.next_of("cosign-request"))["ttl"] == 0
         await peer.end()
         assert (await raw.next_of("leave"))["from"] == recent.node_id
-
-
-# Messages that the fake node sends
 
 
 async def test_legacy_node_sends_join_first_on_outbound_connection() -> None:
@@ -169,111 +90,6 @@ async def test_fake_node_frames_match_frames_recorded_from_real_node() -> None:
     entry = r'{"key":"wire-a","value":{"x":1},"version":(\d{13})'
     assert re.fullmatch(sample % ("sync", rf'\[{entry},"timestamp":\1}}\]', 0), texts[0])
     assert re.fullmatch(sample % ("gossip", entry + "}", 5), texts[1])
-
-
-async def test_legacy_server_sends_nothing_before_receiving_join() -> None:
-    async with Double(replace(settings(), timers=FAST)) as peer, dialed(peer) as raw:
-        peer.set("k", 1)
-        peer.node.peers.record("0xother", {}, now=2**53).status = "suspected"
-        await until(lambda: peer.node.stats.rounds > 3)
-        assert (await raw.came(), peer.node.stats.sent.total()) == ([], 1)
-
-
-async def test_legacy_node_sends_no_sync_when_known_peer_joins_again() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.join()
-        await raw.send("join", about("0xraw"))
-        assert await raw.came() == []
-
-
-async def test_legacy_node_without_data_sends_sync_with_empty_array() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.send("join", about("0xraw"))
-        message = await raw.next()
-        assert (message["data"], message["ttl"], list(message)) == ([], 0, ENVELOPE)
-
-
-async def test_legacy_node_sends_discovery_to_new_peer_and_announcement_to_others() -> None:
-    async with Double(settings()) as peer, dialed(peer) as first, dialed(peer) as second:
-        await first.join("0xone", "ws://127.0.0.1:9/one")
-        await second.join("0xtwo", "ws://127.0.0.1:9/two")
-        discovery, announcement = await second.next(), await first.next()
-        assert (discovery["type"], discovery["ttl"]) == ("join", 0)
-        assert discovery["data"] == {
-            "type": "peer_discovery",
-            "peers": [{"id": "0xone", "gossipEndpoint": "ws://127.0.0.1:9/one"}],
-        }
-        assert (announcement["type"], announcement["ttl"]) == ("join", 1)
-        assert announcement["data"] == {
-            "type": "peer_announcement",
-            "peer": {"id": "0xtwo", "gossipEndpoint": "ws://127.0.0.1:9/two"},
-        }
-
-
-async def test_legacy_peer_discovery_has_seven_fields_per_peer() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.send("join", me(peer) | {"nodeId": "0xone", "extra": 1}, **{"from": "0xone"})
-        await raw.send("join", about("0xtwo"), **{"from": "0xtwo"})
-        await raw.next_of("sync")
-        await raw.next_of("sync")
-        [mentioned] = (await raw.next())["data"]["peers"]
-        given = me(peer)
-        del given["nodeId"], given["status"]
-        assert list(mentioned.items()) == [("id", "0xone"), *given.items()]
-
-
-async def test_legacy_node_broadcasts_join_after_startup() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.join()
-        peer.outgoing.introduce()
-        message = await raw.next()
-        assert (message["type"], message["ttl"], message["data"]) == ("join", 5, me(peer))
-
-
-async def test_legacy_node_sends_one_random_key_per_connection_per_round() -> None:
-    async with Double(replace(settings(), timers=QUICK_ROUNDS)) as peer, dialed(peer) as raw:
-        await raw.join()
-        for index in range(20):
-            peer.set(f"k{index}", index)
-        frames = [await raw.next() for _ in range(10)]
-        assert {frame["type"] for frame in frames} == {"gossip"}
-        assert {frame["ttl"] for frame in frames} == {5}
-        assert all(list(frame["data"]) == ["key", "value", "version"] for frame in frames)
-        assert len({frame["data"]["key"] for frame in frames}) > 1
-
-
-async def test_legacy_gossip_round_is_limited_by_fanout() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        for index in range(5):
-            await raw.send("join", about("0xraw", f"ws://127.0.0.1:9/{index}"))
-        await raw.came()
-        assert len(peer.node.connections) == 5
-        peer.set("k", 1)
-        peer.outgoing.round(now_ms())
-        assert peer.node.stats.sent["gossip"] == 3
-
-
-async def test_legacy_node_does_not_send_write_before_next_round() -> None:
-    async with Double(settings()) as peer, dialed(peer) as raw:
-        await raw.join()
-        peer.set("k", 1)
-        assert await raw.came() == []
-
-
-async def test_legacy_node_sends_heartbeats_to_every_connected_peer() -> None:
-    timed = replace(settings(), timers=QUICK_HEARTBEATS)
-    async with Double(timed) as peer, dialed(peer) as first, dialed(peer) as second:
-        await first.join("0xone", "ws://127.0.0.1:9/one")
-        await second.join("0xtwo", "ws://127.0.0.1:9/two")
-        for raw in (first, second):
-            message = await raw.next_of("heartbeat")
-            assert message["ttl"] == 1
-            # The timestamp in `data` is taken first, so it can't be later than the message's.
-            assert message["data"].pop("timestamp") <= message["timestamp"]
-            assert message["data"] == {"status": "active", "version": 0}
-
-
-# Stopping and crashing
 
 
 async def test_stopped_fake_node_leaks_no_tasks_or_sockets() -> None:
@@ -315,3 +131,28 @@ async def test_legacy_node_drops_expires_at_field_from_entries() -> None:
         assert (await raw.next())["data"] == [
             {"key": "k", "value": 1, "version": 1, "timestamp": 0}
         ]
+
+
+@pytest.mark.parametrize("endpoint", ["http://127.0.0.1:9", "nonsense", "ws://127.0.0.1:99999/ws"])
+@pytest.mark.parametrize("shape", ["peer_discovery", "peer_announcement"])
+async def test_legacy_node_forwards_invalid_endpoint_and_then_crashes(
+    endpoint: str, shape: str
+) -> None:
+    timed = replace(settings(), timers=QUICK_DIALS)
+    named = {"id": "0xbad", "gossipEndpoint": endpoint}
+    async with RawServer() as server, Double(timed) as peer, dialed(peer) as raw:
+        await raw.join(endpoint=server.url)
+        victim = await server.socket(0)
+        await raw.send("join", {"type": shape, "peer": named, "peers": [named]}, ttl=1)
+        assert (await victim.next())["data"]["type"] == shape
+        assert await victim.closed() == 1006
+        assert peer.died == f"dialed {endpoint!r}"
+        with pytest.raises(OSError, match="Connect"):
+            await connect(peer.url)
+
+
+async def test_legacy_node_crashes_on_deeply_nested_value() -> None:
+    async with Double(settings()) as peer, dialed(peer) as raw:
+        await raw.send_text(f'{{"type":"gossip","data":{{"key":"k","version":1,"value":{DEEP}}}}}')
+        assert await raw.closed() == 1006
+        assert peer.died == "a value nested too deep"

@@ -1,14 +1,14 @@
-"""The HTTP API of the fake legacy node."""
+"""The part of a legacy node's HTTP API that native nodes and the migration guide read."""
 
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import parse_qsl, unquote
+from urllib.parse import unquote
 
 from tests.interop.double.javascript import UNDEFINED
-from tests.interop.double.jsontext import parse, stringify
+from tests.interop.double.jsontext import stringify
 from tests.interop.double.node import Node
 from tests.interop.double.peers import Peer
 from tests.interop.double.wire import now_ms, present
@@ -39,10 +39,8 @@ class Api:
         self._node = node
         self._reads = {
             "/gossip/peers": self._peers,
-            "/gossip/stats": self._stats,
             "/gossip/data": self._data,
             "/gossip/state": self._state,
-            "/gossip/health": self._health,
             "/health": dict,  # We know only the status of the real response.
         }
 
@@ -55,8 +53,6 @@ class Api:
         route = path.removesuffix("/")
         if request.body is None:
             return _failure(413, "Payload Too Large", "request entity too large")
-        if request.method == "POST" and route == "/gossip/data":
-            return self._set(request)
         if request.method in {"GET", "HEAD"}:
             if read := self._reads.get(route):
                 return Response(200, {"success": True} | read())
@@ -69,17 +65,6 @@ class Api:
         if value is UNDEFINED:
             return Response(200, {"success": False, "message": f"Key '{key}' not found"})
         return Response(200, {"success": True, "data": value})
-
-    def _set(self, request: Request) -> Response:
-        try:
-            body = _body(request)
-        except ValueError as error:
-            return _failure(400, "Bad Request", str(error))
-        if faults := _faults(body):
-            return _failure(400, "Bad Request", faults)
-        key = body["key"]
-        self._node.state.write(key, body.get("value", UNDEFINED), now_ms())
-        return Response(201, {"success": True, "message": f"Data set for key '{key}'"})
 
     def _peers(self) -> dict[str, Any]:
         me = _listed(self._node.me) | {"lastSeen": _iso(now_ms())}
@@ -101,50 +86,6 @@ class Api:
             }
         }
 
-    def _stats(self) -> dict[str, Any]:
-        counts = self._counts()
-        return {
-            "stats": {
-                "totalPeers": counts["total"],
-                "activePeers": counts["active"],
-                "suspectedPeers": counts["suspected"],
-                **self._messages(),
-                "gossipRounds": self._node.stats.rounds,
-                "lastGossipTime": _iso(self._node.stats.last_gossip),
-            }
-        }
-
-    def _health(self) -> dict[str, Any]:
-        counts, stats = self._counts(), self._node.stats
-        return {
-            "health": {
-                "status": _status(counts),
-                "timestamp": _iso(now_ms()),
-                "peers": counts,
-                "gossip": {
-                    "rounds": stats.rounds,
-                    **self._messages(),
-                    "lastGossipTime": _iso(stats.last_gossip),
-                },
-                "connectivity": {
-                    "hasActivePeers": counts["active"] > 0,
-                    "isGossiping": stats.last_gossip is not None,
-                },
-            }
-        }
-
-    def _counts(self) -> dict[str, int]:
-        peers = self._node.peers
-        return {
-            "total": len(list(peers)),
-            "active": peers.count("active"),
-            "suspected": peers.count("suspected"),
-        }
-
-    def _messages(self) -> dict[str, int]:
-        stats = self._node.stats
-        return {"messagesSent": stats.sent.total(), "messagesReceived": stats.received.total()}
-
 
 def _listed(peer: Peer) -> dict[str, Any]:
     return present(
@@ -161,40 +102,11 @@ def _listed(peer: Peer) -> dict[str, Any]:
     )
 
 
-def _status(counts: dict[str, int]) -> str:
-    if not counts["active"]:
-        return "isolated"
-    return "degraded" if counts["suspected"] > counts["active"] else "healthy"
-
-
 def _iso(millis: int | None) -> str | None:
     if millis is None:
         return None
     moment = datetime.fromtimestamp(millis // 1_000, UTC)
     return f"{moment:%Y-%m-%dT%H:%M:%S}.{millis % 1_000:03}Z"
-
-
-def _body(request: Request) -> Any:
-    """The parsed body; an empty object if it is neither JSON nor a form.
-
-    Raises `ValueError` for malformed JSON.
-    """
-    if request.content_type.startswith("application/x-www-form-urlencoded") and request.body:
-        return dict(parse_qsl(request.body.decode(), keep_blank_values=True))
-    if not request.content_type.startswith("application/json") or not request.body:
-        return {}
-    return parse(request.body.decode())
-
-
-def _faults(body: Any) -> list[str]:
-    body = body if isinstance(body, dict) else {}
-    key = body.get("key", UNDEFINED)
-    faults = [f"property {name} should not exist" for name in body if name not in {"key", "value"}]
-    if key is UNDEFINED or key is None or key == "":
-        faults.append("key should not be empty")
-    if not isinstance(key, str):
-        faults.append("key must be a string")
-    return faults
 
 
 def _failure(status: int, error: str, message: str | list[str]) -> Response:

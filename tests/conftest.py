@@ -21,9 +21,9 @@ from gossip.lookup import Lookup
 from gossip.runtime import registry, timers
 from tests.support import system
 from tests.support.marks import quick_subjects
+from tests.support.node_process import NodeProcess
 from tests.support.postgres import Postgres, postgres
-from tests.support.process import NodeProcess
-from tests.support.valkey import PROGRAM, Valkey, valkey
+from tests.support.redis_server import PROGRAM, Valkey, valkey
 
 # Make Hypothesis generate the same examples on every run, so that failures can be reproduced.
 # Disable its time limits, because they measure the machine's load more than the code.
@@ -36,7 +36,7 @@ settings.load_profile("suite")
 # node's first start set `migrates` back to True.
 NodeProcess.migrates = False
 # Fork nodes from a process with preloaded modules, which is faster.
-# tests/integration/test_launches.py covers starting them the way users do.
+# tests/integration/commands/test_ways_to_start_node.py covers starting them the way users do.
 NodeProcess.warm = True
 
 # Disable the warning about a blocked event loop. A busy machine can trigger it at any time, and

@@ -6,7 +6,7 @@ from pytest_django import Settings
 from gossip.runtime import registry
 from gossip.testing.loop import BackgroundLoop
 from tests.api.conftest import FakeNode
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 
 @pytest.fixture(autouse=True)

@@ -235,7 +235,7 @@ def test_toggling_plain_text_checkbox_is_logged_only_as_value_change(client, sto
 
 @pytest.mark.parametrize(("permission", "url"), [("add", ADD), ("change", CHANGE)])
 def test_double_click_on_save_writes_once_without_error(store, monkeypatch, permission, url):
-    monkeypatch.setattr("tests.support.fake_port.NOW", int(time.time() * 1_000))
+    monkeypatch.setattr("tests.support.fake_node.NOW", int(time.time() * 1_000))
     if url == CHANGE:
         store(ORIGINAL)
     form = open_form(logged_in(permission), url)

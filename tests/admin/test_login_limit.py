@@ -1,4 +1,4 @@
-"""The counting of login attempts. `test_guards.py` tests the limit through the login view."""
+"""The counting of login attempts. The tests of the login guards use the login view."""
 
 import pytest
 

@@ -17,7 +17,7 @@ from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.runtime.ports import Unavailable
 from gossip.stores.rows import upsert_peers
 from gossip.utils.reasons import HINTS, hint_for
-from tests.support.fake_port import ME, NOW, FakePort
+from tests.support.fake_node import ME, NOW, FakePort
 from tests.support.forms import link, messages, open_form, read_form
 
 pytestmark = pytest.mark.django_db

@@ -12,7 +12,7 @@ from django.test import override_settings
 from gossip.api.handler import ApiHandler
 from gossip.runtime import registry
 from gossip.runtime.ports import Hub
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 Configure: TypeAlias = Callable[..., httpx.AsyncClient]
 

@@ -10,7 +10,7 @@ from gossip.api.schema import document
 from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 TOKENS = frozenset({"first-token", "second-token"})
 REMOTE = "192.0.2.7"

@@ -5,7 +5,7 @@ import gzip
 import httpx
 import pytest
 
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 TEXT = '{"key": "k", "value": "é€\\u0000"}'
 VALUE = '"é€\\u0000"'.encode()

@@ -1,4 +1,7 @@
-"""Tests of the `copies` option with a fake node. See also `tests/integration/test_copies.py`."""
+"""Tests of the `copies` option with a fake node.
+
+See also `tests/integration/cluster/test_copies.py`.
+"""
 
 import json
 from typing import Any
@@ -11,7 +14,7 @@ from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
 from tests.support.error_bodies import error_body
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 TOKEN = "t" * 32
 KINDS = ("put", "delete", "post", "form", "writes", "entries")

@@ -14,7 +14,7 @@ from gossip.runtime.ports import STEP
 from gossip.services import dispatch
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 JSON = {"Content-Type": "application/json"}
 

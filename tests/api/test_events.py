@@ -17,8 +17,8 @@ from gossip.runtime.watchers import WATCHERS
 from gossip.services import ChangeKind
 from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
 from tests.support.asgi import ask, scope
-from tests.support.fake_port import ME, NOW, FakePort
-from tests.support.runtime import until
+from tests.support.fake_node import ME, NOW, FakePort
+from tests.support.runtime_fakes import until
 
 ALL = frozenset(ChangeKind)
 

@@ -7,7 +7,7 @@ from gossip.api.handler import ApiHandler
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 PATHS = {
     "/gossip/peers": "GET, HEAD, OPTIONS",

@@ -14,8 +14,8 @@ from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.error_bodies import error_body
-from tests.support.fake_port import FakePort
-from tests.support.runtime import until
+from tests.support.fake_node import FakePort
+from tests.support.runtime_fakes import until
 
 JSON = {"content-type": "application/json"}
 

@@ -7,7 +7,7 @@ from gossip.core.stats import Stats
 from gossip.runtime import registry
 from tests.api.conftest import Configure, FakeNode
 from tests.support.error_bodies import error_body
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 
 async def test_health_response_includes_status_peer_counts_and_gossip_statistics(

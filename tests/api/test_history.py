@@ -4,7 +4,7 @@ import httpx
 import pytest
 
 from gossip.runtime.history import SAMPLE
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 
 @pytest.fixture(autouse=True)

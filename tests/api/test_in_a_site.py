@@ -17,7 +17,7 @@ from gossip import services
 from gossip.api.batches import MAX_BATCH
 from gossip.core.replica.entries import Entry
 from tests.support.asgi import ask, scope
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 PROJECT = Path(__file__).parents[2]
 GZIP = {"accept-encoding": "gzip"}
@@ -70,7 +70,7 @@ from django.core.management import call_command
 from django.test import AsyncClient
 from gossip.runtime import registry
 from tests.api.conftest import FakeNode
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 async def ask(lines):
     port = FakePort()

@@ -8,7 +8,7 @@ from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 JSON = {"content-type": "application/json"}
 

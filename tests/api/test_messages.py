@@ -13,8 +13,8 @@ from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
 from tests.api.conftest import Configure
 from tests.api.test_access import password
 from tests.api.test_events import browsing, heard, parse
-from tests.support.fake_port import FakePort
-from tests.support.runtime import until
+from tests.support.fake_node import FakePort
+from tests.support.runtime_fakes import until
 
 PATH = "/gossip/messages"
 NEWS = {"topic": "news", "value": 1}

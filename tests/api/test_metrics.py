@@ -13,8 +13,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from gossip.core.stats import COUNTERS, Stats
 from gossip.runtime.instruments import Histogram, LayerCounts
-from tests.support.fake_port import FakePort
-from tests.support.process import ROOT
+from tests.support.fake_node import FakePort
+from tests.support.node_process import ROOT
 from tests.support.system import needs_proc
 
 RENAMED_FIELDS = {

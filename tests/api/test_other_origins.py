@@ -10,7 +10,7 @@ from tests.api import test_routes
 from tests.api.conftest import Configure
 from tests.consul import test_access
 from tests.support.asgi import ask, scope
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 APP = "https://app.example"
 OPEN = (*test_routes.PROBES, "/favicon.ico")

@@ -7,7 +7,7 @@ import pytest
 
 from gossip.api.parsers import MAX_BODY
 from tests.api.conftest import Configure
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 FORM = "application/x-www-form-urlencoded"
 HEADERS = {"Content-Type": FORM, "Authorization": "Bearer writer"}

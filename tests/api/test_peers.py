@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from gossip.core.legacy.state_sync import OWN_RECORD
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 SEEN = "2026-11-22T06:03:21.824Z"
 

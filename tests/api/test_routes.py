@@ -21,7 +21,7 @@ from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope, stays_connected
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 from tests.support.waiting import eventually
 
 SCOPES = {

@@ -22,8 +22,8 @@ from gossip.services import (
     UnknownMember,
     dispatch,
 )
-from tests.support.fake_port import NOW, FakePort
-from tests.support.runtime import until
+from tests.support.fake_node import NOW, FakePort
+from tests.support.runtime_fakes import until
 
 
 def nested(depth: int) -> list[Any]:

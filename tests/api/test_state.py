@@ -6,7 +6,7 @@ from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
 from gossip.runtime.ports import STEP
 from tests.support.asgi import ask, scope
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 
 async def test_the_state_lists_entries_and_tombstones_with_their_versions(

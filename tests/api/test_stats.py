@@ -8,7 +8,7 @@ from django.conf import settings
 
 from gossip.core.stats import COUNTERS, Stats
 from gossip.utils.texts import camel_case
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 
 async def test_stats_begin_with_the_seven_fields_that_legacy_nodes_also_return(

@@ -7,7 +7,7 @@ import pytest
 
 from gossip.services import WriteRefused
 from tests.api.conftest import Configure
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 
 async def found(client: httpx.AsyncClient, query: str) -> list[str]:

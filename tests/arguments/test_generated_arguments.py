@@ -11,8 +11,8 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.support.node_process import ROOT, NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import ROOT, NodeProcess
 
 
 @pytest.mark.parametrize(

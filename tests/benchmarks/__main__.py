@@ -36,8 +36,8 @@ from tests.benchmarks import (
 )
 from tests.benchmarks.case import Values
 from tests.benchmarks.record import Record, measured_revision
-from tests.support.process import NodeProcess
-from tests.support.revision import ROOT
+from tests.support.git_revision import ROOT
+from tests.support.node_process import NodeProcess
 
 KEPT = ROOT / ".benchmarks.jsonl"
 CASES = {

@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.cache.site.process import Site
 from tests.support.ports import free_port
-from tests.support.valkey import valkey
+from tests.support.redis_server import valkey
 
 ROUNDS = 9
 CALLS = 2_000

@@ -24,7 +24,7 @@ from tests.benchmarks.case import Unit
 from tests.benchmarks.nodes import cluster, cpu
 from tests.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster
-from tests.support.process import ROOT
+from tests.support.node_process import ROOT
 
 SECONDS = 20
 """Seconds for which idling and tag changes are each measured, to span several periodic tasks."""

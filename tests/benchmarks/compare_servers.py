@@ -18,8 +18,8 @@ from tests.benchmarks.http import get
 from tests.benchmarks.load import flood, masked, requests, updates
 from tests.benchmarks.nodes import cpu, settle
 from tests.benchmarks.throughput import CONNECTIONS, write
+from tests.support.node_process import ROOT, Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import ROOT, Launch, NodeProcess
 
 FRAMES = 16_000
 LOAD_SECONDS = 0.5

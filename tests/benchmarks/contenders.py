@@ -18,7 +18,7 @@ from tests.benchmarks.nodes import PATIENCE
 from tests.benchmarks.serf import Agent, Rpc
 from tests.benchmarks.streams import Stream, following, posting
 from tests.support.cluster import Cluster
-from tests.support.process import NodeProcess
+from tests.support.node_process import NodeProcess
 
 _MESSAGES = "/gossip/messages"
 _KINDS = {

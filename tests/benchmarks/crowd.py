@@ -14,10 +14,10 @@ from websockets.exceptions import ConnectionClosed
 from gossip.core.replica.entries import Entry
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.nodes import PATIENCE, cpu, settle, single
-from tests.support.client import Client, Peer, dialed
 from tests.support.frames import WALL, exchange, record, row, rows
-from tests.support.members import death, deliver_rows, listening
-from tests.support.process import NodeProcess
+from tests.support.member_table import death, deliver_rows, listening
+from tests.support.node_client import Client, Peer, dialed
+from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 FEW, WATCHED, MANY = 100, 2_000, 10_000

@@ -12,7 +12,7 @@ from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.http import Connection, get
 from tests.benchmarks.load import flood, masked, updates
 from tests.benchmarks.nodes import TICK, settle, single
-from tests.support.process import NodeProcess
+from tests.support.node_process import NodeProcess
 
 FRAMES = 20_000
 """The total number of frames from all peers, so that both kinds of flood are the same size."""

@@ -7,11 +7,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.support.acknowledged_writes import Ledger
 from tests.support.cluster import Cluster
-from tests.support.ledger import Ledger
+from tests.support.network_fault_proxy import Network
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
-from tests.support.proxy import Network
 
 NODES = 10
 APART = 30

@@ -15,8 +15,8 @@ from gossip.stores.location import SQLITE_FILE
 from gossipnode.client import Client, Write
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.nodes import PATIENCE, key_count, settle, start
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
 KEYS = 1_000_000

@@ -24,7 +24,7 @@ from tests.benchmarks.nodes import PATIENCE, REST, cpu
 from tests.benchmarks.streams import following
 from tests.benchmarks.three_nodes import Cost
 from tests.support.cluster import Cluster, with_key
-from tests.support.process import NodeProcess
+from tests.support.node_process import NodeProcess
 
 WRITES = 20
 PAUSE = 0.5

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from gossip.core.context import LATE_FOR
 from tests.support.cluster import Cluster
-from tests.support.process import Launch, NodeProcess
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.waiting import eventually
 
 TICK = 0.002

@@ -19,9 +19,9 @@ from tests.benchmarks.compare_servers import FRAMES, LOAD_SECONDS
 from tests.benchmarks.load import flood, masked, requests, updates
 from tests.benchmarks.nodes import cpu, settle
 from tests.benchmarks.throughput import CONNECTIONS, write
+from tests.support.multi_process_node import ScaledNode
+from tests.support.node_process import ROOT, NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import ROOT, NodeProcess
-from tests.support.scaled import ScaledNode
 
 SINGLE_WRITES = 20
 APART = 0.04

@@ -6,9 +6,9 @@ import msgspec
 
 from tests.benchmarks.case import Values
 from tests.benchmarks.machine import identify
-from tests.support.process import NodeProcess
-from tests.support.record import keep, read
-from tests.support.revision import revision
+from tests.support.git_revision import revision
+from tests.support.node_process import NodeProcess
+from tests.support.result_files import keep, read
 
 
 class Run(msgspec.Struct, frozen=True):

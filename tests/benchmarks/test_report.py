@@ -5,7 +5,7 @@ import pytest
 from tests.benchmarks import many, report, serf, versus_serf
 from tests.benchmarks.__main__ import CASES, main
 from tests.benchmarks.case import Unit
-from tests.support.revision import ROOT
+from tests.support.git_revision import ROOT
 
 RESULTS = {name: dict.fromkeys(case.figures, 1.0) for name, case in CASES.items()}
 

@@ -21,7 +21,7 @@ from tests.benchmarks.nodes import PATIENCE, cluster, cpu, key_count, settle, st
 from tests.benchmarks.streams import following
 from tests.benchmarks.throughput import CONNECTIONS, SECONDS, write
 from tests.support.cluster import Cluster
-from tests.support.process import ROOT, NodeProcess, clean_environment
+from tests.support.node_process import ROOT, NodeProcess, clean_environment
 from tests.support.waiting import eventually
 
 KEYS = 200_000

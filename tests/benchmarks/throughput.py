@@ -12,8 +12,8 @@ from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.http import get, post
 from tests.benchmarks.load import requests
 from tests.benchmarks.nodes import single
-from tests.support.process import Launch
-from tests.support.project import Checkout
+from tests.support.node_process import Launch
+from tests.support.temporary_projects import Checkout
 
 CONNECTIONS = 32
 SECONDS = 1

@@ -17,7 +17,7 @@ from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.benchmarks.contenders import Contender, Gossipnode, serf_cluster
 from tests.benchmarks.nodes import REST, cpu
 from tests.support.cluster import Cluster
-from tests.support.process import resident
+from tests.support.node_process import resident
 
 SIZES = 5, 20
 SYSTEMS = "gossipnode", "Serf"

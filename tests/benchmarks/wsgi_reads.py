@@ -11,9 +11,9 @@ from pathlib import Path
 
 from tests.benchmarks.case import Case, Figure, Unit, Values
 from tests.cache.site.process import Site
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
-from tests.support.valkey import valkey
+from tests.support.redis_server import valkey
 from tests.support.waiting import eventually
 
 ROUNDS = 9

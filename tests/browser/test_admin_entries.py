@@ -3,9 +3,9 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.support.browser import PHONE, Visit
+from tests.support.chromium import PHONE, Visit
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
 
 pytestmark = pytest.mark.full
 

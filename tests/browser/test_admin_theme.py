@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.support.browser import Visit
+from tests.support.chromium import Visit
+from tests.support.example_site import Instance, Server, copy
+from tests.support.fork_server import run
 from tests.support.ports import free_port
-from tests.support.site import Instance, Server, copy
-from tests.support.warm import run
 
 pytestmark = pytest.mark.full
 

@@ -8,10 +8,10 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from gossip.runtime.watchers import WATCHERS
-from tests.support.browser import Visit
+from tests.support.chromium import Visit
 from tests.support.nginx import Nginx, below_a_path, nginx
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
 
 pytestmark = pytest.mark.full
 

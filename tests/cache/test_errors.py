@@ -12,8 +12,8 @@ from gossip import services
 from gossip.cache import GossipCache, writes
 from gossip.runtime import registry
 from gossip.testing.engine import MemoryEngine
-from tests.support.fake_port import FakePort
-from tests.support.runtime import MemoryJournal, until
+from tests.support.fake_node import FakePort
+from tests.support.runtime_fakes import MemoryJournal, until
 
 cache = GossipCache("", {"KEY_PREFIX": "p"})
 

@@ -11,10 +11,10 @@ import pytest
 from gossip.utils.explanations import explain_reason, explain_status
 from gossip.utils.reasons import HINTS
 from gossipnode.cli.main import main
-from tests.support.asked_node import url
-from tests.support.command import COMMAND, WITHIN, Ended, Script, on_terminal
+from tests.support.cli_process import COMMAND, WITHIN, Ended, Script, on_terminal
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
+from tests.support.shared_node import url
 from tests.support.waiting import eventually
 
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from gossipnode.cli.main import application
-from tests.support.client import Client
-from tests.support.command import COMMAND, WITHIN, environment, on_terminal
+from tests.support.cli_process import COMMAND, WITHIN, environment, on_terminal
 from tests.support.manual import Command, commands
+from tests.support.node_client import Client
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 

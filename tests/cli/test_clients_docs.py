@@ -11,10 +11,10 @@ import pytest
 
 from gossipnode.cli.exit_codes import ExitCode
 from gossipnode.cli.main import application
-from tests.support.asked_node import url
-from tests.support.command import COMMAND, environment
+from tests.support.cli_process import COMMAND, environment
 from tests.support.manual import commands, text_of
-from tests.support.process import NodeProcess
+from tests.support.node_process import NodeProcess
+from tests.support.shared_node import url
 
 PAGES = ("docs/clients/keys.md",)
 REFERENCE = text_of("docs/reference/cli.md")

@@ -9,10 +9,10 @@ from gossip.conf.cluster_key import read_key
 from gossip.stores.location import SQLITE_FILE
 from gossipnode.cli.django_commands import DJANGO_COMMANDS
 from gossipnode.cli.main import main
-from tests.support.asked_node import url
-from tests.support.command import COMMAND, Script, environment
+from tests.support.cli_process import COMMAND, Script, environment
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
+from tests.support.shared_node import url
 
 
 class Installed(NodeProcess):

@@ -11,8 +11,8 @@ import pytest
 
 from gossip import __version__
 from gossipnode.cli.main import application, main
-from tests.support.command import Ended, Script, environment, on_terminal
-from tests.support.process import ROOT, NodeProcess
+from tests.support.cli_process import Ended, Script, environment, on_terminal
+from tests.support.node_process import ROOT, NodeProcess
 
 
 def loaded(script: Script, *arguments: str) -> set[str]:

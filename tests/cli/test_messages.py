@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from gossipnode.client import Client
-from tests.support.asked_node import url
-from tests.support.command import Ended, Script
-from tests.support.process import NodeProcess
+from tests.support.cli_process import Ended, Script
+from tests.support.node_process import NodeProcess
+from tests.support.shared_node import url
 
 
 @contextmanager

@@ -12,11 +12,11 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from gossipnode.client import Client
-from tests.support.asked_node import url
+from tests.support.cli_process import COMMAND, Script, environment
 from tests.support.cluster import Cluster
-from tests.support.command import COMMAND, Script, environment
 from tests.support.manual import commands, text_of
-from tests.support.process import NodeProcess
+from tests.support.node_process import NodeProcess
+from tests.support.shared_node import url
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

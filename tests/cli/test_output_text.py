@@ -6,9 +6,9 @@ import pytest
 
 from gossipnode.cli.exit_codes import Failure
 from gossipnode.cli.output import as_json, in_line, parsed
-from tests.support.asked_node import url
-from tests.support.command import Script, environment, on_terminal
-from tests.support.process import NodeProcess
+from tests.support.cli_process import Script, environment, on_terminal
+from tests.support.node_process import NodeProcess
+from tests.support.shared_node import url
 
 HOSTILE = "\x1b[31m\x1b]0;title\x07\u009b2J\x7f[bold]b[/bold] :smile: \u202etxt\u2028"
 

@@ -5,11 +5,11 @@ import json
 import pytest
 
 from gossip.conf.cluster_key import new_key, write_key
-from tests.support import released
-from tests.support.asked_node import url
-from tests.support.command import Script
+from tests.support import earlier_releases
+from tests.support.cli_process import Script
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
+from tests.support.shared_node import url
 
 KEY = f"@0x{'ab' * 32}/status"
 UNSIGNED = json.dumps(
@@ -77,7 +77,9 @@ def test_dry_run_gives_same_result_on_release_0_3_and_current_node(
 ):
     settings = strict.settings | {"GOSSIP_ADMISSION": admission}
     old, new = (NodeProcess(free_port(), tmp_path / name, settings=settings) for name in "ab")
-    released.run_from(old, released.checkout(tmp_path / "code", released.RELEASE_0_3))
+    earlier_releases.run_from(
+        old, earlier_releases.checkout(tmp_path / "code", earlier_releases.RELEASE_0_3)
+    )
     with old, new:
         for how in ([], ["--restore"]):
             asked = ("import", "-", "--dry-run", *how, "--url")

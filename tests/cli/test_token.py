@@ -7,10 +7,10 @@ from hashlib import sha256
 
 import pytest
 
-from tests.support.asked_node import url
-from tests.support.command import COMMAND, Script, environment
+from tests.support.cli_process import COMMAND, Script, environment
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
+from tests.support.shared_node import url
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ from shlex import quote
 import pytest
 
 from gossipnode.client import Client, Write
-from tests.support.command import COMMAND, Script
-from tests.support.process import NodeProcess
+from tests.support.cli_process import COMMAND, Script
+from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 

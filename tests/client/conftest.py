@@ -9,7 +9,7 @@ import pytest
 
 from gossipnode.client import AsyncClient, Client
 from tests.client.servers import Server, serving
-from tests.support.asked_node import node
+from tests.support.shared_node import node
 
 __all__ = ["node"]
 

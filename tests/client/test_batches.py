@@ -20,8 +20,8 @@ from gossipnode.client import (
 )
 from tests.client.conftest import Connect
 from tests.client.responses import answer, refused
-from tests.support.asked_node import url
-from tests.support.process import NodeProcess
+from tests.support.node_process import NodeProcess
+from tests.support.shared_node import url
 
 
 @pytest.fixture

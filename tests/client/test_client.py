@@ -19,9 +19,9 @@ from gossipnode.client import (
 )
 from gossipnode.client.endpoints import PAGE
 from tests.client.conftest import Connect
-from tests.support.asked_node import url
-from tests.support.nowhere import CLOSED
-from tests.support.process import ROOT, NodeProcess, clean_environment
+from tests.support.closed_port import CLOSED
+from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.shared_node import url
 
 
 @pytest.fixture

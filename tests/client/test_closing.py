@@ -14,8 +14,8 @@ import pytest
 from gossipnode.client import AnswerLost, AsyncClient, BadRequest, Client, ClientError
 from gossipnode.client.connections import AsyncConnections, Connections
 from tests.client.servers import serving
-from tests.support.asked_node import url
 from tests.support.certificate import certified
+from tests.support.shared_node import url
 
 PROMPTLY = 3.0
 """The seconds within which a stream must end after `close()`, well below its own timeouts."""

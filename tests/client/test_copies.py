@@ -26,8 +26,8 @@ from gossipnode.client import (
 )
 from tests.client.conftest import Connect
 from tests.client.responses import answer, refused
-from tests.support.asked_node import url
 from tests.support.cluster import Cluster
+from tests.support.shared_node import url
 
 
 def line(key: str) -> bytes:

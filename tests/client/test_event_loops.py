@@ -9,7 +9,7 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from gossipnode.client import AsyncClient, BadRequest
-from tests.support.asked_node import url
+from tests.support.shared_node import url
 
 
 def open_descriptors():

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.support.process import ROOT, NodeProcess, clean_environment
+from tests.support.node_process import ROOT, NodeProcess, clean_environment
 
 PROGRAM = """
 import asyncio, os, sys, traceback

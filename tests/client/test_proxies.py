@@ -11,7 +11,7 @@ import sys
 import pytest
 
 from gossipnode.client.address import options
-from tests.support.process import ROOT, clean_environment
+from tests.support.node_process import ROOT, clean_environment
 
 PROXY = "http://proxy.example:3128"
 

@@ -5,11 +5,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.support.asked_node import url
-from tests.support.command import environment
+from tests.support.cli_process import environment
 from tests.support.manual import text_of
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
+from tests.support.shared_node import url
 
 PROGRAMS = re.findall(
     r"^```python\n(.*?)^```$", text_of("docs/reference/python.md"), re.MULTILINE | re.DOTALL

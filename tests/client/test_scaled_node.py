@@ -7,11 +7,11 @@ import pytest
 
 from gossipnode.client import Client
 from tests.client.conftest import Connect
-from tests.support.asked_node import url
+from tests.support.multi_process_node import ScaledNode
 from tests.support.nginx import nginx
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
-from tests.support.scaled import ScaledNode
+from tests.support.shared_node import url
 
 pytestmark = pytest.mark.full
 

@@ -9,9 +9,9 @@ import pytest
 from gossipnode.client import AnswerLost, Client, Unreachable, Write, retry
 from gossipnode.client import watch as following
 from tests.client.conftest import Connect, Waited
-from tests.support.asked_node import url
+from tests.support.closed_port import CLOSED
 from tests.support.cluster import Cluster
-from tests.support.nowhere import CLOSED
+from tests.support.shared_node import url
 from tests.support.waiting import eventually
 
 DEAD = f"http://127.0.0.1:{CLOSED}"

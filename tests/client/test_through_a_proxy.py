@@ -7,8 +7,8 @@ import pytest
 from gossipnode.client import Client, ConditionFailed
 from tests.client.conftest import Connect
 from tests.support.nginx import NAME, Nginx, below_a_path, nginx
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -8,10 +8,10 @@ import pytest
 
 from gossipnode.client import Change, Client, Refused
 from tests.client.conftest import Connect, Waited
-from tests.support.asked_node import url
+from tests.support.network_fault_proxy import Network, Trouble
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
-from tests.support.proxy import Network, Trouble
+from tests.support.shared_node import url
 
 
 @pytest.fixture

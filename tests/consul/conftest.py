@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.api.conftest import client, configure, node, port
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
 
 __all__ = ["client", "configure", "node", "port"]
 

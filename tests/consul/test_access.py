@@ -15,7 +15,7 @@ from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
 from tests.api.test_routes import ANY_TOKEN, ANYBODY, MAY_LIST, UNKNOWN, UNSCOPED, tokens
 from tests.support.asgi import ask, scope
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 __all__ = ["tokens"]
 

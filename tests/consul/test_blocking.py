@@ -21,8 +21,8 @@ from tests.api.conftest import Configure
 from tests.api.test_routes import tokens
 from tests.consul.test_access import READS
 from tests.support.asgi import scope
-from tests.support.fake_port import NOW, FakePort
-from tests.support.runtime import until
+from tests.support.fake_node import NOW, FakePort
+from tests.support.runtime_fakes import until
 
 __all__ = ["tokens"]
 

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from gossip.core.stats import MemberFilter, MemberView
 from gossip.testing.engine import diff_members
-from tests.support.fake_port import NOW, FakePort
-from tests.support.runtime import until
+from tests.support.fake_node import NOW, FakePort
+from tests.support.runtime_fakes import until
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.consul.programs import environment, running
-from tests.support.process import NodeProcess
+from tests.support.node_process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
 

@@ -16,12 +16,12 @@ from pathlib import Path
 import pytest
 
 from tests.consul.programs import running
-from tests.support.client import Client
+from tests.support.cli_process import COMMAND, environment
 from tests.support.cluster import Cluster
-from tests.support.command import COMMAND, environment
 from tests.support.manual import Command, commands, text_of
+from tests.support.node_client import Client
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
 from tests.support.system import program
 from tests.support.waiting import eventually
 

@@ -5,7 +5,7 @@ import pytest
 
 from gossip.core.replica.entries import Entry
 from tests.consul.test_access import READS
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 IGNORED = (
     "pretty&pretty&near=_agent&merge-central-config&stale&max_stale=5s&leader&consistent&cached"

@@ -11,15 +11,15 @@ import pytest
 
 from gossip.consul import blocking
 from gossip.host.process import raise_limit
-from tests.host.test_crowds import connect, peak, wait_until_idle
-from tests.support.client import Client
+from tests.host.test_stalled_clients import connect, peak, wait_until_idle
 from tests.support.cluster import Cluster
+from tests.support.event_streams import read_until, watchers
+from tests.support.multi_process_node import ScaledNode
+from tests.support.node_client import Client
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port, free_ports
-from tests.support.process import NodeProcess
-from tests.support.scaled import ScaledNode
 from tests.support.serving import get, opened, read_answer
 from tests.support.waiting import eventually
-from tests.support.watchers import read_until, watchers
 
 INDEX = "X-Consul-Index"
 

@@ -34,9 +34,9 @@ from gossip.runtime.listeners import Message, Topics
 from gossip.runtime.ports import STEP, DialRefused, Hub, NodePort
 from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
-from tests.support.fake_port import FakePort
-from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
-from tests.support.valkey import Valkey
+from tests.support.fake_node import FakePort
+from tests.support.redis_server import Valkey
+from tests.support.runtime_fakes import EmptyPast, MemoryJournal, no_fetcher, until
 
 
 class Subject:

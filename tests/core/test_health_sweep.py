@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.context import CloseCode
-from tests.support.core import Subject, closed, kinds
+from tests.support.core_harness import Subject, closed, kinds
 from tests.support.frames import exchange
 
 

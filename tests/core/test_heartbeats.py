@@ -7,7 +7,7 @@ import pytest
 
 from gossip.core.effects import Send
 from gossip.core.events import LinkBlocked, LinkId
-from tests.support.core import Subject, kinds
+from tests.support.core_harness import Subject, kinds
 from tests.support.frames import exchange, message
 
 PATIENT = {"suspicion_timeout": 1e6}

@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.events import StopRequested
-from tests.support.core import hops, mesh, sent
+from tests.support.core_harness import hops, mesh, sent
 from tests.support.frames import entry, row, rows, sync
 
 

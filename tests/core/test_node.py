@@ -18,7 +18,7 @@ from gossip.core.events import (
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter
-from tests.support.core import (
+from tests.support.core_harness import (
     ME,
     Subject,
     closed,
@@ -30,7 +30,15 @@ from tests.support.core import (
     sent,
 )
 from tests.support.frames import WALL, join, key_of, message, record, row, sync, wire
-from tests.support.members import GONE, death, deliver_rows, later, listening, suspicion, verdict
+from tests.support.member_table import (
+    GONE,
+    death,
+    deliver_rows,
+    later,
+    listening,
+    suspicion,
+    verdict,
+)
 
 # Start and stop
 

@@ -7,7 +7,17 @@ import pytest
 
 from gossip.core.limits import Limits
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, closed, kinds, mesh, notices, pushed, pushes, sent, stored
+from tests.support.core_harness import (
+    Subject,
+    closed,
+    kinds,
+    mesh,
+    notices,
+    pushed,
+    pushes,
+    sent,
+    stored,
+)
 from tests.support.frames import (
     MOVED,
     WALL,

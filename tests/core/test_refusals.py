@@ -8,7 +8,7 @@ import pytest
 from gossip.core.effects import Effect, Notice
 from gossip.core.events import Fetched
 from gossip.core.limits import Limits
-from tests.support.core import BOOTSTRAP, Subject, bootstrapped, mesh
+from tests.support.core_harness import BOOTSTRAP, Subject, bootstrapped, mesh
 from tests.support.frames import Frame, exchange, heartbeat, legacy_join, message
 
 DEEP = json.loads("[" * 40 + "]" * 40)

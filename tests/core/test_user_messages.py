@@ -17,8 +17,8 @@ from gossip.core.user_messages.inbound import FRESH
 from gossip.core.user_messages.outbound import signed_text
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import MOST_POSTED, Ack, Post, Round
-from tests.support import meeting
-from tests.support.core import ME, Subject, closed, notices, sent
+from tests.support import core_handshake
+from tests.support.core_harness import ME, Subject, closed, notices, sent
 from tests.support.frames import WALL, Frame, key_of, record, row, rows
 
 ABLE: dict[str, Any] = {"capabilities": (NATIVE, CAPABILITY), "started": WALL}
@@ -228,7 +228,7 @@ def test_forwarded_message_from_just_before_receiver_restart_is_not_delivered_ag
 
 
 def test_required_authentication_prevents_takeover_of_key_derived_node_id() -> None:
-    met = meeting.Meeting(meeting.rules(), meeting.rules())
+    met = core_handshake.Meeting(core_handshake.rules(), core_handshake.rules())
     subject, victim = met.acceptor, bound_id(bytes.fromhex(key_of("b").public))
     real = record(victim, node_key=key_of("b").public, gossip_endpoint=None, **ABLE)
     subject.receive(1, rows(row(real, key=key_of("b"))))
@@ -244,7 +244,7 @@ def test_required_authentication_prevents_takeover_of_key_derived_node_id() -> N
 
 
 def test_message_with_forged_id_of_unknown_node_is_dropped_if_authentication_is_required() -> None:
-    subject = meeting.Meeting(meeting.rules(), meeting.rules()).acceptor
+    subject = core_handshake.Meeting(core_handshake.rules(), core_handshake.rules()).acceptor
     victim, liar = bound_id(bytes.fromhex(key_of("b").public)), key_of("liar")
     false = record(victim, node_key=liar.public, gossip_endpoint=None, **ABLE)
     subject.receive(1, rows(row(false, key=liar)))
@@ -257,9 +257,12 @@ def test_message_with_forged_id_of_unknown_node_is_dropped_if_authentication_is_
 def test_custom_node_id_can_be_impersonated_despite_authentication_without_members_file(
     listed: bool,
 ) -> None:
-    members = {(name, meeting.key_of(name).public) for name in (meeting.DIALER, meeting.ACCEPTOR)}
-    rules = meeting.rules(members=frozenset({*members, ("b", key_of("b").public)}))
-    subject = meeting.Meeting(*[rules if listed else meeting.rules()] * 2).acceptor
+    members = {
+        (name, core_handshake.key_of(name).public)
+        for name in (core_handshake.DIALER, core_handshake.ACCEPTOR)
+    }
+    rules = core_handshake.rules(members=frozenset({*members, ("b", key_of("b").public)}))
+    subject = core_handshake.Meeting(*[rules if listed else core_handshake.rules()] * 2).acceptor
     liar, real = key_of("liar"), record("b", gossip_endpoint=None, **ABLE)
     false = msgspec.structs.replace(real, node_key=liar.public, incarnation=WALL + 1)
     subject.receive(1, rows(row(real), row(false, key=liar)))
@@ -270,9 +273,12 @@ def test_custom_node_id_can_be_impersonated_despite_authentication_without_membe
 
 def test_required_authentication_blocks_sending_if_node_id_does_not_match_own_public_key() -> None:
     bound = bound_id(bytes.fromhex(key_of("b").public))
-    assert meeting.node(bound, meeting.rules()).node.unreachable("") == "unproven"
-    assert meeting.node(bound, meeting.rules(Admission.ACCEPT)).node.unreachable("") is None
-    assert meeting.node("plain", meeting.rules()).node.unreachable("") is None
+    assert core_handshake.node(bound, core_handshake.rules()).node.unreachable("") == "unproven"
+    assert (
+        core_handshake.node(bound, core_handshake.rules(Admission.ACCEPT)).node.unreachable("")
+        is None
+    )
+    assert core_handshake.node("plain", core_handshake.rules()).node.unreachable("") is None
 
 
 def test_blocked_link_causes_congestion_until_writable() -> None:

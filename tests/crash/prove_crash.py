@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 from tests.crash.trial import KILLS, Trial
 from tests.support import proof
 
-PROVED = ("gossip", "gossipnode", "tests/crash", "tests/support/ledger.py")
+PROVED = ("gossip", "gossipnode", "tests/crash", "tests/support/acknowledged_writes.py")
 SURVIVED = "survived"
 
 

@@ -7,9 +7,9 @@ from contextlib import closing, suppress
 from pathlib import Path
 from random import Random
 
-from tests.support.ledger import Ledger
+from tests.support.acknowledged_writes import Ledger
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
 from tests.support.serving import SERVERS
 
 KILLS = 3

@@ -10,7 +10,7 @@ from gossip.core.replica.entries import Entry
 from gossip.dashboard import folders, queries
 from gossip.dashboard.queries import ROWS, PageParams
 from gossip.runtime.ports import STEP
-from tests.support.fake_port import NOW, FakePort
+from tests.support.fake_node import NOW, FakePort
 
 
 async def all_pages(query: PageParams) -> list[str]:

@@ -20,7 +20,7 @@ from gossip.dashboard.views import PIPS
 from gossip.runtime.history import SAMPLE, Sample
 from gossip.runtime.ports import Unavailable
 from gossip.utils.explanations import OTHER, STATUSES
-from tests.support.fake_port import ME, NOW, FakePort
+from tests.support.fake_node import ME, NOW, FakePort
 
 PROJECT = Path(apps.__file__).parents[1]
 HOSTILE = "\"><script>alert('1')</script>&amp;<img src=x onerror=alert(1)>"

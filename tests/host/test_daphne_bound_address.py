@@ -6,9 +6,9 @@ import sys
 
 import pytest
 
-from tests.support.own_network import in_own_network, skip_without_own_network
+from tests.support.network_namespace import in_own_network, skip_without_own_network
+from tests.support.node_process import ROOT, NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import ROOT, NodeProcess
 from tests.support.serving import running
 
 APPLICATION = "gossipnode.asgi:application"

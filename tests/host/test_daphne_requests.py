@@ -6,8 +6,8 @@ from http.client import HTTPResponse
 import pytest
 
 from tests.support.nginx import nginx
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import Launch, NodeProcess
 from tests.support.serving import HANDSHAKE, get, opened
 from tests.support.tls_client import TlsClient
 

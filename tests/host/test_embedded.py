@@ -18,8 +18,8 @@ from gossip.host import embedded
 from gossip.runtime import registry
 from gossip.utils.circumstances import is_tested
 from tests.support.marks import mostly_full
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
 from tests.support.serving import ROOT, get, opened, read_to_end, request, running
 from tests.support.waiting import eventually
 
@@ -108,7 +108,7 @@ def test_site_behaves_identically_with_and_without_embedded_node(
 def test_event_stream_ends_on_sigterm_even_if_asgi_scope_has_no_server_address(
     drain_time: str, tmp_path: Path
 ) -> None:
-    """See tests/integration/test_site_servers.py for servers whose listening socket is found."""
+    """`test_server_reloads_and_crashes.py` covers the servers whose listening socket is found."""
     port = free_port()
     env = {
         "DJANGO_SETTINGS_MODULE": "tests.host.site.settings",

@@ -6,7 +6,7 @@ from time import monotonic
 
 import pytest
 
-from tests.support.process import ROOT
+from tests.support.node_process import ROOT
 
 WAITING = """
 from concurrent.futures import ThreadPoolExecutor

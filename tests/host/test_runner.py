@@ -29,7 +29,7 @@ from gossip.runtime.ports import EpochOver, NodePort
 from gossip.runtime.registry import running
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
-from tests.support.runtime import until
+from tests.support.runtime_fakes import until
 
 
 @pytest.fixture

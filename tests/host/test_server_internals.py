@@ -9,8 +9,8 @@ import pytest
 
 from gossip.core.errors import ConfigurationError
 from gossip.host.servers.server_internals import DAPHNE, TESTED, UVICORN, Needs, check
+from tests.support.node_process import ROOT, Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import ROOT, Launch, NodeProcess
 from tests.support.serving import running
 
 OVERRIDES = """

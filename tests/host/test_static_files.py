@@ -14,7 +14,7 @@ from gossip.host.static_files import AT_ONCE, StaticFiles
 from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.asgi import Answer, ask, scope
 from tests.support.marks import mostly_full
-from tests.support.project import Project
+from tests.support.temporary_projects import Project
 
 ICON = b"/static/gossip/icon.svg"
 HERE = Path(apps.__file__).parent / "static"

@@ -23,8 +23,8 @@ from gossip.runtime.problems import process_problems
 from gossip.transport import tls
 from gossip.utils.asgi import Receive, Scope, Send
 from tests.support.certificate import certified
+from tests.support.node_process import sockets
 from tests.support.ports import free_port
-from tests.support.process import sockets
 from tests.support.serving import DEADLINE, HANDSHAKE, get, header_of_frame
 
 SHORT = 0.3

@@ -18,10 +18,10 @@ from gossip.conf.cluster_key import new_key, write_key
 from gossip.host.redis.server import SOCKET
 from gossip.runtime.ports import Unavailable
 from gossip.scaled import attached
+from tests.support.multi_process_node import Worker
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port, free_ports
-from tests.support.process import Launch, NodeProcess
-from tests.support.scaled import Worker
-from tests.support.valkey import Valkey
+from tests.support.redis_server import Valkey
 from tests.support.waiting import eventually
 
 

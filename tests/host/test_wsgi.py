@@ -18,11 +18,11 @@ from django.core.handlers.wsgi import WSGIHandler
 
 import gossip
 from gossip.host import wsgi
-from tests.support.client import Client
 from tests.support.guide import python_files
 from tests.support.marks import mostly_full
+from tests.support.node_client import Client
+from tests.support.node_process import ROOT, NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import ROOT, NodeProcess
 from tests.support.serving import Process, running
 from tests.support.waiting import eventually
 

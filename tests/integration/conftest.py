@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import Cluster
+from tests.support.multi_process_node import Mixed
+from tests.support.node_process import Launch, NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import Launch, NodeProcess
-from tests.support.scaled import Mixed
 from tests.support.stage import Stage
 
 # Run anti-entropy often, so that a lost push is repaired while a test waits for it. Timeouts keep

@@ -11,8 +11,8 @@ from typing import Any, TypeVar
 from tests.interop.double.double import Double
 from tests.interop.double.javascript import UNDEFINED
 from tests.interop.double.settings import Settings, Timers
-from tests.support.client import Client
-from tests.support.process import NodeProcess
+from tests.support.node_client import Client
+from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 T = TypeVar("T")

@@ -21,7 +21,7 @@ from gossip.core.limits import Limits
 from tests.interop.upgrade_traffic import UpgradeTraffic
 from tests.support import proof
 from tests.support.cluster import Cluster, with_key
-from tests.support.released import (
+from tests.support.earlier_releases import (
     RELEASE_0_3,
     RELEASE_0_5,
     RELEASE_0_6,

@@ -14,7 +14,7 @@ from websockets.asyncio.server import ServerConnection, serve
 
 from tests.interop.double.double import Double
 from tests.interop.double.settings import Settings, Timers
-from tests.support.nowhere import CLOSED
+from tests.support.closed_port import CLOSED
 
 DEADLINE = 20.0
 """The timeout for every wait, in seconds. It is generous so that tests pass on a busy machine."""

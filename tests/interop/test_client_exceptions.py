@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.process import ROOT, clean_environment
-from tests.support.released import RELEASE_0_8, RELEASE_0_9, checkout, run_from
+from tests.support.earlier_releases import RELEASE_0_8, RELEASE_0_9, checkout, run_from
+from tests.support.node_process import ROOT, clean_environment
 
 pytestmark = pytest.mark.full
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import released
+from tests.support import earlier_releases
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
@@ -26,7 +26,9 @@ def test_earlier_release_relays_member_details_and_leave_between_upgraded_nodes(
     # The checks of Django 6.1 open the database before the oldest releases have created it.
     old.data_dir.mkdir(mode=0o700, exist_ok=True)
     (old.data_dir / "gossip.sqlite3").touch()
-    released.run_from(old, released.checkout(tmp_path / "code", getattr(released, release)))
+    earlier_releases.run_from(
+        old, earlier_releases.checkout(tmp_path / "code", getattr(earlier_releases, release))
+    )
     # The two current nodes can't connect to each other, so the old node has to relay their
     # membership entries.
     settings = {

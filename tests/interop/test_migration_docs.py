@@ -10,10 +10,10 @@ import pytest
 
 from tests.interop.double.double import Double
 from tests.interop.mixed import SETTINGS, data, legacy, running, soon
-from tests.support.command import Ended, Script
+from tests.support.cli_process import Ended, Script
 from tests.support.manual import ROOT, Command, commands
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -28,10 +28,10 @@ from tests.interop.mixed import (
     versions,
 )
 from tests.interop.raw import NOWHERE, about
-from tests.support.client import Client, dialed
+from tests.support.closed_port import CLOSED
 from tests.support.cluster import Cluster
-from tests.support.nowhere import CLOSED
-from tests.support.process import Launch
+from tests.support.node_client import Client, dialed
+from tests.support.node_process import Launch
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.full, pytest.mark.asyncio(loop_scope="module")]

@@ -20,9 +20,9 @@ from tests.interop.mixed import (
     soon,
 )
 from tests.interop.raw import NOWHERE
-from tests.support.client import Client
+from tests.support.node_client import Client
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
 
 pytestmark = pytest.mark.full
 

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.test_delete_before_key import batch_delete
-from tests.support.released import RELEASE_0_8, checkout, run_from
-from tests.support.scaled import ScaledNode
+from tests.integration.cluster.test_delete_before_key_arrives import batch_delete
+from tests.support.earlier_releases import RELEASE_0_8, checkout, run_from
+from tests.support.multi_process_node import ScaledNode
 
 pytestmark = pytest.mark.full
 

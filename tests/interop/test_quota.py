@@ -8,8 +8,8 @@ import pytest
 
 from gossipnode.client import Client, StateFull, Write
 from tests.support.cluster import Cluster
-from tests.support.process import NodeProcess
-from tests.support.released import RELEASE_0_2, checkout, run_from
+from tests.support.earlier_releases import RELEASE_0_2, checkout, run_from
+from tests.support.node_process import NodeProcess
 
 pytestmark = pytest.mark.full
 

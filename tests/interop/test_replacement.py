@@ -10,9 +10,9 @@ import pytest
 
 from tests.interop.double.double import Double
 from tests.interop.mixed import SETTINGS, active, agree, data, legacy, listed, running, soon
-from tests.support.client import Client
+from tests.support.node_client import Client
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
 
 pytestmark = pytest.mark.full
 

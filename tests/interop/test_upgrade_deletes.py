@@ -7,19 +7,19 @@ from typing import TypeAlias
 
 import pytest
 
-from tests.support.clock import LIBRARY, Clock
+from tests.support.background_writes import Traffic
 from tests.support.cluster import Cluster
-from tests.support.filling import fill
-from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
-from tests.support.released import (
+from tests.support.earlier_releases import (
     RELEASE_0_2,
     RELEASE_0_3,
     checkout,
     create_database_file,
     run_from,
 )
-from tests.support.traffic import Traffic
+from tests.support.faketime import LIBRARY, Clock
+from tests.support.node_process import NodeProcess
+from tests.support.ports import free_ports
+from tests.support.prefilled_database import fill
 from tests.support.waiting import eventually
 
 pytestmark = [

@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.process import NodeProcess
-from tests.support.released import (
+from tests.support.earlier_releases import (
     EARLIER_RELEASES,
     REVISION,
     checkout,
     create_database_file,
     run_from,
 )
+from tests.support.node_process import NodeProcess
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full

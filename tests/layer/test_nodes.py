@@ -11,13 +11,13 @@ import pytest
 from websockets.sync.client import connect
 
 from tests.support.cluster import Cluster
+from tests.support.fork_server import run
 from tests.support.marks import mostly_full
+from tests.support.multi_process_node import Worker
+from tests.support.node_process import ROOT, NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import ROOT, NodeProcess
-from tests.support.scaled import Worker
-from tests.support.valkey import Valkey, valkey
+from tests.support.redis_server import Valkey, valkey
 from tests.support.waiting import eventually
-from tests.support.warm import run
 
 MEMORY = "channels.layers.InMemoryChannelLayer"
 PUBSUB = "channels_redis.pubsub.RedisPubSubChannelLayer"

@@ -1,4 +1,7 @@
-"""Tests for our subclasses of Django's handler. See also `integration/test_extended.py`."""
+"""Tests for our subclasses of Django's handler.
+
+See also `tests/integration/standalone_project/test_customized_project.py`.
+"""
 
 import asyncio
 import threading

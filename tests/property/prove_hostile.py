@@ -15,8 +15,8 @@ from tests.support import proof
 
 PROVED = (
     *("gossip/core", "tests/property/attack.py", "tests/property/mutating.py"),
-    *("tests/support/core.py", "tests/support/frames.py"),
-    *("tests/property/handshakes.py", "tests/support/meeting.py"),
+    *("tests/support/core_harness.py", "tests/support/frames.py"),
+    *("tests/property/handshakes.py", "tests/support/core_handshake.py"),
 )
 STEPS = 50_000
 """The number of steps per seed, which takes about ten seconds. Nine in ten steps send a frame."""

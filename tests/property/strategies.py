@@ -6,7 +6,7 @@ from typing import Any
 from hypothesis import strategies as st
 
 from gossip.core.replica.entries import MAX_VERSION, Entry
-from tests.support.core import ME
+from tests.support.core_harness import ME
 from tests.support.frames import (
     WALL,
     Frame,

@@ -6,7 +6,7 @@ from gossip.core.wire.fields import pack
 from gossip.core.wire.messages import Cells
 from tests.property.attack import Attack
 from tests.property.handshakes import attack_first_joins, attack_handshakes
-from tests.support.core import kinds
+from tests.support.core_harness import kinds
 from tests.support.frames import exchange, root
 
 

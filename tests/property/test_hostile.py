@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from gossip.core.events import LinkBlocked, LinkId, LinkWritable
 from gossip.core.limits import Limits
 from tests.property.strategies import received
-from tests.support.core import Subject
+from tests.support.core_harness import Subject
 from tests.support.frames import join
 
 _LINKS = (1, 2, 3, 4, 5)

@@ -22,7 +22,7 @@ from gossip.core.events import CommitFailed, Committed, LinkBlocked, LinkId, Lin
 from gossip.core.replica.digests import MODULUS, Root
 from gossip.core.replica.entries import MAX_VERSION, MOST_AHEAD, Entry
 from tests.property.strategies import received, small_values
-from tests.support.core import Subject, closed, commits, replies, stored
+from tests.support.core_harness import Subject, closed, commits, replies, stored
 from tests.support.frames import WALL, Frame, heartbeat, join, legacy_join, message, sync
 
 SKEW = 300.0

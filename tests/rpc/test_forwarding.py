@@ -15,10 +15,10 @@ from gossip.rpc.forwarding import ForwardingHub
 from gossip.rpc.protocol import RemotePort
 from gossip.rpc.server import Address, RpcServer
 from gossip.runtime.ports import OpenLink, Unavailable
-from tests.support.fake_port import FakePort
-from tests.support.hub import Link, Listening
+from tests.support.fake_hub import Link, Listening
+from tests.support.fake_node import FakePort
 from tests.support.ports import free_port
-from tests.support.runtime import until
+from tests.support.runtime_fakes import until
 
 WRITE = RemotePort.write, "k", b"1", None, None, None
 

@@ -29,9 +29,9 @@ from gossip.runtime.watch import ChangeFilter, WatchEnded
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.stores.databases import database_at
-from tests.support.fake_port import FakePort
-from tests.support.hub import Listening
-from tests.support.runtime import until
+from tests.support.fake_hub import Listening
+from tests.support.fake_node import FakePort
+from tests.support.runtime_fakes import until
 
 STORED = [Entry(f"k{number:04}", 1, b"0") for number in range(STEP + 2)]
 

@@ -11,7 +11,7 @@ from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, WatchEnded
 from tests.rpc.test_remote import World, alias, world
-from tests.support.runtime import until
+from tests.support.runtime_fakes import until
 
 __all__ = ["alias", "world"]
 

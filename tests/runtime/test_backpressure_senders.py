@@ -7,7 +7,7 @@ import pytest
 from gossip.core.user_messages import Outgoing
 from gossip.runtime import backpressure
 from gossip.runtime.backpressure import Senders, SendRefused
-from tests.support.runtime import until
+from tests.support.runtime_fakes import until
 
 
 class Node:

@@ -9,7 +9,7 @@ from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
 from gossip.core.events import KeyWrite, WriteRequested
 from gossip.runtime import backpressure
 from gossip.runtime.backpressure import LARGE_WAITING, SMALL_KEYS, Writers
-from tests.support.runtime import until
+from tests.support.runtime_fakes import until
 
 LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
 

@@ -7,7 +7,7 @@ from gossip.core.events import DialFailed
 from gossip.runtime.connections import DialRunner
 from gossip.runtime.ports import Dialer, DialRefused, Hub, OpenLink, Wire
 from gossip.runtime.tasks import cancel
-from tests.support.runtime import MemoryWire, until
+from tests.support.runtime_fakes import MemoryWire, until
 
 DIAL = Dial("ws://peer.example/ws", loopback_allowed=False)
 

@@ -6,7 +6,7 @@ import pytest_asyncio
 from gossip.core.events import Event, FrameReceived, LinkClosed, LinkId, LinkOpened
 from gossip.runtime.connections import WAITING_FRAMES, WAITING_SIZE, LinkConnection
 from gossip.runtime.inbox import Inbox
-from tests.support.runtime import MemoryWire, until
+from tests.support.runtime_fakes import MemoryWire, until
 
 ID = LinkId(7)
 

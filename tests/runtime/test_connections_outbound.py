@@ -3,7 +3,7 @@ import asyncio
 from structlog.testing import capture_logs
 
 from gossip.runtime.connections import HARD_BOUND, HIGH_WATER, Outbound
-from tests.support.runtime import MemoryWire, until
+from tests.support.runtime_fakes import MemoryWire, until
 
 
 def outbound(wire: MemoryWire) -> tuple[Outbound, list[bool]]:

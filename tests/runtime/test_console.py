@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from gossip.runtime.console import MAX_NAMES
-from tests.support.process import clean_environment
+from tests.support.node_process import clean_environment
 from tests.support.terminal import COLOR, OnTerminal
 
 HEAD = """

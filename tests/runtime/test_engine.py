@@ -28,7 +28,7 @@ from gossip.runtime.engine import Engine, EngineComponents, Loaded
 from gossip.runtime.history import Record
 from gossip.runtime.ports import EpochOver, Hub
 from gossip.runtime.registry import running
-from tests.support.runtime import (
+from tests.support.runtime_fakes import (
     MemoryJournal,
     MemoryWire,
     Script,

@@ -4,7 +4,7 @@ import pytest
 
 from gossip.runtime import registry
 from tests.api.conftest import FakeNode
-from tests.support.fake_port import FakePort
+from tests.support.fake_node import FakePort
 
 
 async def test_only_one_node_can_be_registered_at_once() -> None:

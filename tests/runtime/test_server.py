@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.support.process import ROOT
+from tests.support.node_process import ROOT
 
 PROGRAM = """
 import asyncio, os, signal, sys

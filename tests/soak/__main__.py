@@ -21,7 +21,7 @@ import msgspec
 
 from tests.benchmarks.machine import describe
 from tests.soak.soak import Soak, interruptible
-from tests.support.revision import revision
+from tests.support.git_revision import revision
 
 SOAKED = "gossip", "gossipnode", "tests/soak"
 

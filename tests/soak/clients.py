@@ -14,7 +14,7 @@ import msgspec
 from gossip.sim.history import HealthChecked, Read, WriteCompleted, WriteInvoked
 from tests.soak.nodes import SoakNode
 from tests.soak.recorder import Recorder
-from tests.support.client import Answer, Client
+from tests.support.node_client import Answer, Client
 
 KEYS = tuple(f"soak/{number}" for number in range(300))
 """The keys that clients write.

@@ -29,9 +29,9 @@ from tests.soak.recorder import Recorder
 from tests.soak.torment import Torment
 from tests.soak.watch import Watch, leaks, slope
 from tests.support.cluster import Cluster
+from tests.support.network_fault_proxy import Network
+from tests.support.node_process import Launch
 from tests.support.ports import free_ports
-from tests.support.process import Launch
-from tests.support.proxy import Network
 from tests.support.waiting import eventually
 
 NODES = 8

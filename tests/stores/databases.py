@@ -26,7 +26,7 @@ from gossip.models import (
 )
 from gossip.stores import transactions
 from gossip.stores.rows import upsert_entries
-from tests.support.process import migrated
+from tests.support.node_process import migrated
 
 ALIAS = "node"
 

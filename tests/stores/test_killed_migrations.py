@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from django.db.migrations.loader import MigrationLoader
 
+from tests.support.node_process import ROOT, clean_environment
 from tests.support.postgres import Postgres, postgres
-from tests.support.process import ROOT, clean_environment
 
 FULL = pytest.mark.full
 SOME = ("auth.0001_initial", "gossip.0006_standing")

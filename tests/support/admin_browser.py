@@ -5,8 +5,8 @@ import sys
 
 import httpx
 
-from tests.support.process import ROOT, NodeProcess
-from tests.support.warm import run
+from tests.support.fork_server import run
+from tests.support.node_process import ROOT, NodeProcess
 
 NAME, PASSWORD = "operator", "correct horse battery"
 TOKEN = re.compile(r'name="csrfmiddlewaretoken" value="(\w+)"')

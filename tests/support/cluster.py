@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any, Self
 
 from gossip.conf.cluster_key import new_key, write_key
-from tests.support.client import Client
+from tests.support.node_client import Client
+from tests.support.node_process import Launch, NodeProcess, Startable
 from tests.support.ports import free_ports
-from tests.support.process import Launch, NodeProcess, Startable
 from tests.support.waiting import eventually
 
 MESH = 16

@@ -20,9 +20,9 @@ from typing import Any
 
 import yaml
 
-from tests.support.client import TIMEOUT, Answer
-from tests.support.name_server import name_server
-from tests.support.process import ROOT
+from tests.support.dns_server import name_server
+from tests.support.node_client import TIMEOUT, Answer
+from tests.support.node_process import ROOT
 from tests.support.waiting import eventually
 
 NAMESPACE = "shop"

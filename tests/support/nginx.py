@@ -11,8 +11,8 @@ from tempfile import TemporaryDirectory
 
 from tests.support import system
 from tests.support.certificate import certified
+from tests.support.node_process import ROOT
 from tests.support.ports import free_ports
-from tests.support.process import ROOT
 from tests.support.waiting import eventually
 
 CONFIGURATION = ROOT / "docs" / "deployment" / "nginx.conf"

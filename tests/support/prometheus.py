@@ -13,8 +13,8 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from tests.support import system
+from tests.support.node_process import ROOT
 from tests.support.ports import free_port
-from tests.support.process import ROOT
 from tests.support.waiting import eventually
 
 RULES = ROOT / "docs" / "monitoring" / "alerts.yml"

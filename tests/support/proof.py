@@ -12,8 +12,8 @@ from typing import Protocol
 
 import msgspec
 
-from tests.support.record import keep, read
-from tests.support.revision import ROOT, revision
+from tests.support.git_revision import ROOT, revision
+from tests.support.result_files import keep, read
 
 PROOFS = ROOT / ".proofs"
 """The directory in which results are saved. Git ignores it."""

@@ -15,9 +15,9 @@ from typing import Any, BinaryIO
 
 from websockets.sync.client import ClientConnection, connect
 
-from tests.support.client import Answer
-from tests.support.process import Launch
-from tests.support.warm import WarmProcess
+from tests.support.fork_server import WarmProcess
+from tests.support.node_client import Answer
+from tests.support.node_process import Launch
 
 ROOT = Path(__file__).parents[2]
 SERVERS = (Launch.RUNGOSSIP, Launch.DAPHNE)

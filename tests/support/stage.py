@@ -9,10 +9,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.support.admin_browser import NAME, PASSWORD
-from tests.support.command import environment
+from tests.support.cli_process import environment
 from tests.support.manual import ROOT, Command, commands
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
-from tests.support.process import NodeProcess
 from tests.support.waiting import eventually
 
 ELSEWHERE = re.compile(

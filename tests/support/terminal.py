@@ -11,7 +11,7 @@ from pathlib import Path
 from threading import Thread
 from typing import Self
 
-from tests.support.process import ROOT
+from tests.support.node_process import ROOT
 from tests.support.waiting import eventually
 
 COLOR = re.compile(r"\x1b\[[0-9;]+m")

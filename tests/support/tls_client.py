@@ -11,8 +11,8 @@ from django.utils.datastructures import CaseInsensitiveMapping
 from websockets.asyncio.client import ClientConnection, connect
 
 from gossip.testing.loop import BackgroundLoop
-from tests.support.client import TIMEOUT, Answer, Client, Peer
 from tests.support.nginx import NAME, Nginx
+from tests.support.node_client import TIMEOUT, Answer, Client, Peer
 
 
 class TlsClient(Client):

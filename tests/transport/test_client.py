@@ -18,9 +18,9 @@ from gossip.runtime.websocket import MESSAGE_LIMIT, UNPROVEN_LIMIT
 from gossip.transport import client
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.resolver import Resolver
-from tests.support.hub import Link, Listening
+from tests.support.fake_hub import Link, Listening
 from tests.support.ports import free_port
-from tests.support.runtime import until
+from tests.support.runtime_fakes import until
 
 Handler = Callable[[ServerConnection], Any]
 

@@ -19,11 +19,11 @@ from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.resolver import Resolver
 from gossip.transport.tls import PeerTls
 from tests.support.certificate import certified
-from tests.support.http_peer import http_peer, sized
-from tests.support.hub import Link, Listening
-from tests.support.naming import leading_to, silent
+from tests.support.fake_hub import Link, Listening
+from tests.support.fake_resolver import leading_to, silent
 from tests.support.ports import free_port
-from tests.support.runtime import until
+from tests.support.raw_http_server import http_peer, sized
+from tests.support.runtime_fakes import until
 
 HERE = "127.0.0.1"
 THERE = "127.0.9.2"

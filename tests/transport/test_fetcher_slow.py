@@ -5,8 +5,8 @@ import asyncio
 from gossip.core.effects import Fetch
 from gossip.transport.fetcher import LARGE, LARGE_AT_ONCE, SLOWEST, HttpFetcher
 from gossip.transport.resolver import Resolver
-from tests.support.http_peer import answer, sized
-from tests.support.runtime import until
+from tests.support.raw_http_server import answer, sized
+from tests.support.runtime_fakes import until
 
 
 async def test_fetch_timeout_grows_with_bytes_received() -> None:

@@ -9,7 +9,7 @@ from gossip.core.effects import Fetch
 from gossip.runtime.ports import FetchRefused
 from gossip.transport.fetcher import HttpFetcher
 from tests.support.certificate import certified
-from tests.support.http_peer import http_peer, sized
+from tests.support.raw_http_server import http_peer, sized
 from tests.transport.test_fetcher import BODY, MOST, Pinned
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from gossip.transport.resolver import MAX_PENDING, Lookups
-from tests.support.runtime import until
+from tests.support.runtime_fakes import until
 
 
 class Server:

@@ -24,11 +24,11 @@ from gossip.transport import tls as tls_module
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.tls import PeerTls, server_tls
 from tests.support.certificate import certified
-from tests.support.http_peer import http_peer, sized
-from tests.support.naming import leading_to
+from tests.support.fake_resolver import leading_to
+from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
-from tests.support.process import NodeProcess
-from tests.support.runtime import until
+from tests.support.raw_http_server import http_peer, sized
+from tests.support.runtime_fakes import until
 from tests.support.waiting import eventually
 from tests.transport.test_connecting import HERE, linked, node
 

@@ -3,7 +3,7 @@ import sys
 
 import pytest
 
-from tests.support.process import ROOT
+from tests.support.node_process import ROOT
 
 
 @pytest.mark.parametrize("imported", ["gossipnode.client", "gossipnode.cli.main", "gossip.apps"])

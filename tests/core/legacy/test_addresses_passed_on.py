@@ -3,7 +3,7 @@
 import pytest
 
 from gossip.core.effects import Effect, Send
-from tests.support.core import Subject
+from tests.support.core_harness import Subject
 from tests.support.frames import heartbeat, names
 
 FATAL = "127.0.0.1.1"

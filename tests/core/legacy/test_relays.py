@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from gossip.core.replica.entries import Entry
-from tests.support.core import (
+from tests.support.core_harness import (
     ME,
     Subject,
     sent,

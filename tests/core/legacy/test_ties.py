@@ -9,7 +9,7 @@ import pytest
 
 from gossip.core.effects import Effect
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, pushed, sent, stored
+from tests.support.core_harness import Subject, pushed, sent, stored
 from tests.support.frames import WALL, pushed_in, sync
 
 ONE, OTHER = Entry("k", 7, b'"one"'), Entry("k", 7, b'"other"')

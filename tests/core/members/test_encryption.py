@@ -18,9 +18,7 @@ from gossip.core.wire.decoding import decode
 from gossip.core.wire.encoding import framed
 from gossip.core.wire.messages import Challenge, Greeting
 from tests.support import frames
-from tests.support.core import Subject, closed, sent, strict_json
-from tests.support.frames import exchange, join, legacy_join
-from tests.support.meeting import (
+from tests.support.core_handshake import (
     ACCEPTOR,
     DIALER,
     KEY,
@@ -32,6 +30,8 @@ from tests.support.meeting import (
     node,
     rules,
 )
+from tests.support.core_harness import Subject, closed, sent, strict_json
+from tests.support.frames import exchange, join, legacy_join
 
 ACCEPT, REQUIRE = Admission.ACCEPT, Admission.REQUIRE
 REFUSED = {LINK: CloseCode.NOT_ADMITTED}

@@ -9,7 +9,16 @@ from gossip.core.events import Started
 from gossip.core.members.admission_rules import Admission
 from gossip.core.replica.digests import PARTS
 from gossip.core.replica.sync_status import NEW
-from tests.support.core import closed
+from tests.support.core_handshake import (
+    ACCEPTOR,
+    DIALER,
+    LINK,
+    EarlierDialer,
+    Meeting,
+    node,
+    rules,
+)
+from tests.support.core_harness import closed
 from tests.support.frames import (
     MOVED,
     WALL,
@@ -22,15 +31,6 @@ from tests.support.frames import (
     root,
     row,
     wire,
-)
-from tests.support.meeting import (
-    ACCEPTOR,
-    DIALER,
-    LINK,
-    EarlierDialer,
-    Meeting,
-    node,
-    rules,
 )
 
 ACCEPT, REQUIRE = Admission.ACCEPT, Admission.REQUIRE

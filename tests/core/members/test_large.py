@@ -16,9 +16,9 @@ from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.members.record import MESH, NATIVE
 from gossip.core.members.sizes import CROWDED_DEGREE
 from gossip.core.replica.sync_status import NEW
-from tests.support.core import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
+from tests.support.core_harness import BOOTSTRAP, Subject, closed, dials, pushed, pushes, sent
 from tests.support.frames import WALL, endpoint, join, record, root, row
-from tests.support.members import (
+from tests.support.member_table import (
     GONE,
     death,
     deliver_rows,

@@ -8,9 +8,9 @@ from gossip.core.effects import NoticeKind, StorePeer
 from gossip.core.events import DialFailed, Started
 from gossip.core.members.record import SIGNATURE, unseal
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, dials, forgotten, notices
+from tests.support.core_harness import Subject, dials, forgotten, notices
 from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row, wire
-from tests.support.members import (
+from tests.support.member_table import (
     DAY,
     DEAD,
     GONE,

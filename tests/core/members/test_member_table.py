@@ -2,9 +2,10 @@
 
 from gossip.core.effects import NoticeKind, StorePeer
 from gossip.core.events import DialFailed
-from tests.support.core import dials, notices, remembered
+from tests.support.core_harness import dials, notices, remembered
+from tests.support.failure_detection import spoken
 from tests.support.frames import MOVED, WALL, endpoint, join, record, row
-from tests.support.members import (
+from tests.support.member_table import (
     DAY,
     FORGOTTEN,
     GONE,
@@ -17,7 +18,6 @@ from tests.support.members import (
     suspicion,
     table,
 )
-from tests.support.probing import spoken
 
 # Indexes
 

@@ -9,9 +9,10 @@ from gossip.core.context import CloseCode
 from gossip.core.effects import Effect, NoticeKind
 from gossip.core.events import DialFailed
 from gossip.core.replica.entries import Entry
-from tests.support.core import Subject, dials, kinds, notices, sent
+from tests.support.core_harness import Subject, dials, kinds, notices, sent
+from tests.support.failure_detection import OTHERS, helped, helpers, idle, probing, spoken
 from tests.support.frames import WALL, endpoint, exchange, heartbeat, record, row
-from tests.support.members import (
+from tests.support.member_table import (
     MINUTE,
     SENDER_LINK,
     death,
@@ -23,7 +24,6 @@ from tests.support.members import (
     table,
     verdict,
 )
-from tests.support.probing import OTHERS, helped, helpers, idle, probing, spoken
 
 FAR = [f"far{number}" for number in range(80)]
 """Enough members that the cluster is a partial mesh, and a node connects to only a few of them."""

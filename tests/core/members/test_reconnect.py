@@ -12,7 +12,7 @@ from gossip.core.members.member_list import OLDER_MESH_DEGREE
 from gossip.core.members.overlay import SLACK, SPARSE_DEGREE
 from gossip.core.replica.sync_status import NEW
 from tests.support import frames
-from tests.support.core import (
+from tests.support.core_harness import (
     BOOTSTRAP,
     Subject,
     bootstrapped,
@@ -23,7 +23,15 @@ from tests.support.core import (
     remembered,
 )
 from tests.support.frames import MOVED, WALL, endpoint, join, record, row
-from tests.support.members import GONE, SENDER_LINK, death, deliver_rows, later, listening, quiet
+from tests.support.member_table import (
+    GONE,
+    SENDER_LINK,
+    death,
+    deliver_rows,
+    later,
+    listening,
+    quiet,
+)
 
 STARTED = {"incarnation": WALL}
 

@@ -13,9 +13,10 @@ from gossip.core.members.record import unseal
 from gossip.core.members.tags import MOST_BYTES, checked_name
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core import ME, Subject
+from tests.support.core_harness import ME, Subject
+from tests.support.core_pair import Pair
 from tests.support.frames import record, row
-from tests.support.members import (
+from tests.support.member_table import (
     accuse,
     deliver_rows,
     later,
@@ -25,7 +26,6 @@ from tests.support.members import (
     suspicion,
     table,
 )
-from tests.support.pair import Pair
 
 ROOM = MOST_BYTES - len('{"a":""}')
 """The maximum length of a tag's value, in bytes, if it is the only tag and is named `a`."""

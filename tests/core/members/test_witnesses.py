@@ -7,9 +7,9 @@ import pytest
 
 from gossip.core.effects import NoticeKind
 from gossip.core.events import DialFailed
-from tests.support.core import Subject, notices
+from tests.support.core_harness import Subject, notices
 from tests.support.frames import endpoint, record, row
-from tests.support.members import (
+from tests.support.member_table import (
     SUSPECTED,
     deliver_rows,
     later,

@@ -17,10 +17,10 @@ from gossip.core.replica.entries import MOST_AHEAD, Entry
 from gossip.core.replica.state import StateMap
 from gossip.core.wire.fields import RANGE, to_json, unpack
 from gossip.core.wire.messages import MOST_NAMED
-from tests.support.core import Subject, kinds, pushed, sent, stored
+from tests.support.core_harness import Subject, kinds, pushed, sent, stored
+from tests.support.core_pair import LINK, Pair
 from tests.support.frames import WALL, Frame, exchange, join, packed, page, parts, root, row, sync
-from tests.support.members import deliver_rows
-from tests.support.pair import LINK, Pair
+from tests.support.member_table import deliver_rows
 
 COMMON = [Entry(f"key {number:05}", 1, b"1") for number in range(3_000)]
 ENTRIES = tuple(sorted(COMMON[:5], key=element_of))

@@ -9,9 +9,9 @@ from gossip.core.limits import Limits
 from gossip.core.replica.conditions import Absent, AtVersion
 from gossip.core.replica.entries import MOST_AHEAD, Entry
 from tests.core.replica.test_owned_keys import KEY, write
-from tests.support.core import Subject, commits, mesh, pushed, replies, stored
+from tests.support.core_handshake import Meeting, rules
+from tests.support.core_harness import Subject, commits, mesh, pushed, replies, stored
 from tests.support.frames import WALL, entry
-from tests.support.meeting import Meeting, rules
 
 
 def sets(*keys: str) -> list[KeyWrite]:

@@ -20,7 +20,7 @@ from gossip.core.limits import Limits
 from gossip.core.members.record import CONFIRMS, NATIVE
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import NEW
-from tests.support.core import Subject, bootstrapped, commits, pushed, replies, sent
+from tests.support.core_harness import Subject, bootstrapped, commits, pushed, replies, sent
 from tests.support.frames import WALL, Frame, entry, exchange, record, row, rows, sync, wire
 
 CURRENT = (NATIVE, CONFIRMS)

@@ -10,9 +10,9 @@ from gossip.core.replica.sync_status import NEW
 from tests.core.replica.test_batches import shown, written
 from tests.core.replica.test_copies import answer, ask, cluster, kept_keys, write
 from tests.core.replica.test_owned_keys import KEY
-from tests.support.core import Subject, commits, mesh, pushed, replies
+from tests.support.core_handshake import Meeting, rules
+from tests.support.core_harness import Subject, commits, mesh, pushed, replies
 from tests.support.frames import WALL, entry, sync
-from tests.support.meeting import Meeting, rules
 
 QUOTA = 10_100
 """Eight tombstones with one-letter keys fit in 40 % of this quota."""

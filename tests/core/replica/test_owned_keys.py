@@ -9,9 +9,9 @@ from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import bound_id
 from gossip.core.replica.entries import SIGNATURE, Entry
 from gossip.core.wire.fields import to_json
-from tests.support.core import Subject, mesh, stored
+from tests.support.core_handshake import DIALER, LINK, Meeting, key_of, rules
+from tests.support.core_harness import Subject, mesh, stored
 from tests.support.frames import WALL, sync
-from tests.support.meeting import DIALER, LINK, Meeting, key_of, rules
 
 KEY = f"@{bound_id(bytes.fromhex(key_of(DIALER).public))}/status"
 """A key that is owned by `Meeting.dialer`, the node that opens the connection."""

@@ -6,7 +6,7 @@ from gossip.core.effects import Effect
 from gossip.core.events import LinkId, LinkWritable
 from gossip.core.limits import Limits
 from tests.core.members.test_large import linked
-from tests.support.core import Subject, pushed, pushes
+from tests.support.core_harness import Subject, pushed, pushes
 
 SMALL, LARGE = 19, 49
 

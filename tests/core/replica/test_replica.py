@@ -7,7 +7,17 @@ from gossip.core.limits import Limits
 from gossip.core.replica.broadcast import PAGE
 from gossip.core.replica.conditions import Absent
 from gossip.core.replica.entries import MOST_AHEAD, Entry
-from tests.support.core import Subject, closed, hops, mesh, pushed, pushes, replies, sent, stored
+from tests.support.core_harness import (
+    Subject,
+    closed,
+    hops,
+    mesh,
+    pushed,
+    pushes,
+    replies,
+    sent,
+    stored,
+)
 from tests.support.frames import (
     WALL,
     entry,
@@ -19,7 +29,7 @@ from tests.support.frames import (
     sync,
     wire,
 )
-from tests.support.members import GONE, deliver_rows, later
+from tests.support.member_table import GONE, deliver_rows, later
 
 # Entries from peers
 

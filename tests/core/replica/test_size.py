@@ -11,7 +11,7 @@ from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import normalise
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.state import size_of
-from tests.support.process import ROOT
+from tests.support.node_process import ROOT
 from tests.support.system import needs_proc
 
 # Measure in a new process, which has no freed memory that could be reused and hide the growth.

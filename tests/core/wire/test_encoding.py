@@ -23,7 +23,7 @@ from gossip.core.wire.messages import (
     Roots,
     Round,
 )
-from tests.support.core import config, strict_json
+from tests.support.core_harness import config, strict_json
 from tests.support.frames import (
     WALL,
     row,

@@ -14,8 +14,8 @@ from gossip.conf import load
 from gossip.host.redis import announcements
 from gossip.host.redis.backends import open_layer
 from gossip.runtime.tasks import cancel
-from tests.support.runtime import until
-from tests.support.valkey import Valkey, replicated
+from tests.support.redis_server import Valkey, replicated
+from tests.support.runtime_fakes import until
 
 
 class Ears:

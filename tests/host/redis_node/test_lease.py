@@ -10,7 +10,7 @@ from redis.asyncio import Redis
 from gossip.core.errors import ConfigurationError
 from gossip.host.redis.client import RedisUnavailable
 from gossip.host.redis.lease import Lease, worker_address
-from tests.support.valkey import Valkey
+from tests.support.redis_server import Valkey
 
 EPOCH, LEASE, PLACE = "{p}:epoch", "{p}:lease", "{p}:place"
 TERM = 30.0

@@ -28,8 +28,8 @@ from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.ports import DialRefused, Hub, TakenOver, Unavailable
 from gossip.stores.loading import begin_epoch
 from tests.stores.test_journal import execute
-from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
-from tests.support.valkey import Valkey
+from tests.support.redis_server import Valkey
+from tests.support.runtime_fakes import EmptyPast, MemoryJournal, no_fetcher, until
 
 EPOCH = 1
 

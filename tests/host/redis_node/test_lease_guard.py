@@ -10,8 +10,8 @@ from gossip.host.redis.lease import Lease
 from gossip.host.redis.lease_guard import TRUSTED, LeaseGuard
 from gossip.runtime.ports import TakenOver
 from gossip.utils.log import Outage
-from tests.support.runtime import until
-from tests.support.valkey import Valkey
+from tests.support.redis_server import Valkey
+from tests.support.runtime_fakes import until
 
 EPOCH = 7
 TERM = 30.0

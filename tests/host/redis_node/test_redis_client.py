@@ -12,7 +12,7 @@ from redis.asyncio import Redis
 from gossip.host.redis.client import RedisUnavailable, Script, open_redis, redis_timeout
 from tests.support.certificate import certified
 from tests.support.ports import free_port
-from tests.support.valkey import Valkey, replicated, valkey
+from tests.support.redis_server import Valkey, replicated, valkey
 
 GENEROUS = 20
 """Seconds to wait for a call that should finish within two seconds."""

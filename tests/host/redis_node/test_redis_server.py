@@ -18,7 +18,7 @@ from gossip.host.redis import server as redis_server
 from gossip.host.redis.client import open_redis
 from gossip.host.redis.server import SOCKET, local_redis, socket_url
 from gossip.utils.unix_sockets import LONGEST_PATH
-from tests.support.process import suspend
+from tests.support.node_process import suspend
 from tests.support.waiting import eventually
 
 

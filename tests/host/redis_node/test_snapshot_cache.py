@@ -18,8 +18,8 @@ from gossip.rpc.snapshot import EncodedMembers, parse, take
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.timers import instant
 from tests.host.redis_node.test_lease_election import nobody
-from tests.support.fake_port import FakePort
-from tests.support.runtime import EmptyPast, MemoryJournal, no_fetcher, until
+from tests.support.fake_node import FakePort
+from tests.support.runtime_fakes import EmptyPast, MemoryJournal, no_fetcher, until
 
 
 class Past(EmptyPast):

@@ -21,9 +21,9 @@ from gossip.runtime import registry
 from gossip.runtime.ports import Unavailable
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
-from tests.support.fake_port import FakePort
-from tests.support.hub import Listening
-from tests.support.runtime import until
+from tests.support.fake_hub import Listening
+from tests.support.fake_node import FakePort
+from tests.support.runtime_fakes import until
 
 
 @pytest.fixture

@@ -1,0 +1,191 @@
+"""Tests for the `reason`, `effect` and `hint` of errors.
+
+See also `tests/integration/http_api/test_effect_of_failed_delete.py`.
+"""
+
+import ast
+import re
+from typing import Any
+
+import httpx
+import pytest
+from django.core.exceptions import BadRequest
+from django.http import Http404, HttpRequest
+from django.middleware.gzip import GZipMiddleware
+from django.test import RequestFactory
+from django.urls import resolve
+
+from gossip.api import exceptions
+from gossip.api.schema import document
+from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
+from gossip.core.replica.entries import Entry
+from gossip.services import Unavailable
+from gossip.services.batches import STEP
+from gossip.utils.reasons import EFFECTS, HINTS
+from tests.support.fake_node import FakePort
+from tests.support.manual import ROOT, text_of
+
+TABLE = {
+    reason: (statuses.split(", "), effect)
+    for reason, statuses, effect in re.findall(
+        r"^\| `([a-z-]+)` \| (\d{3}(?:, \d{3})*) \| `(\w+)`.* \| .+ \|$",
+        text_of("docs/reference/http.md"),
+        re.MULTILINE,
+    )
+}
+"""The statuses and the effect that the manual gives for each reason."""
+
+
+def refusals_in_source() -> set[tuple[str, str]]:
+    """Return the class and the reason of each refusal that the source raises with a literal."""
+    return {
+        (name, call.args[0].value)
+        for file in (ROOT / "gossip").rglob("*.py")
+        for call in ast.walk(ast.parse(file.read_text()))
+        if isinstance(call, ast.Call)
+        and (name := ast.unparse(call.func).rpartition(".")[2]) in {"WriteRefused", "SendRefused"}
+        and isinstance(call.args[0], ast.Constant)
+    }
+
+
+def test_manual_lists_every_reason_with_its_effect() -> None:
+    assert {reason: effect for reason, (_, effect) in TABLE.items()} == EFFECTS
+
+
+def test_manual_lists_status_of_every_refusal_in_source() -> None:
+    refusals = refusals_in_source()
+    assert len(refusals) > 10
+    for name, reason in refusals:
+        error = getattr(exceptions, name)(reason)
+        response = exceptions.exception_handler(error, {"request": RequestFactory().put("/")})
+        assert response is not None
+        assert str(response.status_code) in TABLE[reason][0], (name, reason)
+
+
+def test_openapi_document_lists_every_reason_and_effect() -> None:
+    schemas = document()["components"]["schemas"]
+    described = schemas["Error"]["properties"]["reason"]["description"]
+    assert set(re.findall("`(.+?)`", described)) == HINTS.keys()
+    assert set(schemas["ErrorEffect"]["enum"]) == set(EFFECTS.values())
+
+
+@pytest.mark.parametrize(
+    ("detail", "is_full"),
+    [
+        ("database or disk is full", True),
+        ('could not extend file "base/5/16401": No space left on device', True),
+        ("database is locked", False),
+    ],
+)
+async def test_hint_says_when_disk_is_full(
+    client: httpx.AsyncClient, port: FakePort, detail: str, is_full: bool
+) -> None:
+    port.refusal = WriteRefused("journal", detail)
+    body = (await client.put("/gossip/data/k", json=1)).json()
+    assert (body["reason"], body["message"]) == (
+        "journal",
+        f"The write was refused (journal): {detail}",
+    )
+    assert ("database is full" in body["hint"]) == is_full
+
+
+@pytest.mark.parametrize(
+    ("request_line", "options", "advice"),
+    [
+        ("DELETE /gossip/data", {}, "DELETE /gossip/data/KEY"),
+        ("PUT /gossip/data/k", {"headers": {"Content-Type": "application/json"}}, "value itself"),
+        (
+            "PUT /gossip/data/k",
+            {"headers": {"Content-Type": "application/json"}, "content": "Back soon"},
+            "value itself",
+        ),
+        ("GET /ws", {}, "Clients use the paths under /gossip/"),
+        ("DELETE /gossip/peers/0xme", {}, "ask that node to forget it"),
+        ("POST /gossip/data", {"json": {"key": "k", "value": 1, "ttl": "60s"}}, "of seconds"),
+        ("GET /gossip/data", {"headers": {"Host": "other.example:3001"}}, "without the port"),
+    ],
+)
+async def test_hint_gives_remedy_for_common_mistake(
+    client: httpx.AsyncClient, request_line: str, options: dict[str, Any], advice: str
+) -> None:
+    response = await client.request(*request_line.split(), **options)
+    assert advice in response.json()["hint"]
+
+
+@pytest.mark.parametrize(
+    "request_line", ["PUT /gossip/data/k", "DELETE /gossip/data/k", "PUT /v1/kv/k"]
+)
+async def test_unanswered_write_has_unknown_effect(
+    client: httpx.AsyncClient, port: FakePort, request_line: str
+) -> None:
+    port.refusal = WriteUnanswered("the worker was lost")
+    body = (await client.request(*request_line.split(), json=1)).json()
+    assert (body["reason"], body["effect"]) == ("unanswered", "unknown")
+
+
+async def test_delete_of_missing_key_has_unknown_effect_if_worker_is_lost_after_commit(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    batch = port.batch
+
+    async def lose_worker_afterwards(*arguments: Any) -> Any:
+        written = await batch(*arguments)
+        port.unavailable = Unavailable("the worker was lost")
+        return written
+
+    monkeypatch.setattr(port, "batch", lose_worker_afterwards)
+    response = await client.delete("/gossip/data/k")
+    assert (response.status_code, response.json()["effect"]) == (404, "unknown")
+
+
+@pytest.mark.parametrize("error", [WriteRefused("journal"), WriteUnconfirmed(1)])
+async def test_recursive_delete_that_fails_halfway_has_unknown_effect(
+    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch, error: Exception
+) -> None:
+    port.hold(*(Entry(f"a/{number}", 1, b"1") for number in range(STEP + 1)))
+    batch = port.batch
+
+    async def fail_next_batch(*arguments: Any) -> Any:
+        written = await batch(*arguments)
+        port.refusal = error
+        return written
+
+    monkeypatch.setattr(port, "batch", fail_next_batch)
+    body = (await client.delete("/v1/kv/a/?recurse")).json()
+    assert sum(not entry.deleted for entry in await port.held()) == 1
+    assert body["effect"] == "unknown"
+    assert "don't repeat" not in body["hint"]
+
+
+async def test_forget_has_unknown_effect_if_worker_is_lost(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    port.unavailable = Unavailable("the worker was lost")
+    body = (await client.delete("/gossip/peers/other")).json()
+    assert (body["reason"], body["effect"]) == ("unavailable", "unknown")
+
+
+@pytest.mark.parametrize(
+    ("view", "error"), [(exceptions.bad_request, BadRequest()), (exceptions.not_found, Http404())]
+)
+@pytest.mark.parametrize(
+    ("method", "is_resolved", "effect"),
+    [("PUT", True, "unknown"), ("PUT", False, "none"), ("GET", True, "none")],
+)
+def test_error_from_project_middleware_has_unknown_effect_if_view_may_have_written(
+    view: Any, error: Exception, method: str, is_resolved: bool, effect: str
+) -> None:
+    request = RequestFactory().generic(method, "/gossip/data/k")
+    request.resolver_match = resolve(request.path) if is_resolved else None
+    assert f'"effect":"{effect}"' in view(request, error).content.decode()
+
+
+async def test_gzip_middleware_leaves_error_editable_for_proxy(port: FakePort) -> None:
+    async def call_view(request: HttpRequest) -> Any:
+        return await resolve(request.path).func(request, key="k")
+
+    request = RequestFactory().delete(
+        "/gossip/data/k", headers={"Accept-Encoding": "gzip", "Host": "localhost:3001"}
+    )
+    response: Any = await GZipMiddleware(call_view)(request)
+    assert b'"reason":"missing-key"' in response.content

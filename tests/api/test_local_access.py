@@ -1,0 +1,67 @@
+"""Tests of `GOSSIP_HTTP_ACCESS=local`, which restricts the HTTP API to clients on this machine."""
+
+from pathlib import Path
+
+import httpx
+import pytest
+
+from gossip.conf import load
+from tests.api.conftest import Configure
+from tests.support.fake_node import FakePort
+from tests.support.node_process import NodeProcess
+from tests.support.ports import free_port
+
+SAFE = {
+    "HOST": "0.0.0.0",
+    "GOSSIP_PUBLIC_URL": "ws://node.example:3001/ws",
+    "GOSSIP_CLUSTER_KEYS_FILE": "keys",
+    "GOSSIP_HTTP_ACCESS": "local",
+}
+
+
+async def test_local_client_may_write_without_token_even_if_node_listens_on_all_interfaces(
+    configure: Configure, port: FakePort
+) -> None:
+    client = configure(local_http=True, host="0.0.0.0")
+    assert (await client.put("/gossip/data/k", json=1)).status_code == 201
+    for header, status in (("Origin", 403), ("Host", 400), ("Via", 403)):
+        answer = await client.put("/gossip/data/k", json=2, headers={header: "other.example"})
+        assert answer.status_code == status
+    guarded = configure(local_http=True, api_tokens=frozenset({"writer"}))
+    assert (await guarded.put("/gossip/data/k", json=1)).status_code == 401
+
+
+def test_local_access_mode_blocks_proxied_requests_except_probes(tmp_path: Path) -> None:
+    closed = ("/", "/admin/login/", "/static/gossip/icon.svg", "/metrics", "/gossip/data")
+    settings = {"GOSSIP_HTTP_ACCESS": "local"}
+    with (
+        NodeProcess(free_port(), tmp_path / "node", settings=settings) as node,
+        httpx.Client(base_url=f"http://127.0.0.1:{node.port}", timeout=30) as client,
+    ):
+        assert {client.get(path).status_code for path in closed} == {200}
+        client.headers["X-Forwarded-For"] = "192.0.2.7"
+        assert {client.get(path).status_code for path in (*closed, "/unknown")} == {403}
+        probes = ("/health", "/healthz", "/readyz/", "/ws")
+        assert [client.get(path).status_code for path in probes] == [200, 200, 200, 426]
+
+
+def test_local_access_mode_with_cluster_keys_has_no_startup_warnings(tmp_path: Path) -> None:
+    assert load(SAFE, tmp_path).warnings == ()
+
+
+@pytest.mark.parametrize(
+    ("change", "warned"),
+    [
+        ({"GOSSIP_HTTP_ACCESS": "open"}, "other machines can still read all data"),
+        ({"GOSSIP_PUBLIC_URL": ""}, "GOSSIP_PUBLIC_URL isn't set and defaults to localhost"),
+        ({"GOSSIP_PUBLIC_URL": "ws://localhost:3001/ws"}, "GOSSIP_PUBLIC_URL points to localhost"),
+        (
+            {"GOSSIP_TLS_CERT_FILE": "node.pem", "GOSSIP_PUBLIC_URL": "ws://a.example/ws"},
+            "Change the URL to start with wss://",
+        ),
+    ],
+)
+def test_startup_warns_if_http_access_is_open_or_public_url_is_wrong(
+    tmp_path: Path, change: dict[str, str], warned: str
+) -> None:
+    assert any(warned in warning for warning in load(SAFE | change, tmp_path).warnings)

@@ -1,0 +1,106 @@
+"""The OpenAPI document of the HTTP interface, and the page that shows it."""
+
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import httpx
+from openapi_spec_validator import validate
+
+from gossip.api import urls
+from gossip.api.events import HEARTBEAT
+from gossip.api.parsers import MAX_BODY
+from gossip.api.schema import document
+from gossip.api.serializers import HISTORY_DEFAULT_LIMIT, HISTORY_MAX_LIMIT
+from gossip.runtime.feed import RING
+from gossip.runtime.watch import QUEUED
+from gossip.runtime.watchers import WATCHERS
+from gossip.services import LIMITS
+from tests.api.conftest import Configure
+from tests.support.fake_node import FakePort
+from tests.support.manual import text_of
+
+PROJECT = Path(__file__).parents[2]
+OTHERS = {"/api/docs", "/ws"}
+"""Paths that the OpenAPI document omits: the Swagger UI page and the WebSocket endpoint."""
+
+
+def test_the_openapi_document_is_valid() -> None:
+    validate(document())
+
+
+def test_shipped_openapi_document_matches_generated_document() -> None:
+    options = "--settings devtools.openapi.settings --fail-on-warn --format openapi-json"
+    command = [sys.executable, "manage.py", "spectacular", *options.split()]
+    made = subprocess.run(command, cwd=PROJECT, stdout=subprocess.PIPE, check=True).stdout
+    shipped = (PROJECT / "gossip" / "api" / "schema" / "openapi.json").read_bytes()
+    assert json.loads(made) == json.loads(shipped), "gossip/api/schema/__init__.py has the command"
+
+
+def test_urls_in_openapi_document_match_urlconf() -> None:
+    patterns = [str(pattern.pattern) for pattern in urls.urlpatterns]
+    served = {
+        "/" + re.sub(r"\(\?P<(\w+)>.*?\)", r"{\1}", pattern).strip("^").removesuffix(r"\Z")
+        for pattern in patterns
+    }
+    described = {path.removesuffix("/") for path in document()["paths"]}
+    assert {path.removesuffix("/?") for path in served} - OTHERS == described
+
+
+def test_http_methods_in_openapi_document_match_views() -> None:
+    described = document()["paths"]
+    for pattern in urls.urlpatterns:
+        view = pattern.callback.view_class  # type: ignore[attr-defined]  # a class-based view
+        written = str(pattern.pattern).strip("^").removesuffix(r"\Z").removesuffix("/?")
+        path = re.sub(r"\(\?P<(\w+)>.*?\)", r"{\1}", f"/{written}")
+        if path in OTHERS:
+            continue
+        methods = {method for method in ("get", "post", "put", "delete") if hasattr(view, method)}
+        assert methods == described[path].keys() & {"get", "post", "put", "delete"}, path
+
+
+async def test_openapi_document_is_served_at_api_schema(client: httpx.AsyncClient) -> None:
+    for path in ("/api/schema", "/api/schema/"):
+        answer = await client.get(path)
+        assert answer.headers["Content-Type"] == "application/json"
+        assert answer.json() == document()
+
+
+async def test_openapi_server_url_includes_path_prefix(
+    configure: Configure, port: FakePort
+) -> None:
+    client = configure(public_url="https://node.example/node1")
+    assert (await client.get("/api/schema")).json()["servers"] == [{"url": "/node1"}]
+
+
+async def test_openapi_document_describes_every_stats_field(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    stats = (await client.get("/gossip/stats")).json()["stats"]
+    assert sorted(stats) == document()["components"]["schemas"]["Stats"]["required"]
+
+
+async def test_api_docs_page_loads_nothing_from_other_sites(client: httpx.AsyncClient) -> None:
+    answer = await client.get("/api/docs")
+    assert answer.status_code == 200
+    assert answer.headers["Content-Type"] == "text/html; charset=utf-8"
+    assert "default-src 'none'" in answer.headers["Content-Security-Policy"]
+    links = re.findall(r'(?:src|href)="([^"]+)"', answer.text)
+    assert len(links) >= 4
+    assert all(link.startswith(("/static/", "/api/")) for link in links)
+
+
+def test_limits_in_manual_match_constants_in_code() -> None:
+    manual = text_of("docs/reference/http.md", "docs/reference/limits.md")
+    for text in (
+        f"| A value | {LIMITS.value // 1_024} KiB",
+        f"| The HTTP request body of a single write | {MAX_BODY // 1_024} KiB",
+        f"`?limit=` ({HISTORY_DEFAULT_LIMIT} by default, at most {HISTORY_MAX_LIMIT:,})",
+        f"| Unread changes per watcher | {QUEUED // 1_048_576} MiB",
+        f"the latest {RING // 1_048_576} MiB of changes",
+        f"After {HEARTBEAT:.0f} seconds without events",
+        f"| Watchers per node | {WATCHERS:,} |",
+    ):
+        assert text in manual

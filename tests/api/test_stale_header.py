@@ -1,0 +1,68 @@
+"""Tests of the `Gossip-Stale` header, which warns that a response may be incomplete or outdated."""
+
+import httpx
+import pytest
+
+from gossip.api import events, messages
+from gossip.core.replica.entries import Entry
+from gossip.services import ChangeKind
+from tests.api.conftest import Configure
+from tests.support.fake_node import FakePort
+
+LISTINGS = ("/gossip/data", "/gossip/state", "/gossip/export")
+OTHERS = ("/gossip/data/k", "/gossip/data/none", "/gossip/peers", "/p2p/peers", "/gossip/health")
+
+
+async def marks(client: httpx.AsyncClient, *paths: str) -> set[str | None]:
+    answers = [await client.request(verb, path) for path in paths for verb in ("GET", "HEAD")]
+    return {answer.headers.get("Gossip-Stale") for answer in answers}
+
+
+@pytest.mark.parametrize("word", [None, "minority"])
+async def test_key_and_member_responses_have_stale_header_if_node_is_stale(
+    client: httpx.AsyncClient, port: FakePort, word: str | None
+) -> None:
+    port.hold(Entry("k", 1, b"1"))
+    port.stale = word
+    assert await marks(client, *LISTINGS, *OTHERS) == {word}
+    answers = [
+        await client.get("/gossip/data/k", headers={"If-None-Match": "*"}),
+        await client.put("/gossip/data/k", json=2),
+        await client.put("/gossip/data/k?ifVersion=0", json=2),
+        await client.delete("/gossip/data/none"),
+    ]
+    found = {answer.status_code: answer.headers.get("Gossip-Stale") for answer in answers}
+    assert found == dict.fromkeys((304, 201, 409, 404), word)
+    assert await marks(client, "/healthz", "/api/schema") == {None}
+
+
+async def test_node_with_incomplete_data_adds_stale_header_only_to_listings(
+    client: httpx.AsyncClient, port: FakePort
+) -> None:
+    """The header's value is `partial`, unless the node is also stale for another reason."""
+    port.partial = True
+    assert await marks(client, *LISTINGS) == {"partial"}
+    assert await marks(client, *OTHERS) == {None}
+    written = await client.post("/gossip/data", json={"key": "k", "value": 1})
+    assert "Gossip-Stale" not in written.headers
+    port.stale = "behind"
+    assert await marks(client, *LISTINGS) == {"behind"}
+
+
+async def test_unauthorized_response_has_no_stale_header(
+    configure: Configure, port: FakePort
+) -> None:
+    port.stale = "minority"
+    client = configure(reads_need_token=True, read_tokens=frozenset({"t" * 32}))
+    assert await marks(client, "/gossip/data/k") == {None}
+
+
+@pytest.mark.parametrize("kind", ["events", "messages"])
+async def test_stream_heartbeat_says_why_node_is_currently_stale(port: FakePort, kind: str) -> None:
+    changes = events.stream(frozenset(ChangeKind), "", None, 0.0)
+    stream = changes if kind == "events" else messages.stream("", 0.0)
+    await anext(stream)
+    beats = []
+    for port.stale in (None, "minority", None):
+        beats.append(await anext(stream))
+    assert beats == [b":\n\n", b": minority\n\n", b":\n\n"]

@@ -1,0 +1,339 @@
+"""`gossipnode import` and `export`, by URL and on a local directory."""
+
+import json
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from gossipnode.cli.django_commands import BY_URL, DJANGO_COMMANDS
+from gossipnode.cli.exit_codes import ExitCode
+from gossipnode.cli.main import main
+from gossipnode.cli.transfer import FEW
+from gossipnode.client import BadRequest, Client
+from tests.support.cli_process import Ended, Script
+from tests.support.node_process import NodeProcess
+from tests.support.ports import free_port
+from tests.support.shared_node import url
+
+LATER = 4_000_000_000_000
+Run = Callable[..., Ended]
+
+
+@pytest.fixture
+def run(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run:
+    """Runs the command in this process, in the directory of the test."""
+    monkeypatch.chdir(tmp_path)
+    for name in ("GOSSIP_URL", "GOSSIP_TOKEN"):
+        # `main` sets these variables. Setting them here makes monkeypatch restore them afterwards.
+        monkeypatch.setenv(name, "")
+
+    def run(*arguments: str) -> Ended:
+        code = main(arguments)
+        return Ended(code, *capsys.readouterr())
+
+    return run
+
+
+def saved(*documents: Any) -> str:
+    Path("given.json").write_text("".join(f"{json.dumps(each)}\n" for each in documents))
+    return "given.json"
+
+
+def export_of(*entries: dict[str, Any]) -> list[Any]:
+    return [{"format": "gossipnode-state", "release": 1}, *entries, {"entries": len(entries)}]
+
+
+@pytest.mark.parametrize("form", ["export", "list", "object"])
+def test_import_warns_about_rounded_integers_and_duplicate_fields(
+    run: Run, node: NodeProcess, form: str
+) -> None:
+    values = {f"{form}/big": 2**53 + 1, f"{form}/twice": {"a": 1, "b": 2}, f"{form}/fine": 10**18}
+    entries = [{"key": key, "value": value, "version": 5} for key, value in values.items()]
+    file = Path(saved(*{"export": export_of(*entries), "list": entries, "object": [values]}[form]))
+    file.write_text(file.read_text().replace('"b"', '"a"'))
+    ended = run("import", str(file), "--url", url(node))
+    rounded, repeated, _result = ended.errors.splitlines()
+    assert ended.code == ExitCode.DONE
+    assert rounded.endswith(f"you put them in quotes. This affects 1 key ('{form}/big').")
+    assert repeated.endswith(f"only its last value. This affects 1 key ('{form}/twice').")
+
+
+def test_merge_with_far_future_version_raises_bad_request(node: NodeProcess) -> None:
+    with Client(url(node)) as client, pytest.raises(BadRequest, match="in milliseconds") as raised:
+        client.merge([b'{"key":"late","value":1,"version":%d}' % 2**52])
+    assert (raised.value.key, raised.value.reason) == ("late", "version")
+
+
+def test_import_by_url_merges_export_keeping_versions_deletes_and_expiries(
+    run: Run, node: NodeProcess, tmp_path: Path
+) -> None:
+    old = node.client.set("merge/gone", 1)
+    node.client.set("merge/kept", "later")
+    entries: list[dict[str, Any]] = [
+        {"key": "merge/gone", "version": old + 1, "timestamp": old + 1, "deleted": True},
+        {"key": "merge/kept", "value": "earlier", "version": 5},
+        {"key": "merge/new", "value": None, "version": 5, "timestamp": 5, "expiresAt": LATER},
+    ]
+    file = saved(*export_of(*entries))
+    tried = run("import", file, "--dry-run", "--url", url(node))
+    assert (tried.code, tried.output) == (0, "merge/gone\nmerge/new\n")
+    assert node.client.data("merge/") == {"merge/gone": 1, "merge/kept": "later"}
+    done = run("--url", url(node), "import", file)
+    assert "imported 3 entries: 2 were newer" in done.errors
+    assert node.client.data("merge/") == {"merge/kept": "later", "merge/new": None}
+    assert run("export", "out", "--prefix", "merge/", "--url", url(node)).code == 0
+    first, gone, _, new, last = map(json.loads, Path("out").read_text().splitlines())
+    assert [first, gone, new, last["entries"]] == [export_of()[0], entries[0], entries[2], 3]
+    assert sorted(path.name for path in tmp_path.iterdir()) == [file, "out"]
+
+
+@pytest.mark.parametrize("count", [2, FEW + 1_000])
+def test_json_object_import_skips_existing_keys_unless_overwrite_is_set(
+    run: Run, node: NodeProcess, count: int
+) -> None:
+    prefix = f"absent{count}/"
+    values = {f"{prefix}{number}": number for number in range(count)}
+    node.client.set(f"{prefix}1", "held")
+    arguments = ("import", saved(values), "--url", url(node))
+    assert f"{count:,} keys from a JSON object, 1 of which have a value" in (
+        run(*arguments, "--overwrite", "--dry-run").errors
+    )
+    wrote = "1 key" if count == 2 else f"{count - 1:,} keys"
+    assert f"wrote {wrote} from a JSON object; skipped 1 " in run(*arguments).errors
+    assert node.client.data(prefix) == values | {f"{prefix}1": "held"}
+    assert run(*arguments, "--overwrite").code == 0
+    assert node.client.data(prefix) == values
+
+
+@pytest.mark.parametrize("source", ["export", "backup"])
+def test_import_with_restore_option_recovers_deleted_keys_under_prefix(
+    run: Run, node: NodeProcess, script: Script, source: str
+) -> None:
+    lost, other = f"{source}/lost/", f"{source}/other"
+    with Client(url(node)) as client:
+        for key in (f"{lost}a", f"{lost}changed", f"{lost}deleted", other):
+            client.set(key, "saved")
+        ends = client.set(f"{lost}lease", "saved", ttl=600).expires_at
+        client.delete(f"{lost}deleted")
+        local = Script("", script.directory, GOSSIP_DATA_DIR=str(node.data_dir))
+        assert local(source, "copy").code == 0
+        client.delete_prefix(f"{source}/")
+        client.set(f"{lost}changed", "since")
+        assert run("import", "copy", "--restore", "--prefix", lost, "--url", url(node)).code == 0
+        found = {entry.key.removeprefix(lost): entry for entry in client.entries(f"{source}/")}
+    values = {key: entry.value for key, entry in found.items()}
+    assert values == {"a": "saved", "changed": "since", "lease": "saved"}
+    assert found["lease"].expires_at == pytest.approx(ends, abs=60_000)
+
+
+def test_error_in_last_line_imports_nothing(run: Run, node: NodeProcess) -> None:
+    good = [{"key": f"fault/{number}", "value": 1} for number in range(1_500)]
+    done = run("import", saved(*good, {"key": "fault/x"}), "--url", url(node))
+    assert done.code == ExitCode.FAILED
+    assert "given.json. Error on line 1501: it has neither `value`" in done.errors
+    assert node.client.data("fault/") == {}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (["missing"], "missing: No such file"),
+        (["."], "isn't a backup"),
+        (["given.json", "--prefix", "typo/"], "no key begins with 'typo/'"),
+    ],
+)
+def test_import_fails_for_missing_source_or_unmatched_prefix(
+    run: Run, node: NodeProcess, arguments: list[str], expected: str
+) -> None:
+    saved({"a": 1})
+    done = run("import", *arguments, "--url", url(node))
+    assert (done.code, expected in done.errors) == (ExitCode.FAILED, True)
+
+
+@contextmanager
+def failing_node(*answers: tuple[int, Any] | None) -> Iterator[tuple[str, list[Any]]]:
+    """Start a fake node that sends `answers` in order, and yield its URL and the bodies it gets.
+
+    An answer of None closes the connection without a response.
+    """
+    left, bodies = list(answers), []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            if (answer := left.pop(0)) is not None:
+                status, body = answer
+                self.send_response(status)
+                self.send_header("Content-Type", "application/json")
+                self.end_headers()
+                self.wfile.write(body if isinstance(body, bytes) else json.dumps(body).encode())
+
+        def do_POST(self) -> None:
+            bodies.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.do_GET()
+
+        def log_message(self, *_: Any) -> None:
+            pass
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}", bodies
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.parametrize(
+    ("failure", "code", "doubt"),
+    [
+        (None, ExitCode.UNKNOWN, " The next 1,000 may have been written."),
+        ((200, b"<html>"), ExitCode.FAILED, " The next 1,000 may have been written."),
+        ((507, {"success": False, "message": "full"}), ExitCode.REFUSED, ""),
+        (
+            (504, {"success": False, "message": "made", "copies": 1}),
+            ExitCode.UNCONFIRMED,
+            " The next 1,000 were written, but too few other nodes confirmed them.",
+        ),
+    ],
+)
+def test_import_reports_progress_if_node_fails_halfway(
+    run: Run, failure: Any, code: ExitCode, doubt: str
+) -> None:
+    entries = [{"key": f"{number:04}", "value": 1, "version": 1} for number in range(2_500)]
+    with failing_node((200, {"success": True, "newer": 1_000}), failure) as (address, bodies):
+        done = run("import", saved(*export_of(*entries)), "--url", address)
+    assert (done.code, len(bodies)) == (code, 2)
+    assert f"Imported 1,000 of 2,500 entries, up to the key '0999'.{doubt} Run the" in done.errors
+
+
+@pytest.mark.parametrize(
+    ("key", "status", "expected"),
+    [("a", 409, "skipped 1 that have a value"), (f"@0x{'0' * 64}/a", 403, "only their own node")],
+)
+def test_import_skips_key_written_concurrently_or_owned_by_another_node(
+    run: Run, key: str, status: int, expected: str
+) -> None:
+    absent = [(404, {"success": False, "message": f"Key '{k}' not found"}) for k in (key, "b")]
+    message = f"{key!r} belongs to the node whose id is in it" if status == 403 else "no"
+    refused = status, {"success": False, "message": message, "key": key}
+    taken = 200, {"success": True, "results": [{"key": "b", "version": 5}]}
+    with failing_node(*absent, refused, taken) as (address, bodies):
+        done = run("import", saved({key: 1, "b": 2}), "--url", address)
+    assert (done.code, "wrote 1 key from" in done.errors, expected in done.errors) == (
+        0,
+        True,
+        True,
+    )
+    assert bodies[-1] == {"writes": [{"key": "b", "value": 2, "ifVersion": 0}]}
+
+
+def test_interrupted_export_keeps_existing_file(run: Run) -> None:
+    Path("out").write_text("before")
+    cut = b'{"format":"gossipnode-state","release":1}\n{"key":"a","value":1,"version":1}\n'
+    with failing_node((200, cut)) as (address, _):
+        done = run("export", "out", "--url", address)
+    assert (done.code, Path("out").read_text()) == (ExitCode.UNREACHABLE, "before")
+
+
+def test_import_without_url_option_writes_to_local_database(
+    tmp_path: Path,
+) -> None:
+    """The command doesn't send the data to `GOSSIP_URL`, and warns if that variable is set."""
+    directory = tmp_path / "local"
+    local = Script(f"http://localhost:{free_port()}", tmp_path, GOSSIP_DATA_DIR=str(directory))
+    tried = local("import", "-", "--dry-run", given='{"a": 1}')
+    assert (tried.output, "GOSSIP_URL is set" in tried.errors) == ("a\n", True)
+    assert local("import", "-", given='{"a": }').code == 1
+    assert not directory.exists()
+    ahead = int(time.time() * 1_000) + 10**9
+    held = export_of(
+        {"key": "a", "value": "held", "version": 5}, {"key": "b", "deleted": True, "version": ahead}
+    )
+    assert local("import", "-", given=json.dumps(held)).code == 0
+    assert local("import", "-", "--dry-run", given='{"a": 1, "b": 2}').output == "b\n"
+    assert "wrote 1 key from" in local("import", "-", given='{"a": 1, "b": 2}').errors
+    assert "wrote 1 key from" in local("import", "-", "--overwrite", given='{"b": 3}').errors
+    _, *entries, _ = map(json.loads, local("export", "-").output.splitlines())
+    assert [entry["value"] for entry in entries] == ["held", 3]
+    assert "exported 1 entries" in local("export", "-", "--prefix", "b").errors
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        *(
+            [option, "x", name, *["new"] * (name in {"backup", "token"})]
+            for option in ("--url", "--token")
+            for name in DJANGO_COMMANDS
+            if name not in BY_URL
+        ),
+        ["backup", "new", "--url", "x"],
+        ["--token", "x", "import", "-"],
+        ["export", "-", "--token", "x"],
+        ["--url", "", "import", "-"],
+        ["import", "-", "--url", ""],
+        ["--url", "", "delete", "--prefix", "a"],
+        ["delete", "--prefix", "a", "--url", ""],
+    ],
+    ids=" ".join,
+)
+def test_unusable_url_or_token_option_is_usage_error(
+    run: Run, arguments: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("GOSSIP_URL", f"http://127.0.0.1:{free_port()}")
+    done = run(*arguments)
+    assert (done.code, done.output) == (ExitCode.USAGE, "")
+    assert "--url" in done.errors or "--token" in done.errors
+
+
+def test_import_rejects_empty_prefix(run: Run) -> None:
+    nobody = f"http://127.0.0.1:{free_port()}"
+    done = run("import", saved({"a": 1}), "--overwrite", "--prefix", "", "--url", nobody)
+    assert done.code == ExitCode.USAGE
+    assert "--prefix: The prefix is empty" in done.errors
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["set", "copies/k", "new"],
+        ["delete", "copies/k"],
+        ["delete", "--prefix", "copies/"],
+        ["import", "given.json"],
+        ["import", "given.json", "--overwrite"],
+    ],
+    ids=" ".join,
+)
+def test_all_write_commands_support_copies_option(
+    run: Run, node: NodeProcess, command: list[str]
+) -> None:
+    saved(
+        *export_of(
+            {"key": "copies/k", "value": "new", "version": node.client.set("copies/k", 0) + 1}
+        )
+    )
+    for copies, code in (("2", ExitCode.UNREACHABLE), ("0", ExitCode.USAGE), ("", ExitCode.USAGE)):
+        done = run(*command, "--url", url(node), "--copies", copies)
+        assert (done.code, "copies" in done.errors) == (code, True), done.errors
+    assert node.client.data("copies/") == {"copies/k": 0}
+    assert run(*command, "--url", url(node), "--copies", "all").code == 0
+    assert node.client.data("copies/") == ({} if "delete" in command else {"copies/k": "new"})
+
+
+def test_delete_prefix_reports_deletes_that_reached_too_few_replicas(run: Run) -> None:
+    listed = {"success": True, "state": {"data": {"a": {"value": 1, "version": 1}}}}
+    late = {"success": False, "message": "The write is made", "copies": 1}
+    with failing_node((200, listed), (504, late)) as (address, bodies):
+        done = run("delete", "--prefix", "a", "--copies", "2", "--url", address)
+    assert (done.code, len(bodies)) == (ExitCode.UNCONFIRMED, 1)
+    assert "deleted 1 of them without confirmation from enough other nodes." in done.errors
+
+
+def test_local_import_rejects_copies_option(run: Run) -> None:
+    done = run("import", saved({"a": 1}), "--copies", "2")
+    assert (done.code, "--copies needs --url" in done.errors) == (ExitCode.USAGE, True)

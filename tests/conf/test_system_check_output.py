@@ -1,0 +1,35 @@
+"""The output that an operator sees when `manage.py check` runs with incorrect settings."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.support.node_process import ROOT, clean_environment
+
+
+def check(cwd: Path, **environ: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [sys.executable, str(ROOT / "manage.py"), "check"],
+        check=False,
+        cwd=cwd,
+        env=clean_environment() | environ,
+        text=True,
+        capture_output=True,
+        timeout=60,
+    )
+
+
+def test_invalid_setting_exits_with_one_line_error(tmp_path: Path) -> None:
+    ended = check(tmp_path, GOSSIP_FANOUT="many")
+    assert ended.returncode == 1
+    assert ended.stdout == ""
+    assert (
+        ended.stderr
+        == "gossipnode: GOSSIP_FANOUT='many' is invalid. It must be an integer from 1 to 64.\n"
+    )
+
+
+def test_misspelled_variable_prints_warning(tmp_path: Path) -> None:
+    ended = check(tmp_path, GOSSIP_FANUOT="4")
+    assert ended.returncode == 0
+    assert "(gossip.W001) GOSSIP_FANUOT is not a variable of this node" in ended.stderr

@@ -1,0 +1,65 @@
+"""Compares the constance backend with constance's database backend and with release 0.9.0."""
+
+import pytest
+
+from tests.support import earlier_releases
+from tests.support.temporary_projects import Project
+
+RELEASE_0_9 = "01b7541b"
+"""Version 0.9.0, which escapes every non-ASCII character in a setting."""
+SETTINGS = """
+INSTALLED_APPS += ["constance"]
+CONSTANCE_BACKEND = "gossip.constance.GossipBackend"
+CONSTANCE_CONFIG = {f"VALUE_{number}": ("default", "") for number in range(100)}
+"""
+GENERATE = """
+import django, random
+django.setup()
+import gossip
+from constance import codecs, config
+from tests.support.constance_comparison import FRAGMENTS, GENERATORS
+rng = random.Random(0)
+values = [*FRAGMENTS, "".join(FRAGMENTS)]
+values += [make(rng) for kind, make in GENERATORS.items() if kind != "NONE" for _ in range(5)]
+print(gossip.__file__)
+"""
+WRITE = """
+for number, value in enumerate(values):
+    setattr(config, f"VALUE_{number}", value)
+"""
+READ = """
+for number, value in enumerate(values):
+    found = getattr(config, f"VALUE_{number}")
+    assert repr(found) == repr(codecs.loads(codecs.dumps(value))), ascii((found, value))
+"""
+
+
+@pytest.fixture
+def site(tmp_path):
+    site = Project(tmp_path / "site", {"settings.py": SETTINGS})
+    try:
+        site.bring_up()
+        yield site
+    finally:
+        site.kill()
+
+
+def test_generated_operations_give_same_results_as_database_backend(site):
+    code, output = site.python("-m", "django", "migrate")
+    assert code == 0, output
+    code, output = site.python("-m", "tests.support.constance_comparison", "3", "100")
+    assert code == 0, output
+    assert "compared 300 operations" in output
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("old_step", "new_step"), [(WRITE, READ), (READ, WRITE)], ids=["old", "new"]
+)
+def test_values_written_by_one_release_are_read_by_other(site, tmp_path, old_step, new_step):
+    old = earlier_releases.checkout(tmp_path / "old", RELEASE_0_9)
+    for step in WRITE, READ:
+        prefix = "" if step is new_step else f"import sys; sys.path.insert(0, {str(old)!r})"
+        code, output = site.python("-c", prefix + GENERATE + step)
+        assert code == 0, output
+        assert (str(old) in output) == (step is old_step)

@@ -1,0 +1,76 @@
+"""A client sets a key on one node, and deletes it on another that hasn't received it yet."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster import Cluster
+from tests.support.network_fault_proxy import Network, Trouble
+from tests.support.node_client import Client
+from tests.support.node_process import NodeProcess
+from tests.support.ports import free_ports
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def proxied(tmp_path: Path) -> Iterator[tuple[Cluster, Network]]:
+    """Start two nodes that reach each other only through proxies."""
+    *ports, first_proxy, second_proxy = free_ports(4)
+    proxies = first_proxy, second_proxy
+    urls = [f"ws://127.0.0.1:{proxy}/ws" for proxy in proxies]
+    nodes = [
+        NodeProcess(
+            port,
+            tmp_path / f"node-{port}",
+            settings={"GOSSIP_PUBLIC_URL": url, "GOSSIP_BOOTSTRAP_PEERS": ",".join(urls)},
+        )
+        for port, url in zip(ports, urls, strict=True)
+    ]
+    with Network(zip(proxies, ports, strict=True)) as network, Cluster.of(nodes) as cluster:
+        yield cluster, network
+
+
+def batch_delete(client: Client, key: str) -> int:
+    """Delete a key in a batch, and return the version in its result."""
+    body = json.dumps({"writes": [{"key": key, "delete": True}]}).encode()
+    [result] = client.request("POST", "/gossip/batch", body).json["results"]
+    return result["version"]
+
+
+def test_delete_takes_effect_even_if_node_has_not_received_the_key_yet(proxied) -> None:
+    cluster, network = proxied
+    writer, deleter = cluster.clients
+    # Stall new connections too. A node that opens another one would receive the keys through it.
+    stalls = [network.disturb_node(Trouble.STALL, index, 0) for index in range(len(cluster))]
+    for key in "http", "batch", "consul", "conditional", "kept":
+        version = writer.set(key, 1)
+    assert deleter.data() == {}
+
+    assert deleter.delete("http").status == 404
+    assert batch_delete(deleter, "batch") == 0
+    assert deleter.request("DELETE", "/v1/kv/consul").json is True
+    assert deleter.request("DELETE", f"/gossip/data/conditional?ifVersion={version}").status == 404
+    for stall in stalls:
+        stall.end()
+
+    cluster.wait_equal(within=30)
+    assert writer.data() == deleter.data() == {"conditional": 1, "kept": 1}
+
+
+def test_deleting_missing_key_logs_warning_if_quota_has_no_room_for_tombstone(
+    tmp_path: Path,
+) -> None:
+    with Cluster(tmp_path, 2, settings={"GOSSIP_MAX_STATE_BYTES": "1100000"}) as cluster:
+        node = cluster.nodes[0]
+        writes = [{"key": f"{number:04}", "delete": True} for number in range(1_000)]
+        body = json.dumps({"writes": writes}).encode()
+        assert node.client.request("POST", "/gossip/batch", body).status == 200
+
+        assert node.client.delete("missing").status == 404
+        refused = node.client.request("DELETE", "/gossip/data/missing?copies=2")
+        assert (refused.status, refused.json["reason"]) == (507, "quota")
+        node.stop()
+    assert node.output.read_text().count("level=warning event=tombstone_skipped") == 1

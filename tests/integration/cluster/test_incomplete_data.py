@@ -1,0 +1,200 @@
+"""Tests nodes whose data may be incomplete.
+
+Such a node must not claim that a key doesn't exist just because it hasn't received the key, and its
+export must not overwrite an existing file.
+"""
+
+import asyncio
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from gossipnode.client import AsyncClient, Client, Unavailable
+from tests.integration.http_api.test_errors_of_full_or_damaged_node import SMALL, damage
+from tests.support.cli_process import Script
+from tests.support.closed_port import CLOSED
+from tests.support.node_process import NodeProcess
+from tests.support.ports import free_port
+from tests.support.prefilled_database import fill
+from tests.support.python_process import shell
+from tests.support.shared_node import url
+from tests.support.waiting import eventually
+
+LARGE = {f"large/{number}": "v" * 10_000 for number in range(40)}
+"""Far more than fits into a `SMALL` quota."""
+
+
+def mark(node: NodeProcess) -> str | None:
+    return node.client.get("/gossip/peers").headers.get("Gossip-Stale")
+
+
+def command(node: NodeProcess, directory: Path) -> Script:
+    return Script(url(node), directory, GOSSIP_DATA_DIR=str(node.data_dir))
+
+
+def check_copies(node: NodeProcess, directory: Path, key: str, *, by_url: bool) -> None:
+    """Check that exports and backups of the node report failure.
+
+    An export must leave an existing file unchanged, but still save the node's data, including
+    `key`, to a new file.
+    """
+    script = command(node, directory)
+    options, code = (("--url", url(node)), 5) if by_url else ((), 1)
+    old, new = directory / "old.jsonl", directory / f"new-{code}.jsonl"
+    old.write_text("last night")
+    refused = script("export", old.name, *options)
+    assert (refused.code, old.read_text()) == (code, "last night")
+    assert "choose a new file name" in refused.errors
+    saved = script("export", new.name, *options)
+    assert (saved.code, "may be missing" in saved.errors) == (code, True)
+    assert f'{{"key":"{key}"' in new.read_text()
+    assert new.read_text().splitlines()[-1].startswith('{"entries":')
+    if by_url:
+        assert node.client.get("/gossip/export").status == 503
+    else:
+        assert script("backup", "copy").code == 1
+        assert (directory / "copy" / "gossip.sqlite3").exists()
+
+
+def check_no_absence(node: NodeProcess, directory: Path) -> None:
+    """Check that the node accepts writes and serves its own keys, but fails for missing keys.
+
+    The exception is the HTTP API, which returns 404 with a `Gossip-Stale` header for a missing key.
+    """
+    script = command(node, directory)
+    assert script("set", "held", "here").code == 0
+    assert script("get", "held").output == "here\n"
+    for words in ("get", "other"), ("delete", "other"), ("list",), ("delete", "--prefix", "h"):
+        assert script(*words).code == 5, words
+    with shell(node) as site_shell:
+        eventually(lambda: site_shell("connect(), value('held')") == [True, "here"])
+        site_shell("from gossip.cache import GossipCache\ncache = GossipCache('', {})\nNone")
+        for call in (
+            "services.get('other')",
+            "services.get_many(['held', 'other'])",
+            "list(services.entries(limit=1))",
+            "services.delete('other')",
+            "services.delete_prefix('h')",
+            "cache.get('other', 'default')",
+            "cache.touch('other')",
+        ) * 2:
+            assert "has not caught up" in str(site_shell(call)), call
+    missing = node.client.read("other")
+    assert (missing.status, missing.headers["Gossip-Stale"]) == (404, mark(node))
+    assert node.client.data("held") == {"held": "here"}
+    assert "held" in node.client.get("/gossip/state").json["state"]["data"]
+    assert not node.client.is_ready()
+
+
+@pytest.fixture
+def provisional(tmp_path: Path) -> Iterator[NodeProcess]:
+    settings = {
+        "GOSSIP_BOOTSTRAP_PEERS": f"ws://127.0.0.1:{CLOSED}/ws",
+        "GOSSIP_FOUND_AFTER": "never",
+    }
+    node = NodeProcess(free_port(), tmp_path / "provisional", settings=settings)
+    node.start()
+    try:
+        with Client(url(node), retries=12) as client:
+            eventually(lambda: client.health().reasons[0].startswith("provisional"))
+        yield node
+    finally:
+        node.kill()
+
+
+def test_node_that_has_never_synced_does_not_claim_that_keys_do_not_exist(
+    provisional: NodeProcess, tmp_path: Path
+) -> None:
+    check_no_absence(provisional, tmp_path)
+
+
+def test_export_and_backup_report_failure_on_node_that_has_never_synced(
+    provisional: NodeProcess, tmp_path: Path
+) -> None:
+    provisional.client.set("held", 1)
+    check_copies(provisional, tmp_path, "held", by_url=True)
+    provisional.stop()
+    check_copies(provisional, tmp_path, "held", by_url=False)
+
+
+def test_export_and_backup_of_damaged_node_report_failure(tmp_path: Path) -> None:
+    with NodeProcess(free_port(), tmp_path / "node") as node:
+        node.client.set("held", 1)
+        damage(node, "broken")
+        check_copies(node, tmp_path, "held", by_url=True)
+        check_copies(node, tmp_path, "held", by_url=False)
+
+
+def test_client_prefers_partitioned_node_with_data_to_node_that_has_never_synced(
+    provisional: NodeProcess, tmp_path: Path
+) -> None:
+    with NodeProcess(free_port(), tmp_path / "last") as last:
+        settings = {"GOSSIP_BOOTSTRAP_PEERS": last.url}
+        with NodeProcess(free_port(), tmp_path / "lost", settings=settings) as lost:
+            last.client.set("k", 1)
+            lost.kill()
+        eventually(lambda: mark(last) == "minority", within=60)
+        urls = f"{url(provisional)},{url(last)}"
+        script, file = Script(urls, tmp_path), tmp_path / "old.jsonl"
+        assert (script("get", "k").output, script("list").output) == ("1\n", "k\t1\n")
+        file.write_text("last night")
+        assert script("export", file.name, "--url", urls).code == 0
+        assert '{"key":"k"' in file.read_text()
+        assert command(last, tmp_path)("backup", "copy").code == 0
+
+
+def test_node_too_full_to_replicate_all_keys_allows_list_and_delete_but_export_fails(
+    tmp_path: Path,
+) -> None:
+    async def read_missing() -> object:
+        async with AsyncClient(url(small)) as client:
+            return await client.get("other")
+
+    with NodeProcess(free_port(), tmp_path / "large") as large:
+        settings = SMALL | {"GOSSIP_BOOTSTRAP_PEERS": large.url}
+        with NodeProcess(free_port(), tmp_path / "small", settings=settings) as small:
+            small.client.set("held", 1)
+            small.client.set("unwanted", 1)
+            for key, value in LARGE.items():
+                large.client.set(key, value)
+            eventually(lambda: mark(small) == "behind")
+            script = command(small, tmp_path)
+            assert small.client.is_ready()
+            assert (script("get", "other").code, asyncio.run(read_missing())) == (3, None)
+            assert script("list", "held").output == "held\t1\n"
+            assert "deleted 1 key" in script("delete", "--prefix", "unwanted").errors
+            with shell(small) as site_shell:
+                listed = "connect(), value('other'), len(list(services.entries(prefix='held')))"
+                eventually(lambda: site_shell(listed) == [True, None, 1])
+            check_copies(small, tmp_path, "held", by_url=True)
+        check_copies(small, tmp_path, "held", by_url=False)
+
+
+@pytest.mark.full
+def test_reading_missing_key_raises_unavailable_while_initial_sync_is_stalled(
+    tmp_path: Path,
+) -> None:
+    async def read_missing() -> None:
+        async with AsyncClient(url(small)) as client:
+            await client.get("other")
+
+    large = NodeProcess(free_port(), tmp_path / "large")
+    fill(large, LARGE)
+    settings = SMALL | {"GOSSIP_BOOTSTRAP_PEERS": large.url}
+    small = NodeProcess(free_port(), tmp_path / "small", settings=settings)
+    with large, Client(url(small), retries=12) as client:
+        large.pause()
+        small.start()
+        try:
+            # Create the key before the sync fills the quota. `check_no_absence` then only replaces
+            # the value, which needs no extra space.
+            client.set("held", "here")
+            large.resume()
+            eventually(lambda: client.health().reasons[0].startswith("behind"), within=120)
+            check_no_absence(small, tmp_path)
+            with pytest.raises(Unavailable, match="behind"):
+                asyncio.run(read_missing())
+            check_copies(small, tmp_path, "held", by_url=True)
+        finally:
+            small.kill()

@@ -1,0 +1,157 @@
+"""`manage.py` commands print which database they use, or explain why they can't open it."""
+
+import os
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.integration.storage.test_postgresql import database, settings
+from tests.support.closed_port import CLOSED
+from tests.support.fork_server import fits, run
+from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.ports import free_port
+
+__all__ = ["database", "settings"]
+
+CREATE = ("createsuperuser", "--no-input", "--username", "ada", "--email", "ada@node.example")
+EXPORT = ("gossip", "export", "-")
+WITHOUT_PRIVILEGE = (
+    ("setpriv", "--bounding-set=-dac_override,-dac_read_search") if os.geteuid() == 0 else ()
+)
+"""A command prefix that makes file permissions apply to root, which normally ignores them."""
+
+
+def manage(
+    variables: dict[str, str], *arguments: str, prefix: tuple[str, ...] = ()
+) -> tuple[int, str, list[str]]:
+    """Run `manage.py`, and return the exit status, stdout and the lines of stderr."""
+    command = [*prefix, sys.executable, "manage.py", *arguments]
+    env = clean_environment() | {"DJANGO_SUPERUSER_PASSWORD": "long-enough-1"} | variables
+    if fits(command, env):
+        done = run(command, cwd=ROOT, env=env)
+    else:
+        done = subprocess.run(command, check=False, cwd=ROOT, env=env, capture_output=True)
+    return done.returncode, done.stdout.decode(), done.stderr.decode().splitlines()
+
+
+@pytest.mark.parametrize(
+    ("command", "made"),
+    [(CREATE, False), (("changepassword", "ada"), True)],
+)
+def test_command_before_first_start_tells_user_to_start_node(
+    tmp_path: Path, command: tuple[str, ...], made: bool
+) -> None:
+    data_dir = tmp_path / "node"
+    if made:
+        # A mounted volume exists before the first start.
+        data_dir.mkdir()
+    status, output, [line] = manage({"GOSSIP_DATA_DIR": str(data_dir)}, *command)
+    assert (status, output) == (1, "")
+    assert line.startswith(f"gossipnode: the database {data_dir}/gossip.sqlite3 cannot be used: ")
+    assert "start the node first" in line
+
+
+def test_command_prints_database_path(tmp_path: Path) -> None:
+    expected = f"gossipnode: the database is {tmp_path}/gossip.sqlite3"
+    for command in (("migrate", "-v", "0"), CREATE, EXPORT):
+        status, _, errors = manage({"GOSSIP_DATA_DIR": str(tmp_path)}, *command)
+        assert (status, errors[0]) == (0, expected)
+
+
+def test_permission_error_advises_running_as_node_user(tmp_path: Path) -> None:
+    tmp_path.chmod(0)
+    try:
+        for command in (CREATE, EXPORT):
+            status, _, [line] = manage(
+                {"GOSSIP_DATA_DIR": str(tmp_path)}, *command, prefix=WITHOUT_PRIVILEGE
+            )
+            assert status == 1
+            assert "Run this command as the user who owns the file" in line
+    finally:
+        tmp_path.chmod(0o700)
+
+
+def test_database_connection_error_is_one_line_and_hides_password(
+    tmp_path: Path,
+) -> None:
+    url = f"postgres://me:secret@127.0.0.1:{free_port()}/node?sslmode=disable"
+    status, _, [line] = manage({"GOSSIP_DATA_DIR": str(tmp_path), "DATABASE_URL": url}, *CREATE)
+    assert status == 1
+    assert "refused" in line
+    assert "secret" not in line
+
+
+@pytest.mark.full
+def test_export_fails_if_shell_mangles_unquoted_database_url(tmp_path: Path) -> None:
+    """An unquoted `&` makes the shell drop `DATABASE_URL`.
+
+    The export must then fail. Otherwise, it would silently export the SQLite data from before the
+    move to PostgreSQL.
+    """
+    manage({"GOSSIP_DATA_DIR": str(tmp_path)}, "migrate", "-v", "0")
+    url = "postgres://me@db.example/node?sslmode=verify-full&sslrootcert=/etc/ssl/db.pem"
+    settings = tmp_path / "node.env"
+    for value, problem in ((url, "in single quotes"), (f"'{url}'", "cannot be used")):
+        # The quoted URL reaches the command intact, and fails only because its port is closed.
+        settings.write_text(f"DATABASE_URL={value}\n".replace("db.example", f"localhost:{CLOSED}"))
+        export = f"{shlex.quote(sys.executable)} manage.py gossip export -"
+        done = subprocess.run(
+            ["sh", "-c", f"set -a; . {shlex.quote(str(settings))}; set +a; exec {export}"],
+            check=False,
+            cwd=ROOT,
+            env=clean_environment() | {"GOSSIP_DATA_DIR": str(tmp_path)},
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
+        assert done.returncode == 1
+        assert problem in done.stderr
+        assert '"entries"' not in done.stdout
+
+
+@pytest.mark.full
+def test_node_moved_to_postgres_does_not_start_without_database_url(
+    tmp_path: Path, settings: dict[str, str]
+) -> None:
+    node = NodeProcess(free_port(), tmp_path / "node", settings=settings)
+    node.bring_up()
+    node.stop()
+    address = settings["DATABASE_URL"].partition("@")[2].partition("?")[0]
+    del node.settings["DATABASE_URL"]
+    code, errors = node.fail_to_start()
+    assert code == 1
+    refusal = f"This node's data is in postgres://{address}, but DATABASE_URL is not set. "
+    assert refusal in errors.splitlines()[-1]
+    for command in (EXPORT, ("migrate",)):
+        status, output, [line] = manage({"GOSSIP_DATA_DIR": str(node.data_dir)}, *command)
+        assert status == 1
+        assert '"entries"' not in output
+        assert refusal in line
+
+    # The error message tells the user to delete this file in order to return to SQLite.
+    (node.data_dir / "database").unlink()
+    assert manage({"GOSSIP_DATA_DIR": str(node.data_dir)}, "migrate")[0] == 0
+
+
+@pytest.mark.full
+def test_node_on_postgres_warns_about_unused_sqlite_data(
+    tmp_path: Path, settings: dict[str, str]
+) -> None:
+    node = NodeProcess(free_port(), tmp_path / "node")
+    node.bring_up()
+    node.client.set("before", 1)
+    node.stop()
+    node.settings = settings
+    node.bring_up()
+    assert node.client.data() == {}
+    node.stop()
+    file = node.data_dir / "gossip.sqlite3"
+    expected = f"{file} contains keys that are not used"
+    assert expected in node.tail()
+    variables = settings | {"GOSSIP_DATA_DIR": str(node.data_dir)}
+    status, _, errors = manage(variables, *EXPORT)
+    assert status == 0
+    assert sum(expected in line for line in errors) == 1

@@ -1,0 +1,107 @@
+"""`manage.py gossip export` and `import` with real nodes."""
+
+import os
+import re
+import sys
+from pathlib import Path
+
+import pytest
+
+from gossip.management.transfer.files import atomic_write
+from tests.support.fork_server import run
+from tests.support.node_process import ROOT, NodeProcess
+
+
+def gossip(node: NodeProcess, *arguments: str, given: bytes = b"") -> tuple[int, bytes, str]:
+    """Run `manage.py gossip` for this node, and return the exit status, stdout and stderr.
+
+    Two kinds of lines are removed from stderr: the database location, which
+    test_database_of_commands.py checks, and progress reports, which appear only on slow
+    machines.
+    """
+    command = [sys.executable, "manage.py", "gossip", *arguments]
+    done = run(command, cwd=ROOT, env=node.environment(), given=given)
+    errors = done.stderr.decode().splitlines(keepends=True)
+    passing = re.compile(r"gossipnode: the database is .*\n|\w+ [\d, of]+ entries\n")
+    errors = [line for line in errors[:-1] if not passing.fullmatch(line)] + errors[-1:]
+    return done.returncode, done.stdout, "".join(errors)
+
+
+@pytest.fixture
+def other(node: NodeProcess, tmp_path: Path) -> NodeProcess:
+    """A node that was never started."""
+    return NodeProcess(node.port, tmp_path / "other")
+
+
+def test_export_and_import_copy_data_to_new_node(
+    node: NodeProcess, other: NodeProcess, tmp_path: Path
+) -> None:
+    node.bring_up()
+    node.client.set("a", {"n": 1})
+    node.client.set("b", 2)
+    node.client.delete("b")
+    file = tmp_path / "state.jsonl"
+    assert gossip(node, "export", str(file)) == (0, b"", "exported 2 entries\n")
+    state = node.client.state()
+    node.stop()
+    expected = "imported 2 entries: 2 were newer than what was here\n"
+    assert gossip(other, "import", str(file)) == (0, b"", expected)
+    other.bring_up()
+    assert other.client.state() == state
+    other.stop()
+    assert gossip(other, "export", "-") == (0, file.read_bytes(), "exported 2 entries\n")
+
+
+def test_import_fails_while_node_is_running(node: NodeProcess) -> None:
+    node.bring_up()
+    status, _, errors = gossip(node, "import", "-")
+    assert status == 1
+    assert f"is in use by process {node.pid}. Stop the node" in errors
+    assert "Traceback" not in errors
+
+
+def test_import_reports_missing_file_while_node_is_running(
+    node: NodeProcess, tmp_path: Path
+) -> None:
+    node.bring_up()
+    status, _, errors = gossip(node, "import", str(tmp_path / "nope.json"))
+    assert status == 1
+    assert "nope.json: No such file or directory. Check the path" in errors
+
+
+def test_import_and_export_errors_are_one_line(other: NodeProcess, tmp_path: Path) -> None:
+    missing = tmp_path / "missing"
+    for arguments, reason in (
+        (("import", str(missing)), f"{missing}: No such file or directory"),
+        (("import", "-"), "Nothing was imported from standard input. It is empty"),
+        (("export", str(missing / "file")), f"{missing / 'file'}: No such file or directory"),
+    ):
+        status, _, errors = gossip(other, *arguments)
+        assert status == 1
+        assert reason in errors
+        assert errors.count("\n") == 1
+
+
+def test_export_writes_through_symlink_or_pipe_without_replacing_it(tmp_path: Path) -> None:
+    file, link, pipe = (tmp_path / name for name in ("state", "link", "pipe"))
+    file.write_bytes(b"old")
+    link.symlink_to(file)
+    with atomic_write(str(link)) as target:
+        target.write(b"new")
+    assert (link.is_symlink(), file.read_bytes()) == (True, b"new")
+    os.mkfifo(pipe)
+    reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
+    with atomic_write(str(pipe)) as target:
+        target.write(b"new")
+    assert os.read(reader, 9) == b"new"
+    os.close(reader)
+
+
+def test_failed_export_leaves_existing_file_unchanged(other: NodeProcess, tmp_path: Path) -> None:
+    file = tmp_path / "state.jsonl"
+    file.write_text("before")
+    status, _, errors = gossip(other, "export", str(file))
+    assert status == 1
+    assert "the file doesn't exist" in errors
+    assert file.read_text() == "before"
+    assert [path.name for path in tmp_path.iterdir() if path.is_file()] == [file.name]

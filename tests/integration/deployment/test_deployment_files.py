@@ -1,0 +1,232 @@
+"""Tests the files in docs/deployment.
+
+The nginx configuration runs in front of a real multi-process node. Most other files are only
+checked as text.
+"""
+
+import json
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
+from http.client import HTTPConnection
+from pathlib import Path
+
+import pytest
+
+from gossip.conf.variables import VARIABLES
+from tests.integration.deployment.test_reverse_proxies import log_in
+from tests.support.certificate import certified
+from tests.support.closed_port import CLOSED
+from tests.support.decoy_service import Trap
+from tests.support.multi_process_node import ScaledNode
+from tests.support.nginx import NAME, Nginx, below_a_path, nginx
+from tests.support.node_process import ROOT, NodeProcess
+from tests.support.ports import free_port
+from tests.support.tls_client import TlsClient, dialed_by_tls
+from tests.support.waiting import eventually
+
+FILES = ROOT / "docs" / "deployment"
+TOKEN = "a-token-of-the-test"
+OTHERS = {
+    *("POSTGRES_DB", "POSTGRES_PASSWORD", "POSTGRES_USER"),  # of the database's own image
+    "PYTHONDONTWRITEBYTECODE",
+    *("CERT_NONE", "PROTOCOL_TLS_CLIENT"),  # constants in the health check
+}
+"""Uppercase names in the deployment files that aren't settings of a node."""
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ScaledNode]:
+    settings = {
+        "PUBLIC_URL": f"https://{NAME}",
+        "GOSSIP_PUBLIC_URL": f"wss://{NAME}/ws",
+        "GOSSIP_API_TOKENS": TOKEN,
+        "DJANGO_SUPERUSER_USERNAME": "admin",
+        "DJANGO_SUPERUSER_PASSWORD": "of-the-admin",
+    }
+    directory = tmp_path_factory.mktemp("deployment") / "node"
+    with ScaledNode(directory, web=2, workers=1, settings=settings) as node:
+        yield node
+
+
+@pytest.fixture(scope="module")
+def proxy(node: ScaledNode) -> Iterator[Nginx]:
+    with nginx([process.port for process in node.web]) as proxy:
+        yield proxy
+
+
+@pytest.fixture
+def client(proxy: Nginx) -> TlsClient:
+    return TlsClient(proxy, TOKEN)
+
+
+@pytest.mark.full
+def test_nginx_forwards_reads_writes_and_error_responses(client: TlsClient) -> None:
+    assert client.get("/readyz").status == 200
+    assert client.post("through", "the proxy").status == 201
+    assert [client.read("through").json["data"] for _ in range(4)] == ["the proxy"] * 4
+    assert client.request("PUT", "/gossip/data/no", b"1", Authorization="none").status == 401
+    largest = json.dumps("x" * (2**17 - 2)).encode()
+    assert client.request("PUT", "/gossip/data/largest", largest).status == 201
+    assert client.request("PUT", "/gossip/data/larger", b"x" * 2**20).status == 413
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        *("/metrics", "/metrics/", "//metrics", "/metrics//", "/METRICS", "/Metrics/"),
+        *("/metrics%2F", "/%6Detrics", "/gossip/../metrics/", "/gossip/..%2Fmetrics", "/metrics?a"),
+    ],
+)
+@pytest.mark.full
+def test_nginx_blocks_every_spelling_of_metrics_path(client: TlsClient, path: str) -> None:
+    assert client.get(path).status == 404
+
+
+@pytest.mark.full
+def test_nginx_redirects_http_to_https(proxy: Nginx) -> None:
+    connection = HTTPConnection("127.0.0.1", proxy.plain_port, timeout=15)
+    connection.request("GET", "/gossip/health", headers={"Host": NAME})
+    response = connection.getresponse()
+    assert response.status == 308
+    assert response.headers["Location"] == f"https://{NAME}/gossip/health"
+    connection.close()
+
+
+@pytest.mark.full
+def test_peer_joins_through_nginx_but_cannot_announce_loopback_address(
+    proxy: Nginx, client: TlsClient
+) -> None:
+    with Trap() as trap:
+        with dialed_by_tls(proxy, "/ws", "peer-by-proxy") as peer:
+            # The node must ignore this address, because only a peer on the same machine may
+            # announce a loopback address.
+            peer.join(gossipEndpoint=f"ws://127.0.0.1:{trap.port}/ws")
+            assert peer.receive()["type"] == "join"
+            eventually(lambda: client.statuses().get("peer-by-proxy") == "active")
+        # If the node had accepted the address, it would connect to it as soon as the peer
+        # disconnected.
+        eventually(lambda: client.statuses().get("peer-by-proxy") != "active")
+        assert trap.requests == []
+
+
+@pytest.mark.full
+def test_requests_succeed_while_one_web_process_is_down(
+    node: ScaledNode, client: TlsClient
+) -> None:
+    process = node.web[0]
+    process.stop()
+    for number in range(20):
+        client.set(f"away/{number}", number)
+        assert client.read(f"away/{number}").status == 200
+    process.start()
+    process.wait_ready()
+
+
+@pytest.mark.full
+def test_admin_session_is_valid_on_all_web_processes(node: ScaledNode) -> None:
+    one, other = (process.client for process in node.web)
+    answer = log_in(one, NAME, f"https://{NAME}", below="")
+    assert answer.status == 302, answer
+    session = answer.headers["Set-Cookie"].partition(";")[0]
+    assert other.request("GET", "/admin/", Host=NAME, Cookie=session).status == 200
+
+
+def health_check(port: int, **variables: str) -> int:
+    """Run the command of the image's HEALTHCHECK, and return its exit code."""
+    text = (FILES / "Dockerfile").read_text()
+    program, *arguments = json.loads(re.findall(r"^    CMD (\[.*\])$", text, re.MULTILINE)[0])
+    assert program == "python"
+    environment = {"PORT": str(port), **variables}
+    command = [sys.executable, *arguments]
+    return subprocess.run(command, check=False, env=environment, capture_output=True).returncode
+
+
+@pytest.mark.full
+def test_docker_health_check_fails_without_node(proxy: Nginx) -> None:
+    assert health_check(CLOSED) == 1
+    # This port responds with a redirect instead of 200, which must fail the check too.
+    assert health_check(proxy.plain_port) == 1
+
+
+@pytest.mark.parametrize("tls", [False, True])
+@pytest.mark.full
+def test_docker_health_check_succeeds_and_ignores_proxy_variables(
+    tmp_path: Path, tls: bool
+) -> None:
+    certificate = str(certified(NAME, tmp_path)) if tls else ""
+    settings = {"GOSSIP_TLS_CERT_FILE": certificate}
+    node = NodeProcess(free_port(), tmp_path / "node", settings=settings)
+    with ExitStack() as ending, Trap() as trap:
+        node.start()
+        ending.callback(node.kill)
+        eventually(lambda: health_check(node.port, **settings) == 0, within=60)
+        proxies = dict.fromkeys(("http_proxy", "https_proxy"), f"http://127.0.0.1:{trap.port}")
+        assert health_check(node.port, **settings, **proxies) == 0
+        assert trap.requests == []
+
+
+@pytest.mark.parametrize("path", ["/gossip/events", "/gossip/messages"])
+@pytest.mark.parametrize("prefix", ["", "/node1"])
+@pytest.mark.full
+def test_nginx_returns_200_for_event_streams_and_502_for_other_requests_if_node_is_down(
+    path: str, prefix: str
+) -> None:
+    with nginx([free_port()], below_a_path if prefix else str) as proxy:
+        ask, url = TlsClient(proxy).request, prefix + path
+        stream = ask("GET", url, Accept="text/event-stream", Origin="https://app.example")
+        assert (stream.status, stream.headers["Content-Type"]) == (200, "text/event-stream")
+        assert stream.headers["Access-Control-Allow-Origin"] == "*"
+        preflight = ask("OPTIONS", url, None, **{"Access-Control-Request-Method": "GET"})
+        assert preflight.status == 200
+        assert "Last-Event-ID" in preflight.headers["Access-Control-Allow-Headers"]
+        assert ask("GET", url).status == 502
+        assert ask("POST", url, b"{}", Accept="text/event-stream").status == 502
+        assert ask("OPTIONS", url, None, **{"Access-Control-Request-Method": "POST"}).status == 502
+
+
+@pytest.mark.parametrize("path", ["/gossip/events", "/gossip/messages"])
+@pytest.mark.full
+def test_nginx_forwards_event_stream(client: TlsClient, path: str) -> None:
+    with client.asked("GET", path, Accept="text/event-stream") as response:
+        assert b"event: hello" in response.read1()
+        assert "Access-Control-Allow-Origin" not in response.headers
+
+
+def test_dockerfile_copies_exactly_the_files_allowed_by_dockerignore() -> None:
+    text = (FILES / "Dockerfile").read_text()
+    copied = re.findall(r"^COPY (.*) \S+$", text, re.MULTILINE)
+    names = [name for names in copied for name in names.split()]
+    admitted = (FILES / "Dockerfile.dockerignore").read_text().splitlines()
+    assert [name for name in names if not (ROOT / name).exists()] == []
+    assert {line[1:] for line in admitted if line.startswith("!")} == set(names)
+
+
+@pytest.mark.parametrize("file", sorted(path.name for path in FILES.iterdir() if path.is_file()))
+def test_deployment_files_use_only_known_variables(file: str) -> None:
+    named = set(
+        re.findall(r"\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|\bPORT\b", (FILES / file).read_text())
+    )
+    # Names such as `AF_INET` in the systemd units are address families, not variables.
+    families = {name for name in named if name.startswith("AF_")}
+    known = {variable.name for variable in VARIABLES} | OTHERS | families
+    assert named - known == set()
+
+
+def test_systemd_units_set_restart_always() -> None:
+    units = [file.read_text() for file in FILES.glob("*.service")]
+    assert [re.findall(r"^Restart=(.*)", unit, re.MULTILINE) for unit in units] == [["always"]] * 3
+
+
+@pytest.mark.parametrize("file", sorted(FILES.glob("*.service")), ids=lambda path: Path(path).name)
+@pytest.mark.full
+def test_systemd_units_run_valid_commands(file: Path) -> None:
+    (command,) = re.findall(
+        r"^ExecStart=/opt/gossipnode/\.venv/bin/python (.*)$", file.read_text(), re.MULTILINE
+    )
+    done = subprocess.run(
+        [sys.executable, *command.split(), "--help"], check=True, cwd=ROOT, capture_output=True
+    )
+    assert b"GOSSIP_REDIS_URL" in done.stdout

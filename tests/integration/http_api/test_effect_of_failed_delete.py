@@ -1,0 +1,34 @@
+"""Compares the `effect` of a failed delete with what a real node has stored."""
+
+import json
+
+from tests.support.node_process import NodeProcess
+
+FOREIGN = f"@0x{'1' * 64}/status"
+
+
+def test_delete_of_missing_key_reports_whether_tombstone_was_stored(node: NodeProcess) -> None:
+    node.settings["GOSSIP_MAX_STATE_BYTES"] = str(2**20)
+    # Keys belong to a node only if authentication is enabled.
+    node.settings["GOSSIP_ADMISSION"] = "accept"
+    node.bring_up()
+    client = node.client
+
+    def delete(key: str, query: str = "") -> tuple[str, bool]:
+        """Return the effect that the node reports, and whether the key's entry really changed."""
+        before = client.state().get(key)
+        response = client.request("DELETE", f"/gossip/data/{key}{query}")
+        assert (response.status, response.json["reason"]) == (404, "missing-key")
+        return response.effect, client.state().get(key) != before
+
+    assert delete("new") == ("applied", True)
+    assert delete("new") == ("applied", True)
+    assert delete("conditional", "?ifVersion=5") == ("none", False)
+    assert delete(FOREIGN) == ("none", False)
+
+    # Use up the share of the quota that the tombstones of missing keys may have.
+    writes = [{"key": f"{number:0500}", "delete": True} for number in range(1_000)]
+    filled = client.request("POST", "/gossip/batch", json.dumps({"writes": writes}).encode())
+    assert filled.status == 200
+    assert delete("x" * 512) == ("none", False)
+    assert delete("new") == ("applied", True)

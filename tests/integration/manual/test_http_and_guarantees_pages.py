@@ -1,0 +1,193 @@
+"""Runs the requests of docs/reference/http.md and the code of docs/reference/guarantees.md."""
+
+import json
+import re
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from gossip.api.urls import VIEWS
+from gossip.services import ChangeKind
+from tests.support.cli_process import environment
+from tests.support.manual import ROOT, Command, commands, text_of
+from tests.support.stage import Stage
+from tests.support.system import program
+from tests.support.waiting import eventually
+
+PAGE = "docs/reference/http.md"
+FIRST_ID, SECOND_ID = "0xbc5f5565…", "0x0f00c39a…"
+"""The IDs of the two nodes in the examples."""
+REPLY_TOPIC = r"_reply/\w+"
+VARYING_TEXT = re.compile(rf"0x[0-9a-f]+…|\d{{4}}-\d\d-\d\dT[\d:.]+Z|\b\d{{13}}\b|{REPLY_TOPIC}")
+"""Matches text that differs between runs: public keys, times, versions and reply topics."""
+VARYING_FIELDS = {
+    *("software", "__meta_gossip_software", "heartbeatCount", "number", "position"),
+    *("gossip", "isGossiping", "stats"),
+}
+"""Fields whose values depend on the release or on timing. Only their structure is compared."""
+
+
+def matches(shown: Any, actual: Any, *, varies: bool = False) -> bool:
+    """Return whether a JSON value agrees with the example. A list may end with `…`."""
+    if isinstance(shown, dict):
+        return (
+            isinstance(actual, dict)
+            and shown.keys() == actual.keys()
+            and all(
+                matches(value, actual[name], varies=varies or name in VARYING_FIELDS)
+                for name, value in shown.items()
+            )
+        )
+    if isinstance(shown, list):
+        if shown[-1:] == ["…"]:
+            shown, actual = shown[:-1], actual[: len(shown) - 1]
+        return len(shown) == len(actual) and all(
+            matches(*pair, varies=varies) for pair in zip(shown, actual, strict=True)
+        )
+    if varies:
+        return True
+    if isinstance(shown, str) and shown.endswith("…") and isinstance(actual, str):
+        return actual.startswith(shown[:-1]) or bool(VARYING_TEXT.fullmatch(shown))
+    if VARYING_TEXT.fullmatch(str(shown)):
+        return type(shown) is type(actual)
+    return json.dumps(shown) == json.dumps(actual)
+
+
+def events(stream: str) -> list[list[Any]]:
+    """Return the name and the data of each complete server-sent event."""
+    found = re.findall(r"^event: (\w+)\ndata: (.*)\n", stream, re.MULTILINE)
+    return [[name, json.loads(data)] for name, data in found]
+
+
+def documents(text: str) -> list[Any]:
+    """Return the JSON values in a response: one, or one per line."""
+    text = re.sub(r"^ *…$", '"…"', text, flags=re.MULTILINE)
+    try:
+        return [json.loads(text)]
+    except ValueError:
+        return [json.loads(line) for line in text.splitlines()]
+
+
+def start_cluster(stage: Stage) -> list[str]:
+    """Start the two nodes of the quick start, and return their IDs once they are connected."""
+    for text in ("make run", "PORT=3002 GOSSIP_BOOTSTRAP_PEERS=ws://localhost:3001/ws make run"):
+        stage.perform(Command(text, ""))
+    url = stage.local("http://localhost:3001/gossip/peers")
+    eventually(lambda: len(httpx.get(url).json()["peers"]) == 2)
+    return [member["nodeId"] for member in httpx.get(url).json()["peers"]]
+
+
+class Reader:
+    """Runs the examples in order, and leaves streams open as if in other terminals."""
+
+    def __init__(self, stage: Stage, stack: ExitStack) -> None:
+        self._stage = stage
+        self._stack = stack
+        self._streams: list[tuple[Command, Path]] = []
+        self._ids = dict(zip((FIRST_ID, SECOND_ID), start_cluster(stage), strict=True))
+
+    def perform(self, command: Command) -> None:
+        command = Command(*map(self._localize, command))
+        if command.text.startswith("curl -N"):
+            self._open_stream(command)
+            return
+        if "-X DELETE" in command.text:
+            # A delete could otherwise hide a change that a stream has yet to report.
+            self.check_streams()
+        if "-X DELETE" in command.text and "/gossip/peers/" in command.text:
+            self._stage.nodes[1].stop()
+        if re.search(REPLY_TOPIC, command.text):
+            topic = eventually(self._received_reply_topic)
+            command = command._replace(text=re.sub(REPLY_TOPIC, topic, command.text))
+        if re.search(r" -[dX] ", command.text):
+            self._check_response(command)
+        else:
+            eventually(lambda: self._check_response(command))
+
+    def check_streams(self) -> None:
+        """Wait until each open stream has started with the events of its example."""
+        for command, output in self._streams:
+            eventually(lambda command=command, output=output: self._check_stream(command, output))
+
+    def _localize(self, text: str) -> str:
+        text = self._stage.local(text).replace('"wait": 60', '"wait": 5')
+        for shown, actual in self._ids.items():
+            text = text.replace(shown, actual)
+        return text
+
+    def _open_stream(self, command: Command) -> None:
+        output = self._stage.directory / f"stream-{len(self._streams)}"
+        with output.open("w") as file:
+            process = subprocess.Popen(["bash", "-c", f"exec {command.text} -s"], stdout=file)
+        self._stack.enter_context(process)
+        self._stack.callback(process.kill)
+        self._streams.append((command, output))
+        started = "event: synced" if "current=true" in command.text else "\n\n"
+        eventually(lambda: started in output.read_text())
+
+    def _received_reply_topic(self) -> str | None:
+        received = "".join(output.read_text() for _, output in self._streams)
+        found = re.search(rf'"reply":"({REPLY_TOPIC})"', received)
+        return found[1] if found else None
+
+    def _check_stream(self, command: Command, output: Path) -> bool:
+        actual = output.read_text()
+        assert matches([*events(f"{command.shown}\n"), "…"], events(actual)), f"{command}\n{actual}"
+        return True
+
+    def _check_response(self, command: Command) -> bool:
+        actual = subprocess.run(
+            ["bash", "-c", command.text], check=True, capture_output=True, text=True, timeout=60
+        ).stdout
+        assert command.shows(actual) or matches(documents(command.shown), documents(actual)), (
+            f"{command}\n{actual}"
+        )
+        return True
+
+
+@pytest.mark.full
+def test_http_examples_return_documented_responses(stage: Stage) -> None:
+    program("curl")
+    with ExitStack() as stack:
+        reader = Reader(stage, stack)
+        for command in commands(PAGE):
+            reader.perform(command)
+        reader.check_streams()
+
+
+@pytest.mark.parametrize("route", sorted(VIEWS.keys() - {"api/docs"}))
+def test_http_reference_has_example_for_every_method_of_each_route(route: str) -> None:
+    url = re.compile(rf"localhost:300\d/{re.sub(r'<.+>', r'[^ ?]+', route)}(?=[?' ]|$)")
+    shown = set()
+    for command in commands(PAGE):
+        if url.search(command.text) and command.shown:
+            explicit = re.search(r"-X (\w+)", command.text)
+            shown.add(explicit[1] if explicit else "POST" if " -d " in command.text else "GET")
+    methods = {"GET", "POST", "PUT", "DELETE"}
+    assert shown == {method for method in methods if hasattr(VIEWS[route], method.lower())}
+
+
+def test_member_event_table_lists_every_member_event() -> None:
+    listed = re.findall(r"^\| `(peer_\w+)` \|", text_of(PAGE), re.MULTILINE)
+    assert set(listed) == {kind.value for kind in ChangeKind if kind.value.startswith("peer_")}
+
+
+@pytest.mark.full
+def test_code_examples_on_guarantees_page_run_and_store_expected_value(stage: Stage) -> None:
+    start_cluster(stage)
+    page = text_of("docs/reference/guarantees.md")
+    code = "".join(re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
+    port = stage.local("3001")
+    subprocess.run(
+        [sys.executable, "manage.py", "shell", "-c", code],
+        check=True,
+        cwd=ROOT,
+        env=environment(PORT=port, GOSSIP_DATA_DIR=str(stage.directory / port)),
+        timeout=60,
+    )
+    assert httpx.get(f"http://localhost:{port}/gossip/data/config/rate-limit").json()["data"] == 200

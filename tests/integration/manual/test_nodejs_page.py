@@ -1,0 +1,118 @@
+"""Runs the examples in `docs/clients/nodejs.md` with real npm packages and real nodes."""
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from gossipnode.client import Client
+from tests.support.cluster import Cluster
+from tests.support.manual import ROOT
+from tests.support.node_process import NodeProcess
+from tests.support.ports import free_port
+from tests.support.system import program
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+PAGE = (ROOT / "docs" / "clients" / "nodejs.md").read_text()
+TOKEN = "a-token-that-nobody-guesses"
+MISTAKES = """
+// @ts-expect-error: a delete has no value
+export const deleted = (event: Changes["data_deleted"]) => event.value;
+// @ts-expect-error: a misspelt field
+members.data?.peers[0].nodeID;
+type Heard = components["schemas"]["MessageEvents"];
+export const left = (hello: Heard["hello"], query: Heard["message"]): number =>
+  (query.deadline ?? Infinity) - hello.now;
+export const reasons: string[] | undefined = send.data?.warnings?.map((each) => each.reason);
+"""
+"""TypeScript that checks the generated types.
+
+If the types were `any`, the expected errors wouldn't occur, and compilation would fail.
+"""
+
+
+def code(language: str, url: str = "http://localhost:3001") -> str:
+    [block] = re.findall(rf"^```{language}\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
+    return str(block).replace("http://localhost:3001", url)
+
+
+def run(directory: Path, name: str, *arguments: str) -> str:
+    ended = subprocess.run(
+        [program(name), *arguments],
+        cwd=directory,
+        env=os.environ | {"npm_config_cache": str(directory / "cache")},
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+    )
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    return ended.stdout
+
+
+def install(directory: Path, first: str) -> None:
+    """Run the page's `npm install` command whose first package is `first`."""
+    [packages] = re.findall(rf"^npm install ({first}.*)$", PAGE, re.MULTILINE)
+    (directory / "package.json").write_text('{"type": "module"}')
+    run(directory, "npm", "install", "--no-audit", "--ignore-scripts", *packages.split())
+
+
+def test_fetch_example_prints_documented_output(tmp_path: Path) -> None:
+    with NodeProcess(free_port(), tmp_path / "node") as node:
+        example = code("javascript", f"http://127.0.0.1:{node.port}")
+        (tmp_path / "keys.mjs").write_text(example)
+        assert example.endswith("// " + run(tmp_path, "node", "keys.mjs"))
+
+
+def test_example_service_tracks_prices_and_answers_queries_after_node_restart(
+    tmp_path: Path,
+) -> None:
+    install(tmp_path, "eventsource")
+    (tmp_path / "service.mjs").write_text(code("js"))
+    settings = {"GOSSIP_API_TOKENS": TOKEN}
+    with Cluster(tmp_path, 2, settings=settings) as cluster:
+        own, other = cluster.nodes
+        variables = {"GOSSIP_URL": f"http://127.0.0.1:{own.port}", "GOSSIP_TOKEN": TOKEN}
+        with Client(f"http://127.0.0.1:{other.port}", token=TOKEN) as asker:
+
+            def serves(**prices: object) -> bool:
+                assert len(asker.members(tag="role=pricing")) == 1
+                for name, price in prices.items():
+                    with asker.ask("price", name, wait=1) as replies:
+                        assert next(([reply.value] for reply in replies), []) == [price]
+                return True
+
+            asker.set("prices/tea", 3)
+            asker.set("prices/milk", 1)
+            command = [program("node"), "service.mjs"]
+            service = subprocess.Popen(command, cwd=tmp_path, env=os.environ | variables)
+            try:
+                eventually(lambda: serves(tea=3, milk=1))
+                asker.set("prices/tea", 4)
+                eventually(lambda: serves(tea=4))
+                own.stop()
+                asker.delete("prices/milk")
+                asker.set("prices/coffee", 5)
+                cluster.revive()
+                eventually(lambda: serves(tea=4, milk=None, coffee=5), within=60)
+            finally:
+                service.kill()
+                service.wait()
+
+
+def test_generated_typescript_client_compiles_without_casts_and_runs(tmp_path: Path) -> None:
+    install(tmp_path, "openapi-fetch")
+    with NodeProcess(
+        free_port(), tmp_path / "node", settings={"GOSSIP_TAGS": "role=pricing"}
+    ) as node:
+        url = f"http://127.0.0.1:{node.port}"
+        node.client.set("prices/tea", 3)
+        generate, compile_client = re.findall(r"^npx (.*)$", PAGE, re.MULTILINE)
+        run(tmp_path, "npx", *generate.replace("http://localhost:3001", url).split())
+        (tmp_path / "client.ts").write_text(code("ts", url) + MISTAKES)
+        run(tmp_path, "npx", *compile_client.split())
+        assert run(tmp_path, "node", "client.js") == "3 [ 'pricing' ] 1\n"

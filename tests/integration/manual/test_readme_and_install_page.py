@@ -1,0 +1,83 @@
+"""Follows the README and docs/django/install.md in a project that `startproject` has made."""
+
+import re
+import subprocess
+import sys
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.support.admin_browser import NAME, PASSWORD, Browser
+from tests.support.manual import text_of
+from tests.support.node_process import ROOT, NodeProcess, clean_environment
+from tests.support.ports import free_port
+from tests.support.serving import listens, running
+from tests.support.waiting import eventually
+
+GUIDE = "docs/django/install.md"
+DOCTEST = """
+import doctest, sys
+test = doctest.DocTestParser().get_doctest(sys.stdin.read(), {}, "page", None, 0)
+print(doctest.DocTestRunner().run(test))
+"""
+
+
+class NewProject:
+    """A new Django project, with the code blocks of a documentation page appended to its files."""
+
+    def __init__(self, directory: Path, page: str) -> None:
+        self.directory, self.port, self.text = directory, free_port(), text_of(page)
+        # The default data directory depends on the port. Set `PORT` so that the shell uses the same
+        # directory as `runserver`. Readers don't need to, because both default to 8000.
+        self.variables = {"PYTHONPATH": str(ROOT), "PORT": str(self.port)}
+        self.variables["DJANGO_SETTINGS_MODULE"] = "shop.settings"
+        start = [sys.executable, "-m", "django", "startproject", "shop", directory]
+        subprocess.run(start, env=clean_environment(), check=True)
+        for name, block in re.findall(r"```python\n# (\w+\.py)\n(.*?)```", self.text, re.DOTALL):
+            with (directory / "shop" / name).open("a") as file:
+                file.write(block)
+
+    def manage(self, *words: str, typed: str = "") -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            [sys.executable, "manage.py", *words],
+            cwd=self.directory,
+            env=clean_environment() | self.variables | {"DJANGO_SUPERUSER_PASSWORD": PASSWORD},
+            input=typed,
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=True,
+        )
+
+    def type_into_the_shell(self) -> None:
+        [session] = re.findall(r"```pycon\n(.*?)```", self.text, re.DOTALL)
+        printed = self.manage("shell", "-c", DOCTEST, typed=session).stdout
+        assert "failed=0, attempted=3" in printed, printed
+
+
+def test_readme_example_writes_and_reads_key(tmp_path: Path) -> None:
+    NewProject(tmp_path, "README.md").type_into_the_shell()
+
+
+@pytest.mark.full
+def test_feature_flag_from_install_guide_controls_home_page_and_is_editable_in_admin(
+    tmp_path: Path,
+) -> None:
+    project = NewProject(tmp_path, GUIDE)
+    project.type_into_the_shell()
+    project.manage("migrate")
+    project.manage("createsuperuser", "--noinput", "--username", NAME, "--email", "a@example.org")
+    server = [sys.executable, "manage.py", "runserver", "--noreload", str(project.port)]
+    with (
+        running(server, project.variables, tmp_path),
+        closing(Browser(NodeProcess(project.port, tmp_path / "unused"))) as browser,
+    ):
+        eventually(lambda: listens(project.port), within=60)
+        assert browser.get("/") == "Sale!"
+        browser.log_in()
+        [entries] = re.findall(r'href="([^"]*)">Entries<', browser.get("/admin/"))
+        [form] = re.findall(r'href="([^"]*)">flags/sale<', browser.get(entries))
+        [seen] = re.findall(r'name="seen" value="(\d+)"', browser.get(form))
+        browser.post(form, key="flags/sale", value="false", seen=seen)
+        assert browser.get("/") == "Welcome"

@@ -1,0 +1,38 @@
+"""A real Prometheus, configured as in the manual, discovers all nodes from one node's address."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster import Cluster
+from tests.support.node_process import ROOT
+from tests.support.prometheus import configured
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+
+def as_in_the_manual(port: int) -> str:
+    manual = (ROOT / "docs" / "operating" / "monitor.md").read_text()
+    [block] = re.findall(r"```yaml\n([^`]*http_sd_configs[^`]*)```", manual)
+    block = block.replace("node1.example:3001", f"localhost:{port}").replace("30s", "1s")
+    return f"global: {{scrape_interval: 1s}}\n{block}"
+
+
+def test_prometheus_discovers_all_nodes_and_keeps_dead_node_as_target(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path, 3)
+    first, below_a_path, dying = cluster.nodes
+    below_a_path.settings["PUBLIC_URL"] = f"http://localhost:{below_a_path.port}/nodes/two"
+    for node, zone in zip(cluster, "abc", strict=True):
+        node.settings["GOSSIP_TAGS"] = f"zone={zone},app.kind=signer"
+    with cluster, configured(as_in_the_manual(first.port)) as server:
+
+        def zones(expression: str) -> set[str]:
+            return {labels["zone"] for labels in server.query(expression)}
+
+        eventually(lambda: zones("gossip_ready == 1") == set("abc"))
+        dying.kill()
+        eventually(lambda: zones("up == 0") == {"c"})
+        targets = first.client.get("/gossip/peers?format=prometheus").json
+        assert len(targets) == len(cluster)

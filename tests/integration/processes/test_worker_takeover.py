@@ -1,0 +1,152 @@
+"""Tests how a node's other processes react when the worker exits or freezes."""
+
+import http.client
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from tests.integration.conftest import SETTINGS
+from tests.support.multi_process_node import ScaledNode, Worker
+from tests.support.node_process import Launch, NodeProcess
+from tests.support.ports import free_port
+from tests.support.python_process import Shell, shell
+from tests.support.waiting import eventually
+
+
+class Processes:
+    """The workers of one node without Redis, and a Python shell that is attached to that node."""
+
+    def __init__(self, directory: Path, held: ExitStack) -> None:
+        self._directory, self._held, self._port = directory, held, free_port()
+        self.settings = {**SETTINGS, "GOSSIP_DATA_DIR": str(directory / "data")}
+        self.first = self.worker("first")
+        self.shell: Shell = held.enter_context(shell(self.first))
+        eventually(lambda: self.shell("connect()"))
+
+    def worker(self, name: str) -> Worker:
+        made = Worker(self._port, self._directory / name, settings=self.settings)
+        self._held.callback(made.kill)
+        made.start()
+        return made
+
+    def standby(self, name: str) -> Worker:
+        made = self.worker(name)
+        eventually(made.has_its_part)
+        eventually(lambda: "event=carrying_tags" in made.output.read_text())
+        return made
+
+    def tags_at(self, worker: Worker) -> dict[str, str]:
+        """Wait for `worker` to take over, and return the first tags that aren't stale."""
+        eventually(lambda: "event=node " in worker.output.read_text())
+        fresh = "port.client.connected and [services.tags(), port.stale]"
+        return eventually(lambda: (it := self.shell(fresh)) and it[1] is None and it)[0]
+
+
+@pytest.fixture
+def processes(tmp_path: Path) -> Iterator[Processes]:
+    with ExitStack() as held:
+        yield Processes(tmp_path, held)
+
+
+@pytest.mark.parametrize("end", ["kill", "stop"])
+def test_tags_survive_takeovers_but_not_exit_of_last_process(
+    processes: Processes, end: str
+) -> None:
+    run = processes.shell
+    run("services.tag('early', '1'), services.tag('removed', '1')")
+    second = processes.standby("second")
+    run("services.tag('late', '2', ttl=600), services.untag('removed')")
+    getattr(processes.first, end)()
+    assert processes.tags_at(second) == {"early": "1", "late": "2"}
+    third = processes.standby("third")
+    run("services.untag('early')")
+    getattr(second, end)()
+    assert processes.tags_at(third) == {"late": "2"}
+    getattr(third, end)()
+    # The attached shell is still running, but it isn't one of the node's processes, so it doesn't
+    # preserve the tags.
+    assert processes.tags_at(processes.worker("fourth")) == {}
+
+
+@pytest.mark.full
+def test_tag_keeps_original_expiry_time_after_takeover(processes: Processes) -> None:
+    second = processes.standby("second")
+    began = time.monotonic()
+    processes.shell("services.tag('brief', '1', ttl=3), services.tag('long', '1', ttl=12)")
+    eventually(lambda: processes.shell("services.tags()") == {"long": "1"})
+    processes.first.kill()
+    assert processes.tags_at(second) == {"long": "1"}
+    eventually(lambda: processes.shell("services.tags()") == {})
+    assert 12 <= time.monotonic() - began < 14.5
+
+
+@pytest.mark.full
+def test_takeover_by_previously_frozen_standby_does_not_restore_removed_tags(
+    processes: Processes,
+) -> None:
+    second = processes.standby("second")
+    processes.shell("services.tag('removed', '1'), services.tag('other', '1')")
+    second.pause()
+    # The paused standby has the first change waiting in its socket buffer, and never receives the
+    # second.
+    assert processes.shell("services.untag('other'), services.untag('removed')") == [None, None]
+    processes.first.kill()
+    second.resume()
+    assert processes.tags_at(second) == {}
+
+
+@pytest.mark.full
+def test_web_process_preserves_tags_across_restart_of_only_worker() -> None:
+    with (
+        TemporaryDirectory() as directory,
+        ScaledNode(Path(directory, "node"), web=1, workers=1, settings=SETTINGS) as scaled,
+        shell(scaled.web[0]) as run,
+    ):
+        eventually(lambda: "event=carrying_tags" in scaled.web[0].output.read_text())
+        eventually(lambda: run("connect() and services.tag('role', 'shop')") is None)
+        (worker,) = scaled.workers
+        worker.kill()
+        worker.start()
+        eventually(lambda: worker.epoch)
+        eventually(lambda: run("services.tags(), port.stale") == [{"role": "shop"}, None])
+
+
+@pytest.mark.full
+def test_standby_preserves_tags_when_replacing_frozen_worker() -> None:
+    with (
+        TemporaryDirectory() as directory,
+        ScaledNode(Path(directory, "node"), web=1, workers=2, settings=SETTINGS) as scaled,
+        shell(scaled.web[0]) as run,
+    ):
+        scaled.web[0].kill()
+        active = scaled.active
+        (standby,) = set(scaled.workers) - {active}
+        eventually(lambda: "event=carrying_tags" in standby.output.read_text())
+        eventually(lambda: run("connect() and services.tag('role', 'shop')") is None)
+        eventually(lambda: run("services.vitals().web_processes") == 1)
+        active.pause()
+        scaled.wait_for_active(active)
+        eventually(lambda: run("services.tags(), port.stale") == [{"role": "shop"}, None])
+
+
+def test_streams_end_within_seconds_when_the_worker_is_frozen(
+    processes: Processes, tmp_path: Path
+) -> None:
+    port = free_port()
+    web = NodeProcess(port, tmp_path / "web", launch=Launch.DAPHNE, settings=processes.settings)
+    with web, ExitStack() as held:
+        streams = []
+        for path in "events", "messages":
+            client = held.enter_context(closing(http.client.HTTPConnection("127.0.0.1", port, 15)))
+            client.request("GET", f"/gossip/{path}")
+            streams.append(client.getresponse())
+            assert streams[-1].status == 200
+        processes.first.pause()
+        began = time.monotonic()
+        for stream in streams:
+            assert b'"reason":"lost"' in stream.read()
+        assert time.monotonic() - began < 10

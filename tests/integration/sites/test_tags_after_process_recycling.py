@@ -1,0 +1,97 @@
+"""A site's tags survive when its server recycles all processes at once.
+
+When the server shuts down instead, its processes must not wait to hand the tags over.
+"""
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from tests.support import example_site
+from tests.support.example_site import Instance, Server
+from tests.support.ports import free_port
+from tests.support.python_process import shell
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+ENDING = '''
+import gc, os, pathlib, threading, time
+from gossip.host import process, runner
+from gossip.runtime import shared_tags
+
+# On a loaded machine a worker takes long to start.
+runner.REPLACED_WITHIN = shared_tags.REPLACED_WITHIN = 60
+
+def chain_and_report(stop, chain=process.chain_stop_handler):
+    chain(stop)
+    pathlib.Path({directory!r}, f"{{os.getpid()}}.tagged").touch()
+
+process.chain_stop_handler = chain_and_report
+
+def end_like_the_last_request():
+    """Do what a server does after its most requests, once the test names this process."""
+    pathlib.Path({directory!r}, f"{{os.getpid()}}.runs").touch()
+    while not pathlib.Path({directory!r}, f"{{os.getpid()}}.end").exists():
+        time.sleep(0.01)
+    for each in gc.get_objects():
+        if type(each).__name__ == "ASGIWorker":
+            each.alive = False
+        elif type(each).__module__ == "uvicorn.server" and type(each).__name__ == "Server":
+            each.should_exit = True
+
+threading.Thread(target=end_like_the_last_request, daemon=True).start()
+'''
+
+
+@pytest.fixture(params=[Server.GUNICORN, Server.UVICORN], ids=lambda server: server.name)
+def instance(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Instance]:
+    shop = example_site.copy(tmp_path / "site")
+    with (shop / "shop" / "asgi.py").open("a") as asgi:
+        asgi.write(ENDING.format(directory=str(tmp_path)))
+    made = Instance(free_port(), shop, request.param)
+    subprocess.run(
+        [sys.executable, "manage.py", "migrate"], cwd=shop, env=made.environment(), check=True
+    )
+    try:
+        made.bring_up()
+        yield made
+    finally:
+        if made.is_running:
+            made.stop(30)
+
+
+def workers(directory: Path, state: str = "runs") -> set[int]:
+    """Return the IDs of the live server processes that have created a `<pid>.<state>` file."""
+    running = set()
+    for file in directory.glob(f"*.{state}"):
+        with suppress(ProcessLookupError):
+            os.kill(int(file.stem), 0)
+            running.add(int(file.stem))
+    return running
+
+
+def test_node_tags_survive_when_server_replaces_all_its_processes_at_once(
+    instance: Instance, tmp_path: Path
+) -> None:
+    with shell(instance, "shop.settings") as run:
+        eventually(lambda: run("services.tag('role', 'shop')") is None)
+        for _ in range(2):
+            former = eventually(lambda: len(found := workers(tmp_path)) == 2 and found, within=60)
+            for pid in former:
+                (tmp_path / f"{pid}.end").touch()
+            eventually(lambda former=former: not former & workers(tmp_path), within=90)
+            eventually(lambda: run("connect() and services.tags()") == {"role": "shop"}, within=60)
+    # Wait until both server processes have the tags. A process that is stopped earlier mistakes the
+    # shutdown for recycling, and waits for a replacement.
+    eventually(lambda: len(workers(tmp_path, "tagged")) == 2, within=60)
+    began = time.monotonic()
+    instance.stop(60)
+    # Stay below 30 seconds, after which gunicorn would kill a waiting process and hide the delay.
+    assert time.monotonic() - began < 25

@@ -1,0 +1,126 @@
+"""A node on a full file system says so, and reports a recovery only once there is free space."""
+
+import os
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support import system
+from tests.support.node_process import NodeProcess
+from tests.support.ports import free_port
+from tests.support.postgres import Postgres
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.full
+
+REFUSED = "The write was refused (journal): "
+
+
+@pytest.fixture
+def disk() -> Iterator[Path]:
+    """An empty file system of 24 MB."""
+    system.needs("root", os.geteuid() == 0)
+    # Don't use pytest's temporary directory, which PostgreSQL's user may be unable to read.
+    with tempfile.TemporaryDirectory(prefix="gossip-disk-") as directory:
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=24m", "none", directory], check=True)
+        try:
+            yield Path(directory)
+        finally:
+            subprocess.run(["umount", "--lazy", directory], check=True)
+
+
+@pytest.fixture
+def on_sqlite(disk: Path, tmp_path: Path) -> NodeProcess:
+    node = NodeProcess(free_port(), disk / "data")
+    node.output = tmp_path / "node.log"
+    return node
+
+
+@pytest.fixture
+def on_postgres(disk: Path, tmp_path: Path, postgres_server: Postgres) -> Iterator[NodeProcess]:
+    tables, server = disk / "tables", postgres_server
+    tables.mkdir()
+    os.chown(tables, server.log.parent.stat().st_uid, -1)
+    server.execute(f"CREATE TABLESPACE small LOCATION '{tables}'")
+    name = server.new_database("TABLESPACE small")
+    try:
+        node = NodeProcess(
+            free_port(), tmp_path / "data", settings={"DATABASE_URL": server.url(name)}
+        )
+        command = [node.python, "manage.py", "migrate"]
+        subprocess.run(command, cwd=node.cwd, env=node.environment(), check=True)
+        yield node
+    finally:
+        server.execute(f"DROP DATABASE {name} WITH (FORCE)")
+        server.execute("DROP TABLESPACE small")
+
+
+def fill(disk: Path) -> Path:
+    """Create a file that takes up all free space, and return it."""
+    filler, usage = disk / "filler", os.statvfs(disk)
+    filler.write_bytes(bytes(usage.f_bavail * usage.f_frsize))
+    return filler
+
+
+def write_until_refused(node: NodeProcess) -> str:
+    """Write values that can't be compressed, and return the message of the first rejection."""
+    for number in range(100):
+        answer = node.client.post(f"large-{number}", os.urandom(50_000).hex())
+        if answer.status == 503:
+            return answer.json["message"]
+    raise AssertionError("Every write succeeded.")
+
+
+def events(node: NodeProcess) -> list[str]:
+    return [line for line in node.output.read_text().splitlines() if "event=journal_" in line]
+
+
+@pytest.mark.parametrize(
+    ("database", "errors"),
+    [
+        ("on_sqlite", ("database or disk is full", "disk I/O error")),
+        ("on_postgres", ("could not extend file",)),
+    ],
+)
+def test_full_disk_is_reported_until_space_is_freed(
+    request: pytest.FixtureRequest, disk: Path, database: str, errors: tuple[str, ...]
+) -> None:
+    node = request.getfixturevalue(database)
+    try:
+        node.bring_up()
+        node.client.set("small", 0)
+        filler = fill(disk)
+        error = write_until_refused(node).removeprefix(REFUSED)
+        assert error.startswith(errors)
+        assert node.client.get("/readyz").status == 503
+        assert node.client.get("/readyz").json["reasons"] == [f"journal: {error}"]
+
+        # Leave enough space for small transactions, whose success must not count as a recovery.
+        os.truncate(filler, filler.stat().st_size - 300_000)
+        for value in range(3):
+            eventually(lambda value=value: node.client.post("small", value).status < 300)
+        assert node.client.get("/readyz").status != 200
+        [reason] = node.client.health()["reasons"]
+        assert reason.startswith("journal: The disk is full. Free some space on ")
+        eventually(lambda: events(node))
+        [failing] = events(node)
+        assert 'detail="The disk is full. Free some space on ' in failing
+
+        filler.unlink()
+        eventually(node.client.is_ready, within=30)
+        eventually(lambda: len(events(node)) == 2)
+        assert "event=journal_recovered" in events(node)[1]
+        node.client.set("after", os.urandom(50_000).hex())
+    finally:
+        node.kill()
+
+
+def test_start_on_full_disk_says_that_disk_is_full(disk: Path, on_sqlite: NodeProcess) -> None:
+    on_sqlite.bring_up()
+    on_sqlite.stop()
+    fill(disk)
+    code, errors = on_sqlite.fail_to_start()
+    assert (code, "The disk is full" in errors.splitlines()[-1]) == (1, True), errors

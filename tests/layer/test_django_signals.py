@@ -1,0 +1,176 @@
+"""The Django signals for entry changes, member changes and messages."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from typing import Any
+
+import pytest
+
+from gossip import services, signals
+from gossip.runtime import listeners, registry, watch
+from gossip.runtime.timers import instant
+from gossip.signals import (
+    entry_changed,
+    member_changed,
+    message_received,
+    messages_missed,
+    send_changes,
+    send_messages,
+)
+from gossip.testing import MemoryNode, memory_node
+from tests.api.conftest import FakeNode
+from tests.stores.databases import until
+from tests.support.fake_node import FakePort
+
+
+@pytest.fixture
+def node() -> Iterator[MemoryNode]:
+    with memory_node() as running:
+        yield running
+
+
+@pytest.fixture
+def received(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[tuple[Any, ...]]]:
+    """A list that records each `entry_changed` and `member_changed` signal."""
+    monkeypatch.setattr(signals, "RETRY", 0.001)
+    heard: list[tuple[Any, ...]] = []
+
+    def entry(key: str, entry: services.Entry, **_: Any) -> None:
+        heard.append((key, entry.data))
+
+    async def member(node_id: str, kind: services.ChangeKind, **_: Any) -> None:
+        heard.append((node_id, kind.value))
+
+    entry_changed.connect(entry)
+    member_changed.connect(member)
+    yield heard
+    entry_changed.disconnect(entry)
+    member_changed.disconnect(member)
+
+
+async def test_receivers_get_changes_of_data_and_members(
+    node: MemoryNode, received: list[tuple[Any, ...]]
+) -> None:
+    sending = asyncio.create_task(send_changes())
+    await until(lambda: services.watch_counts().watching == 1)
+    await services.aset("flags/dark", True)
+    await services.adelete("flags/dark")
+    await asyncio.to_thread(node.set_member, "b")
+    await until(lambda: len(received) == 3)
+    sending.cancel()
+    assert received == [("flags/dark", True), ("flags/dark", None), ("b", "peer_joined")]
+
+
+@pytest.mark.usefixtures("node")
+async def test_all_entries_are_resent_after_receivers_fall_behind(
+    received: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watch, "QUEUED", 5_000)
+    sending = asyncio.create_task(send_changes())
+    await until(lambda: services.watch_counts().watching == 1)
+    for number in range(100):
+        await services.aset(f"k{number}", number)
+    wanted = {(f"k{number}", number) for number in range(100)}
+    await until(lambda: wanted <= set(received))
+    sending.cancel()
+
+
+@pytest.mark.usefixtures("node")
+async def test_expired_key_is_signalled_as_deleted_before_its_tombstone_arrives(
+    received: list[tuple[Any, ...]],
+) -> None:
+    """When a key that another node wrote expires, this node waits a minute for its tombstone.
+
+    Watchers aren't notified when that tombstone is stored, so no later signal corrects the value.
+    """
+    now = instant().wall
+    await services.amerge(
+        [
+            services.Entry("expired", now - 2_000, b"1", now - 1_000, now - 2_000, "b"),
+            services.Entry("live", now - 2_000, b"2", now + 600_000, now - 2_000, "b"),
+        ]
+    )
+    stored = await anext(services.aslices(tombstones=True))
+    assert [entry.deleted for entry in stored] == [False, False]
+    sending = asyncio.create_task(send_changes(has_read=lambda: True))
+    await until(lambda: len(received) == 2)
+    sending.cancel()
+    assert received == [("expired", None), ("live", 2)]
+
+
+@pytest.fixture
+async def newcomer() -> AsyncIterator[FakePort]:
+    """A fake node that is still catching up."""
+    node = FakeNode(FakePort())
+    node.port.fall_behind()
+    registry.register(node)
+    yield node.port
+    registry.unregister(node)
+
+
+async def test_new_node_signals_fetched_entries_and_members_once_after_catching_up(
+    newcomer: FakePort, received: list[tuple[Any, ...]]
+) -> None:
+    sending = asyncio.create_task(send_changes())
+    await until(lambda: newcomer.refused_as_behind > 1)
+    newcomer.know("b")
+    newcomer.hold(services.Entry("fetched", 1, b"1"))
+    newcomer.catch_up()
+    await until(lambda: len(received) == 2)
+    await services.aset("later", 2)
+    await until(lambda: len(received) == 3)
+    sending.cancel()
+    assert received == [("b", "peer_joined"), ("fetched", 1), ("later", 2)]
+
+
+async def test_receivers_get_existing_entries_and_members_if_node_starts_late(
+    received: list[tuple[Any, ...]],
+) -> None:
+    failed = asyncio.Event()
+    node = FakeNode(FakePort())
+    node.port.know("b")
+    node.port.hold(services.Entry("earlier", 1, b"1"))
+    sending = asyncio.create_task(send_changes(failed.set))
+    await failed.wait()
+    registry.register(node)
+    try:
+        await until(lambda: received == [("b", "peer_joined"), ("earlier", 1)])
+    finally:
+        sending.cancel()
+        registry.unregister(node)
+
+
+@pytest.mark.usefixtures("node")
+async def test_without_receivers_no_watch_is_opened() -> None:
+    await asyncio.wait_for(send_changes(), 5)
+    await asyncio.wait_for(send_messages(), 5)
+
+
+async def test_signals_are_sent_for_received_and_missed_messages(
+    node: MemoryNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(signals, "RETRY", 0.001)
+    monkeypatch.setattr(listeners, "QUEUED", 5_000)
+    heard: list[object] = []
+
+    def received(message: services.Message, **_: Any) -> None:
+        services.reply(message, message.data + 1)
+
+    def missed(node_id: str | None, **_: Any) -> None:
+        heard.append(node_id)
+
+    message_received.connect(received)
+    messages_missed.connect(missed)
+    sending = asyncio.create_task(send_messages())
+    try:
+        await until(lambda: services.listener_counts().watching == 1)
+        node.deliver("b", "add", 1, query=True)
+        node.deliver_gap("b")
+        await until(lambda: heard == ["b"])
+        assert [(each.to, each.data) for each in node.sent] == [("b", 2)]
+        node.deliver("b", "large", "x" * 5_000)
+        await until(lambda: heard == ["b", None])
+    finally:
+        sending.cancel()
+        message_received.disconnect(received)
+        messages_missed.disconnect(missed)

@@ -1,0 +1,71 @@
+"""Checks the pinned dependencies for each supported Python version, and the package's files."""
+
+import tomllib
+from pathlib import Path
+
+import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from tests.support.marks import quick_subjects
+
+ROOT = Path(__file__).parents[2]
+PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
+CLASSIFIERS = PYPROJECT["project"]["classifiers"]
+
+
+def supported(kind: str) -> list[str]:
+    """Return the version numbers in the classifiers that start with `kind`."""
+    endings = [line.removeprefix(f"{kind} :: ") for line in CLASSIFIERS if line.startswith(kind)]
+    return [ending for ending in endings if "." in ending]
+
+
+PYTHONS = supported("Programming Language :: Python")
+
+
+def read(pattern: str, python: str) -> list[Requirement]:
+    """Return the requirements in the matching files that apply to this Python version."""
+    lines = [line for file in ROOT.glob(pattern) for line in file.read_text().splitlines()]
+    found = [Requirement(line) for line in lines if line[:1].isalnum()]
+    environment = {"python_version": python, "python_full_version": f"{python}.0"}
+    return [one for one in found if one.marker is None or one.marker.evaluate(environment)]
+
+
+def pinned(python: str) -> dict[str, str]:
+    """Return the pinned version of each package for this Python version."""
+    return {
+        pin.name: str(pin.specifier).removeprefix("==") for pin in read("constraints.txt", python)
+    }
+
+
+@pytest.mark.parametrize("python", PYTHONS)
+def test_pinned_constraints_satisfy_requirements(python: str) -> None:
+    versions = pinned(python)
+    unmet = [
+        str(wanted)
+        for wanted in read("requirements*.txt", python)
+        if (version := versions.get(canonicalize_name(wanted.name))) is None
+        or version not in wanted.specifier
+    ]
+    assert unmet == [], "run `make constraints`"
+
+
+@pytest.mark.parametrize("end", [0, -1], ids=["oldest", "newest"])
+def test_constraints_pair_oldest_python_with_oldest_django_and_newest_with_newest(end: int) -> None:
+    django = supported("Framework :: Django")[end]
+    assert pinned(PYTHONS[end])["django"].startswith(f"{django}.")
+
+
+@pytest.mark.parametrize("package", ["gossip", "gossipnode"])
+def test_package_data_includes_every_non_python_file(package: str) -> None:
+    """Other tests run in the checkout, so they wouldn't notice a file missing from the wheel."""
+    top = ROOT / package
+    patterns = PYPROJECT["tool"]["setuptools"]["package-data"][package]
+    contained = {file for pattern in patterns for file in top.glob(pattern)}
+    files = {file for file in top.rglob("[!.]*") if file.is_file()}
+    assert {file for file in files - contained if file.suffix not in {".py", ".pyc"}} == set()
+
+
+def test_all_pytest_testpaths_exist() -> None:
+    """A missing path in `testpaths` is silently ignored, so `make test` would skip its tests."""
+    assert [subject for subject in quick_subjects() if not subject.exists()] == []

@@ -1,0 +1,34 @@
+"""Imports data into a node's database before the node starts."""
+
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Mapping
+
+from tests.support.cli_process import run
+from tests.support.git_revision import ROOT
+from tests.support.node_process import NodeProcess
+
+
+def fill(node: NodeProcess, values: Mapping[str, object], *, age: float = 60.0) -> None:
+    """Import these values as if they were written `age` seconds ago. None is a delete."""
+    at = int((time.time() - age) * 1000)
+    lines: list[object] = [{"format": "gossipnode-state", "release": 1}]
+    for key, value in values.items():
+        content = {"deleted": True} if value is None else {"value": value}
+        lines.append({"key": key, "version": at, "timestamp": at} | content)
+    lines.append({"entries": len(values)})
+    file = node.data_dir.with_suffix(".jsonl")
+    file.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
+    command = [*node.prefix, sys.executable, "manage.py", "gossip", "import", str(file)]
+    env = node.environment()
+    if node.prefix:
+        # The prefix may select the code of an earlier release. Start a new process, because a
+        # preloaded fork would run the current code.
+        ended = subprocess.run(
+            command, cwd=ROOT, env=env, capture_output=True, timeout=120, check=False
+        )
+    else:
+        ended = run(command, cwd=ROOT, env=env, within=120)
+    assert ended.returncode == 0, ended.stderr.decode()

@@ -66,40 +66,7 @@ class _Keyed(msgspec.Struct):
 async def abatch(writes: Iterable[Write], *, copies: Copies | None = None) -> list[Entry | None]:
     """Write or delete several keys in one transaction on the local node.
 
-    This is the async version of `batch`, whose documentation has more details.
-
-    The local node stores either all the writes or none of them, even if it crashes. Other nodes may
-    receive the writes one at a time and in any order, and a concurrent write on another node can
-    win for any of the keys.
-
-    Once you have read one of the writes on the local node, later reads see the others too. However,
-    a listing that is already in progress may include only part of the batch.
-
-    Once the node has caught up, an unconditional delete of a missing key isn't an error. It
-    normally removes a value that was just set on another node and hasn't arrived yet.
-
-    Args:
-        writes: Up to 1,000 `Write` objects, each for a different key. Their keys and values can
-            total up to 1 MiB.
-        copies: Wait until this many nodes, including the local one, have stored the batch. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
-
-    Returns:
-        A list with one result for each write, in the same order. The result is the new `Entry`, or
-        `None` for the delete of a key that the node knows didn't exist.
-
-    Raises:
-        EntryFault: If a write is invalid, a key is repeated, or the batch is too large. Nothing was
-            written. If one write caused the error, the `key` attribute identifies it.
-        WriteRefused: If the node rejected the batch, for example because a condition wasn't met.
-            Nothing was written. If one write caused the error, the `key` attribute identifies it.
-        WriteUnconfirmed: If too few nodes confirmed the batch within five seconds. It was written
-            and will still replicate, so don't retry.
-        WriteUnanswered: If the node didn't respond in time. The batch may have been written, so
-            read one of its keys before you retry.
-        NoEngine: If the local node isn't running.
-        Unavailable: In development, if this call tried to start the node and that failed.
+    This is the async version of `batch`, which describes the details.
 
     Examples:
         >>> from gossip.services import Write
@@ -185,31 +152,7 @@ async def amerge(
 ) -> int:
     """Import entries with their original versions, keeping the newer entry of each key.
 
-    This is the async version of `merge`, whose documentation has more details.
-
-    Unlike `aset`, this function keeps each entry's version, expiry time and origin, and skips an
-    entry if the node already has a newer one. Merging the same entries twice is harmless.
-
-    Args:
-        entries: `Entry` objects, or lines of an export file as `bytes` or `msgspec.Raw`. Leave out
-            the first and last lines of the file, which aren't entries. You can pass up to 1,000
-            entries and 1 MiB of keys and values in one call.
-        copies: Wait until this many nodes, including the local one, have stored the entries. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
-
-    Returns:
-        The number of entries that were newer than the node's own, and so were stored.
-
-    Raises:
-        EntryFault: If an entry is invalid, or there are too many. Nothing was written.
-        WriteRefused: If the node rejected the entries, for example because it is full. Nothing was
-            written.
-        WriteUnconfirmed: If too few nodes confirmed the entries within five seconds. They were
-            written and will still replicate.
-        WriteUnanswered: If the node didn't respond in time. The entries may have been written.
-        NoEngine: If the local node isn't running.
-        Unavailable: In development, if this call tried to start the node and that failed.
+    This is the async version of `merge`, which describes the details.
 
     Examples:
         >>> line = b'{"key": "banner", "value": "Back soon", "version": 1700000000000}'
@@ -282,31 +225,7 @@ async def adelete_prefix(
 ) -> int:
     """Delete every key that starts with a prefix.
 
-    This is the async version of `delete_prefix`.
-
-    This isn't atomic. The keys are deleted in batches of 500, and the first error stops the
-    operation, so some keys may already be deleted when an exception is raised. A key can survive if
-    it is written during the call, or if it hasn't reached the local node yet.
-
-    Args:
-        prefix: The start of the keys to delete. It can't be empty.
-        dry_run: Only count the keys, without deleting them.
-        copies: Wait until this many nodes, including the local one, have stored the deletes. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
-
-    Returns:
-        The number of keys that were deleted, or that would be deleted in a dry run.
-
-    Raises:
-        EntryFault: If `prefix` is empty, too long or not a string, or `copies` is invalid.
-        WriteRefused: If the node rejected a batch, for example because too few nodes are connected.
-        WriteUnconfirmed: If too few nodes confirmed a batch within five seconds. That batch was
-            deleted, but later ones weren't.
-        WriteUnanswered: If the node didn't respond in time.
-        Unavailable: If the node can't list the keys, for example because it is still downloading
-            the data.
-        NoEngine: If the local node isn't running.
+    This is the async version of `delete_prefix`, which describes the details.
 
     Examples:
         >>> entry = await services.aset("carts/1", ["tea"])

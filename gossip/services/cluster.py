@@ -99,27 +99,7 @@ class Readiness(msgspec.Struct, frozen=True):
 async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
     """Set a tag on the local node, so that other members can find the node by it.
 
-    This is the async version of `tag`, whose documentation has more details.
-
-    The tag overrides a tag with the same name in the `GOSSIP_TAGS` setting. It isn't stored on
-    disk, so it is lost when the node stops. The node publishes changes to its tags at most once a
-    second.
-
-    Args:
-        name: The tag's name, which consists of 1 to 64 ASCII letters, digits, underscores, dots and
-            hyphens. It can't start with a dot or a hyphen.
-        value: The tag's value, which must be a string.
-        ttl: Remove the tag after this many seconds. Setting the same value again renews the tag
-            without contacting other nodes. By default the tag lasts until the node stops.
-
-    Returns:
-        `None`.
-
-    Raises:
-        EntryFault: If an argument is invalid.
-        WriteRefused: With the reason `"tags"`, if the node's tags would exceed 1,024 bytes as JSON.
-        WriteUnanswered: If the node didn't respond in time. The tag may have been set.
-        NoEngine: If the local node isn't running.
+    This is the async version of `tag`, which describes the details.
 
     Examples:
         >>> await services.atag("role", "signer", ttl=30)
@@ -168,22 +148,7 @@ def tag(name: str, value: str, *, ttl: float | None = None) -> None:
 async def auntag(name: str) -> None:
     """Remove a tag that was set on the local node with `tag`.
 
-    This is the async version of `untag`, whose documentation has more details.
-
-    Nothing happens if the node has no such tag. If the tag overrode one from the `GOSSIP_TAGS`
-    setting, the value from the setting applies again.
-
-    Args:
-        name: The name of the tag to remove.
-
-    Returns:
-        `None`.
-
-    Raises:
-        EntryFault: If `name` isn't a valid tag name.
-        WriteRefused: With the reason `"setting"`, if the tag comes only from `GOSSIP_TAGS`.
-        WriteUnanswered: If the node didn't respond in time. The tag may have been removed.
-        NoEngine: If the local node isn't running.
+    This is the async version of `untag`, which describes the details.
 
     Examples:
         >>> await services.atag("role", "signer")
@@ -228,15 +193,7 @@ def untag(name: str) -> None:
 async def atags() -> dict[str, str]:
     """Return the tags of the local node.
 
-    This is the async version of `tags`.
-
-    Returns:
-        A dictionary of tag names and values, sorted by name. It includes the tags from the
-        `GOSSIP_TAGS` setting, and changes that the node hasn't published yet.
-
-    Raises:
-        Unavailable: If the node doesn't respond, and this process has no cached result to return.
-        NoEngine: If the local node isn't running.
+    This is the async version of `tags`, which describes the details.
 
     Examples:
         >>> await services.atag("zone", "west")
@@ -274,27 +231,7 @@ async def amembers(
 ) -> list[MemberView]:
     """List the members of the cluster, optionally filtered by status or by tag.
 
-    This is the async version of `members`.
-
-    Without `tag`, the result contains only the other members. With `tag`, the local node is
-    included if it matches, so that you can search the whole cluster from any node.
-
-    Args:
-        status: Return only members with this status, which can be `"active"`, `"suspected"`
-            (stopped responding), `"inactive"` (shut down cleanly) or `"lost"` (failed within the
-            last three days). Pass `"all"` for all four. Pass `"absent"` for members that shut down
-            within the last three days and are no longer listed. The default is `"active"` if you
-            pass `tag`, and otherwise every status except `"lost"`.
-        tag: Return only members with this tag. Pass `"role=signer"` to match a value, or `"role"`
-            to match any value. If you pass a list, a member must match every item.
-
-    Returns:
-        A list of `MemberView` objects, sorted by node ID.
-
-    Raises:
-        EntryFault: If `status` is unknown or `tag` is invalid, for example a dictionary.
-        Unavailable: If the node doesn't respond, and this process has no cached result to return.
-        NoEngine: If the local node isn't running.
+    This is the async version of `members`, which describes the details.
 
     Examples:
         In a cluster with two other members, of which one is tagged `role=signer`:
@@ -398,24 +335,7 @@ async def ask_for_links() -> None:
 async def aforget(node_id: str) -> None:
     """Remove a member that won't return from the member lists of all nodes.
 
-    This is the async version of `forget`, whose documentation has more details.
-
-    The nodes delete the member's stored address and stop trying to connect to it, unless it is one
-    of their bootstrap peers. If the member joins again, it is listed again. A TypeScript node is
-    removed only from the local node's list.
-
-    Args:
-        node_id: The node ID of the member to remove.
-
-    Returns:
-        `None`.
-
-    Raises:
-        UnknownMember: If there is no such member. This is a subclass of `KeyError`.
-        ForgetRefused: If the member is the local node, or is connected and neither suspected nor
-            lost. You can forget a suspected or lost member even if its connection is still open.
-        WriteUnanswered: If the node didn't respond in time. The member may have been removed.
-        NoEngine: If the local node isn't running.
+    This is the async version of `forget`, which describes the details.
 
     Examples:
         >>> for member in await services.amembers("lost"):
@@ -466,23 +386,7 @@ def forget(node_id: str) -> None:
 async def aoverview() -> Overview:
     """Return the local node's identity and current counters.
 
-    This is the async version of `overview`.
-
-    Returns:
-        An object with the following attributes, among others.
-
-        - `me` describes the local node, and has the attributes `node_id`, `name` and `tags`.
-        - `live` is the number of keys, and `total` also counts the records of deleted keys.
-        - `active`, `suspected` and `lost` are the numbers of other members with each status.
-        - `links` is the number of connections to other nodes.
-        - `quota_used` is the fraction of the storage quota that is in use.
-        - `complete` is `True` if the node has caught up with the cluster and has had room for all
-          the data.
-        - `reasons` describes the node's current problems.
-
-    Raises:
-        Unavailable: If the node doesn't respond, and this process has no cached result to return.
-        NoEngine: If the local node isn't running.
+    This is the async version of `overview`, which describes the details.
 
     Examples:
         >>> entry = await services.aset("flags/sale", True)
@@ -528,14 +432,7 @@ def overview() -> Overview:
 async def avitals() -> Vitals:
     """Return performance metrics of the local node, such as queue lengths and commit times.
 
-    This is the async version of `vitals`.
-
-    Returns:
-        A `Vitals` object.
-
-    Raises:
-        Unavailable: If the node doesn't respond, and this process has no cached result to return.
-        NoEngine: If the local node isn't running.
+    This is the async version of `vitals`, which describes the details.
 
     Examples:
         >>> vitals = await services.avitals()
@@ -572,25 +469,7 @@ async def ahistory(
 ) -> list[Record]:
     """Return the events that the local node has recorded, newest first.
 
-    This is the async version of `history`, whose documentation has more details.
-
-    The node keeps up to 20,000 records, even across restarts.
-
-    Args:
-        kind: Return only records of this kind, such as `"started"`, `"peer_joined"` or `"trouble"`.
-            By default, every kind except `SAMPLE` is returned. An unknown kind isn't an error,
-            because other releases may record other kinds.
-        before: Return only records whose `number` is lower than this. To fetch the next page, pass
-            the number of the last record of the previous page.
-        limit: The maximum number of records to return. By default there is no limit.
-
-    Returns:
-        A list of `Record` objects.
-
-    Raises:
-        EntryFault: If `limit` is negative.
-        Unavailable: If the node doesn't respond.
-        NoEngine: If the local node isn't running.
+    This is the async version of `history`, which describes the details.
 
     Examples:
         Find the members that failed most recently:
@@ -641,15 +520,7 @@ def history(kind: str = "", before: int | None = None, limit: int | None = None)
 async def ahealth() -> Health:
     """Return the health of the local node and the number of members that it sees.
 
-    This is the async version of `health`, whose documentation has more details.
-
-    Returns:
-        A `Health` object. Its `status` is `"healthy"`, `"degraded"` or `"isolated"`, and its
-        `reasons` describe any problems. A node without other active members is isolated.
-
-    Raises:
-        Unavailable: If the node doesn't respond, and this process has no cached result to return.
-        NoEngine: If the local node isn't running.
+    This is the async version of `health`, which describes the details.
 
     Examples:
         >>> health = await services.ahealth()

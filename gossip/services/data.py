@@ -65,25 +65,10 @@ class Listing(NamedTuple):
 async def aget(key: str) -> Entry | None:
     """Return a key's value together with its version and expiry time.
 
-    This is the async version of `get`, whose documentation has more details.
+    This is the async version of `get`, which describes the details.
 
     Don't use the result itself to test a flag. An `Entry` is always truthy, even when the stored
     value is `False`.
-
-    Args:
-        key: The key to read.
-
-    Returns:
-        An `Entry`, or `None` if the key was never set, was deleted, or has expired. `entry.data` is
-        the decoded value, and `entry.value` is the raw JSON as bytes. `entry.version` is the
-        version, and `entry.expires_at` is the expiry as Unix time in milliseconds, or `None`.
-
-    Raises:
-        Unavailable: If neither the node nor its database responds, or the node can't tell whether
-            the key exists. The node can't tell while it is new and still downloading the data, or
-            when its stored copy of the key is corrupt.
-        NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `key` isn't a string.
 
     Examples:
         >>> written = await services.aset("banner", {"text": "Back soon"})
@@ -164,26 +149,7 @@ def get(key: str) -> Entry | None:
 async def aget_value(key: str, default: Any = None) -> Any:
     """Return the value of a key, or `default` if the key doesn't exist.
 
-    This is the async version of `get_value`, whose documentation has more details.
-
-    The value comes from the local node's copy of the data, so a very recent write to another node
-    may not be visible yet. If the local node is stopped, the value is read from its database.
-
-    Args:
-        key: The key to read.
-        default: The value to return if the key was never set, was deleted, or has expired. It isn't
-            used when the read fails. In that case, an exception is raised.
-
-    Returns:
-        The value, decoded from JSON. If the stored value is `None`, the result is `None` rather
-        than `default`.
-
-    Raises:
-        Unavailable: If neither the node nor its database responds, or the node can't tell whether
-            the key exists. The node can't tell while it is new and still downloading the data, or
-            when its stored copy of the key is corrupt.
-        NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `key` isn't a string.
+    This is the async version of `get_value`, which describes the details.
 
     Examples:
         >>> entry = await services.aset("flags/sale", True)
@@ -235,20 +201,7 @@ def get_value(key: str, default: Any = None) -> Any:
 async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
     """Read several keys and return the entries of those that exist.
 
-    This is the async version of `get_many`, whose documentation has more details.
-
-    Args:
-        keys: The keys to read. Duplicates are ignored.
-
-    Returns:
-        A dictionary that maps each existing key to its `Entry`. Keys that were never set, were
-        deleted, or have expired are left out.
-
-    Raises:
-        Unavailable: If neither the node nor its database responds, or the node can't tell whether
-            one of the keys exists, for example because it is still downloading the data.
-        NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `keys` is a single string, or contains something other than strings.
+    This is the async version of `get_many`, which describes the details.
 
     Examples:
         >>> entry = await services.aset("flags/sale", True)
@@ -312,45 +265,7 @@ async def aset(
 ) -> Entry:
     """Store a value under a key and replicate it to the other nodes.
 
-    This is the async version of `set`, whose documentation has more details.
-
-    By default, this function returns as soon as the write is on the local node's disk, and
-    replication continues in the background. If two nodes write the same key at about the same time,
-    the higher version wins and the other write is discarded without an error.
-
-    Conditions are checked only against the local node's data, so they can't be used as a
-    cluster-wide lock.
-
-    Args:
-        key: The key to write, between 1 and 512 bytes in UTF-8.
-        value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up to
-            128 KiB as JSON. Integers above 2**53 may be rounded, with a `RuntimeWarning`. To pass
-            JSON that is already encoded, wrap it in `msgspec.Raw`.
-        ttl: Expire the key after this many seconds. Each node compares the expiry time with its own
-            clock. By default the key never expires, even if its previous value had a `ttl`.
-        only_if: Write only if this condition is met, for example `Present()`. You can't combine it
-            with `if_absent` or `if_version`.
-        if_absent: Write only if the key doesn't exist.
-        if_version: Write only if the key currently has this version. `0` means that the key must
-            not exist.
-        copies: Wait until this many nodes, including the local one, have stored the write. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
-
-    Returns:
-        The new `Entry`, including its `version`.
-
-    Raises:
-        EntryFault: If an argument is invalid. Nothing was written.
-        WriteRefused: If the node rejected the write. Nothing was written. The most common values of
-            its `reason` attribute are `"condition"` (the condition wasn't met), `"copies"` (too few
-            nodes are connected) and `"quota"` (the node is full).
-        WriteUnconfirmed: If too few nodes confirmed the write within five seconds. The value was
-            written and will still replicate, so don't retry.
-        WriteUnanswered: If the node didn't respond in time. The value may have been written, so
-            read the key before you retry.
-        NoEngine: If the local node isn't running.
-        Unavailable: In development, if this call tried to start the node and that failed.
+    This is the async version of `set`, which describes the details.
 
     Examples:
         Show a banner for ten minutes:
@@ -470,37 +385,7 @@ async def adelete(
 ) -> Entry:
     """Delete a key and replicate the delete to the other nodes.
 
-    This is the async version of `delete`, whose documentation has more details.
-
-    Unlike Django's `cache.delete`, this function raises an exception if the key doesn't exist.
-
-    An unconditional delete of a missing key still stores a record of the delete (a tombstone)
-    before it raises `UnknownKey`, unless the quota has no room for it or another node owns the key.
-    The tombstone replicates, and normally removes a value that was just set on another node and
-    hasn't arrived yet. A conditional delete of a missing key changes nothing.
-
-    Args:
-        key: The key to delete.
-        only_if: Delete only if this condition is met. You can't combine it with `if_version`.
-        if_version: Delete only if the key currently has this version.
-        copies: Wait until this many nodes, including the local one, have stored the delete. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
-
-    Returns:
-        An `Entry` that records the delete (a tombstone). Its `deleted` attribute is `True`. It
-        doesn't contain the old value.
-
-    Raises:
-        UnknownKey: If the key doesn't exist on the local node. This is a subclass of `KeyError`.
-        EntryFault: If an argument is invalid. Nothing was deleted.
-        WriteRefused: If the node rejected the delete, for example because the condition wasn't met.
-            Nothing was deleted.
-        WriteUnconfirmed: If too few nodes confirmed the delete within five seconds. The key was
-            deleted, and the delete will still replicate.
-        WriteUnanswered: If the node didn't respond in time. The key may have been deleted.
-        Unavailable: If the node is still downloading the data and doesn't have the key yet.
-        NoEngine: If the local node isn't running.
+    This is the async version of `delete`, which describes the details.
 
     Examples:
         >>> entry = await services.aset("flags/beta", True)
@@ -596,32 +481,11 @@ def aslices(
 ) -> AsyncIterator[list[Entry]]:
     """Iterate over entries in chunks, sorted by key.
 
-    This is the async version of `slices`, whose documentation has more details.
-
-    The result isn't a snapshot. A write that happens during the iteration may or may not be
-    included.
+    This is the async version of `slices`, which describes the details.
 
     Other tasks can run between two chunks. In the node's own event loop, the keys of the first
     chunk are selected at the time of the call, provided that the node runs in this process and has
     caught up.
-
-    Args:
-        prefix: Return only keys that start with this string.
-        after: Return only keys that sort after this one. To fetch the next page, pass the last key
-            of the previous page.
-        limit: The maximum number of entries to return. By default there is no limit.
-        tombstones: Also return expired entries and the records of deleted keys (tombstones). The
-            `deleted` attribute of a tombstone is `True`.
-
-    Returns:
-        An async iterator of lists of `Entry` objects. Each list has up to 500 entries, and fewer if
-        they add up to more than about 64 KiB.
-
-    Raises:
-        Unavailable: If neither the node nor its database responds, or the node is new and still
-            downloading the data. This can also be raised during iteration.
-        NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
 
     Examples:
         >>> written = await services.abatch(services.Write(f"items/{n}", n) for n in range(3))
@@ -688,30 +552,7 @@ def aentries(
 ) -> AsyncIterator[Entry]:
     """Iterate over the existing keys and their values, sorted by key.
 
-    This is the async version of `entries`, whose documentation has more details.
-
-    The entries are read in chunks, so even a short result isn't a snapshot. A write that happens
-    during the iteration may or may not be included.
-
-    If the local node is stopped, the entries are read from its database.
-
-    If a running node fills its quota after its initial download, it may be missing keys. It still
-    lists the keys that it has, so that you can delete some.
-
-    Args:
-        prefix: Return only keys that start with this string.
-        after: Return only keys that sort after this one. To fetch the next page, pass the last key
-            of the previous page.
-        limit: The maximum number of entries to return. By default there is no limit.
-
-    Returns:
-        An async iterator of `Entry` objects. Deleted and expired keys are left out.
-
-    Raises:
-        Unavailable: If neither the node nor its database responds, or the node is new and still
-            downloading the data. This can also be raised during iteration.
-        NoEngine: If no node is running and there is no database to read from.
-        EntryFault: If `prefix` or `after` isn't a string, or `limit` is negative.
+    This is the async version of `entries`, which describes the details.
 
     Examples:
         >>> entry = await services.aset("flags/sale", True)
@@ -767,16 +608,7 @@ def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> I
 async def aaside() -> list[Entry]:
     """Return an empty list. This function is deprecated.
 
-    This is the async version of `aside`.
-
-    It exists for programs that list the entries that a node has postponed. Nodes don't postpone
-    entries, so you can remove the call.
-
-    Returns:
-        An empty list.
-
-    Raises:
-        NoEngine: If the local node isn't running.
+    This is the async version of `aside`, which describes the details.
 
     Examples:
         >>> await services.aaside()
@@ -811,20 +643,7 @@ def aside() -> list[Entry]:
 async def adrop_aside(key: str) -> Entry:
     """Raise `UnknownKey` for any key. This function is deprecated.
 
-    This is the async version of `drop_aside`.
-
-    It exists for programs that discard an entry that a node has postponed. Nodes don't postpone
-    entries, so you can remove the call.
-
-    Args:
-        key: The key to include in the exception.
-
-    Returns:
-        Nothing, because it always raises an exception.
-
-    Raises:
-        UnknownKey: Whenever the local node is running.
-        NoEngine: If the local node isn't running.
+    This is the async version of `drop_aside`, which describes the details.
 
     Examples:
         >>> try:

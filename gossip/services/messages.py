@@ -59,29 +59,7 @@ class Outgoing(msgspec.Struct, frozen=True):
 async def asend(topic: str, value: object, *, to: str | None = None) -> None:
     """Send a message to all members of the cluster, or to one of them.
 
-    This is the async version of `send`, whose documentation has more details.
-
-    Messages aren't stored. They are delivered at most once, and only to code that is listening when
-    they arrive. A successful call means that the local node accepted the message, not that anyone
-    received it.
-
-    Args:
-        topic: A name that listeners use to select messages, between 1 and 512 bytes in UTF-8.
-        value: The content, which can be anything that is serializable as JSON, up to 128 KiB.
-        to: The node ID of the recipient. By default, the message goes to all members, including
-            listeners on the local node.
-
-    Returns:
-        `None`.
-
-    Raises:
-        EntryFault: If an argument is invalid. Nothing was sent.
-        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
-            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
-            queue was still full after three seconds).
-        WriteUnanswered: If the node didn't respond in time. The message may have been sent.
-        Unavailable: If the node can't be reached. Nothing was sent.
-        NoEngine: If the local node isn't running.
+    This is the async version of `send`, which describes the details.
 
     Examples:
         >>> await services.asend("cache/clear", {"page": "/prices/"})
@@ -132,31 +110,10 @@ async def asend_many(
 ) -> None:
     """Send several messages in order. The node accepts either all of them or none.
 
-    This is the async version of `send_many`.
-
-    Each message is delivered at most once, and only to code that is listening when it arrives.
+    This is the async version of `send_many`, which describes the details.
 
     Validating a large batch blocks the event loop, so await large batches one at a time instead of
     running them concurrently.
-
-    Args:
-        messages: Up to 1,000 messages, whose topics and values can total up to 1 MiB. Each message
-            is either a `(topic, value)` pair or an `Outgoing`, which can have its own recipient.
-        to: The node ID of the recipient of all the messages. By default, a message without a
-            recipient goes to all members, including listeners on the local node.
-
-    Returns:
-        `None`.
-
-    Raises:
-        EntryFault: If a message is invalid, the batch is too large, or an `Outgoing` has a
-            recipient that differs from `to`. Nothing was sent.
-        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
-            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
-            queue was still full after three seconds).
-        WriteUnanswered: If the node didn't respond in time. The messages may have been sent.
-        Unavailable: If the node can't be reached. Nothing was sent.
-        NoEngine: If the local node isn't running.
 
     Examples:
         >>> private = services.Outgoing("reports/build", {"month": 3}, to="node-2")
@@ -202,28 +159,7 @@ def send_many(messages: Iterable[Outgoing | tuple[str, object]], *, to: str | No
 async def areply(message: Message, value: object) -> None:
     """Send a reply to the member that sent a query with `ask`.
 
-    This is the async version of `reply`, whose documentation has more details.
-
-    You can reply to a query more than once. You get no error if the sender has stopped waiting for
-    replies.
-
-    Args:
-        message: The query, as you received it from a listener or a signal. A `Message` is a query
-            if its `reply` attribute isn't `None`.
-        value: The content of the reply, which can be anything that is serializable as JSON, up to
-            128 KiB.
-
-    Returns:
-        `None`.
-
-    Raises:
-        EntryFault: If `message` isn't a query, or `value` is invalid. Nothing was sent.
-        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
-            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
-            queue was still full after three seconds).
-        WriteUnanswered: If the node didn't respond in time. The reply may have been sent.
-        Unavailable: If the node can't be reached. Nothing was sent.
-        NoEngine: If the local node isn't running.
+    This is the async version of `reply`, which describes the details.
 
     Examples:
         A node receives its own queries, so this example plays both roles:
@@ -397,38 +333,10 @@ def listen(prefix: str = "", *, wait: float | None = None) -> "Blocking[Message 
 def aask(topic: str, value: object, *, to: str | None = None, wait: float = 5.0) -> "Query":
     """Send a query to all members, or to one of them, and collect the replies.
 
-    This is the async version of `ask`, whose documentation has more details.
+    This is the async version of `ask`, which describes the details.
 
     Use this function with `async with`, which sends the query, and iterate over the result with
     `async for`. You can also use `async for` directly.
-
-    Every listener on a member can reply, so a member may reply several times or not at all. The
-    loop therefore runs for the full `wait` seconds, unless the node shuts down or you break out of
-    the loop when you have enough replies.
-
-    Args:
-        topic: A name that listeners use to select messages, between 1 and 512 bytes in UTF-8.
-        value: The content, which can be anything that is serializable as JSON, up to 128 KiB.
-        to: The node ID of the member to ask. By default, the query goes to all members, including
-            listeners on the local node.
-        wait: How many seconds to wait for replies, up to 300.
-
-    Returns:
-        An async context manager that provides an async iterator of `Message` objects. Each reply
-        has the member's node ID in `sender` and the value in `data`.
-
-    Raises:
-        EntryFault: If an argument is invalid. Nothing was sent.
-        SendRefused: If nothing was sent. The most common values of its `reason` attribute are
-            `"unreachable"` (the recipient is unknown or has left) and `"overloaded"` (the send
-            queue was still full after three seconds).
-        WriteUnanswered: If the node didn't respond in time. The query may have been sent.
-        WatchRefused: If the node already has too many listeners and open queries, or is shutting
-            down.
-        WatchEnded: During iteration, if you fall more than 16 MiB behind or this process loses its
-            connection to the node.
-        Unavailable: If the node doesn't respond.
-        NoEngine: If the local node isn't running.
 
     Examples:
         In a cluster where `node-2` replies to the topic `stock`:

@@ -60,6 +60,11 @@ def test_docstring_example_prints_documented_output(name, capsys):
 @pytest.mark.parametrize("name", FUNCTIONS)
 def test_docstring_describes_arguments_and_result(name):
     docstring = inspect.getdoc(FUNCTIONS[name])
+    if f"async version of `{name[1:]}`, which describes" in docstring:
+        # This docstring refers to the sync function, so both must take the same arguments.
+        ours, theirs = (inspect.signature(FUNCTIONS[each]) for each in (name, name[1:]))
+        assert ours.parameters == theirs.parameters
+        return
     arguments = docstring.partition("\nArgs:\n")[2].partition("\n\n")[0]
     described = re.findall(r"^    (\w+):", arguments, re.MULTILINE)
     assert described == list(inspect.signature(FUNCTIONS[name]).parameters)

@@ -9,7 +9,7 @@ from django.conf import settings
 from gossip.conf import data_dir
 from gossip.core.context import CloseCode
 from gossip.runtime import registry
-from gossip.runtime.ports import Hub, OpenLink
+from gossip.runtime.interfaces import Hub, OpenLink
 from gossip.runtime.websocket import truncate_reason
 from gossip.utils.asgi import Receive, Scope, Send
 from gossip.utils.client_identity import Client
@@ -212,6 +212,6 @@ def _hub() -> Hub | None:
     running = None if settings.GOSSIP.offline else registry.running()
     # Only a node that runs on our own event loop can accept this connection. The registry may
     # instead return another thread's client for a node in a different process.
-    if running is None or running.port.loop is not asyncio.get_running_loop():
+    if running is None or running.interface.loop is not asyncio.get_running_loop():
         return None
     return running.hub

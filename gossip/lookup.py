@@ -38,7 +38,7 @@ from gossip.conf import NodeSettings, data_dir
 from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
 from gossip.runtime import registry
-from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
+from gossip.runtime.interfaces import NO_LOOP, NodeInterface, Unavailable
 from gossip.runtime.registry import NodeHandle
 from gossip.stores.files import file_in_the_way
 from gossip.stores.location import KEY_FILE, database_name, external_database
@@ -62,7 +62,7 @@ _log = get_logger()
 
 
 class _EmptyState:
-    """Implements the read methods of `NodePort` as if the node had no entries."""
+    """Implements the read methods of `NodeInterface` as if the node had no entries."""
 
     loop: Final = NO_LOOP
     stale: Final = None
@@ -82,7 +82,7 @@ class _EmptyState:
         yield []
 
 
-_EMPTY: Final = cast("NodePort", _EmptyState())
+_EMPTY: Final = cast("NodeInterface", _EmptyState())
 
 
 class Lookup(registry.Fallback):
@@ -117,7 +117,7 @@ class Lookup(registry.Fallback):
             node = self._connected[os.getpid()] = _project_node()
         return node if node is not None and node.client.connected else None
 
-    def reader(self) -> NodePort | None:
+    def reader(self) -> NodeInterface | None:
         # Don't fall back to the database in a standalone node's own process, which exits if the
         # node fails. A Django site does need the fallback, because it keeps serving requests while
         # it restarts its node.
@@ -129,17 +129,17 @@ class Lookup(registry.Fallback):
             return ISOLATION.reader() or _EMPTY
         return self._database() if apps.apps_ready and not self.why_refused() else None
 
-    def _database(self) -> NodePort | None:
+    def _database(self) -> NodeInterface | None:
         data_dir.warn_of_surprises(settings.GOSSIP)
         if self._laptop_has_entries and _node_has_run():
-            return _database_port()
+            return _database_reader()
         if (stored := self._development_store()) is not None:
             self._laptop_has_entries = stored.entries
-            return _database_port() if stored.entries else _EMPTY
+            return _database_reader() if stored.entries else _EMPTY
         if not _node_has_run():
             return None
         self._warn_if_node_is_missing()
-        return _database_port()
+        return _database_reader()
 
     def _warn_if_node_is_missing(self) -> None:
         """Log, at most once a minute, that reads use the database because the node is down."""
@@ -271,15 +271,15 @@ def _responds(node: NodeSettings) -> bool:
     return False
 
 
-def _database_port() -> NodePort:
-    """Return a `NodePort` that serves reads from the node's database."""
+def _database_reader() -> NodeInterface:
+    """Return a `NodeInterface` that serves reads from the node's database."""
     if _can_use_thread_pools():
         from gossip.host.connect import shared_node
 
         return shared_node()
     from gossip.rpc.database_reads import DirectReads
 
-    return cast("NodePort", DirectReads(settings.GOSSIP.database_alias))
+    return cast("NodeInterface", DirectReads(settings.GOSSIP.database_alias))
 
 
 def _stored_contents() -> "Contents":

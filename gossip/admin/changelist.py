@@ -177,8 +177,8 @@ def _first_live_keys(
     """
     found: list[str] = []
     try:
-        port = dispatch.serving_port()
-        if not port.ready or port.stale == Mark.WORKER:
+        node = dispatch.running_node()
+        if not node.ready or node.stale == Mark.WORKER:
             return None
         keys: Iterator[str] = (entry.key for entry in services.entries(prefix=prefix, after=after))
         if descending:

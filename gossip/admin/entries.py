@@ -107,7 +107,7 @@ class EntryAdmin(GossipAdmin):
         # Call the node before reading its tables. In development, the first call starts the node,
         # which creates the tables.
         with suppress(*NO_NODE):
-            dispatch.serving_port()
+            dispatch.running_node()
         dispatch.check_store()
         try:
             context = {"title": "Entries", **(extra_context or {})}

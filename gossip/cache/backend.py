@@ -154,7 +154,7 @@ class GossipCache(BaseCache):
         yet, or if it is written during the call.
         """
         prefix = self._namespace()
-        dispatch.refuse_own_loop(dispatch.serving_port(), "aclear")
+        dispatch.refuse_own_loop(dispatch.running_node(), "aclear")
         services.delete_prefix(prefix, copies=self._copies)
 
     async def aclear(self) -> None:
@@ -238,4 +238,4 @@ def _wait(async_name: str, write: Write[T]) -> T:
 
 
 async def _run(write: Write[T]) -> T:
-    return await dispatch.write(dispatch.serving_port(), write())
+    return await dispatch.write(dispatch.running_node(), write())

@@ -59,7 +59,7 @@ def follow(engine: Engine, settings: NodeSettings, tasks: Tasks) -> None:
 async def _log_when_ready(engine: Engine, settings: NodeSettings) -> None:
     while not engine.ready:  # noqa: ASYNC110  # no event to wait for
         await asyncio.sleep(READY_POLL)
-    overview = await engine.port.overview()
+    overview = await engine.interface.overview()
     detail = _describe_cluster(overview, settings)
     _log.info("ready", version=__version__, detail=detail)
 
@@ -80,7 +80,7 @@ async def _show_problems(engine: Engine, terminal: ConsoleHandler) -> None:
     shown: set[str] = set()
     while True:
         await asyncio.sleep(HEALTH_POLL)
-        problems = (await engine.port.overview()).problems
+        problems = (await engine.interface.overview()).problems
         current = problems.keys() - _NOT_SHOWN
         for kind in sorted(shown - current):
             terminal.show(logging.INFO, f"Resolved: {explain_reason(kind).title}.")

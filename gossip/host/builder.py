@@ -18,7 +18,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.events import Restored, Started
 from gossip.core.node import Node
 from gossip.runtime.engine import Engine, EngineComponents, Loaded
-from gossip.runtime.ports import Committed, Failed
+from gossip.runtime.interfaces import Committed, Failed
 from gossip.runtime.timers import instant
 from gossip.stores.identity import resolve
 from gossip.stores.journal import DatabaseJournal

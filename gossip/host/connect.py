@@ -22,7 +22,7 @@ from gossip.host.redis.store_check import WorkerCheck
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, local_address
 from gossip.runtime import registry
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.tasks import cancel
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
 

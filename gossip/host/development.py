@@ -22,7 +22,7 @@ from gossip.host.election import POLL_INTERVAL
 from gossip.host.launch import Role
 from gossip.host.runner import STOP_WITHIN, Runner
 from gossip.runtime import registry
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.interfaces import Unavailable
 from gossip.stores import sqlite
 from gossip.stores.lock import DirectoryTaken, EngineLock
 from gossip.stores.pinned_file import path_of

@@ -163,7 +163,7 @@ class _LockElection:
     @asynccontextmanager
     async def lead(self, engine: Engine, epoch: int) -> AsyncIterator[None]:  # noqa: ARG002
         settings = self._settings
-        server = RpcServer(engine.hub, engine.port, shared=engine, settings=settings)
+        server = RpcServer(engine.hub, engine.interface, shared=engine, settings=settings)
         async with (
             serve_locally(server, settings.data_dir),
             snapshot_cache.publish_snapshots(settings, engine),

@@ -76,7 +76,7 @@ from gossip.rpc.remote import RemoteNode
 from gossip.rpc.tag_follower import TagFollower
 from gossip.runtime import registry
 from gossip.runtime.engine import Engine
-from gossip.runtime.ports import DatabaseLost, Unavailable
+from gossip.runtime.interfaces import DatabaseLost, Unavailable
 from gossip.runtime.problems import register_problems
 from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread
@@ -510,4 +510,4 @@ async def _wait_for_a_link(engine: Engine) -> None:
 
 
 async def _active(engine: Engine) -> list[MemberView]:
-    return [view for view in await engine.port.members() if view.status == "active"]
+    return [view for view in await engine.interface.members() if view.status == "active"]

@@ -133,7 +133,7 @@ A fork hook wouldn't be enough, because servers written in C may fork without ca
 async def _warn_without_node() -> None:
     # In development, `writer()` starts the node.
     node = registry.running() or registry.fallback().writer()
-    if node is None or not node.port.ready:
+    if node is None or not node.interface.ready:
         detail = (
             "No node is ready, so this process doesn't receive gossipnode's signals yet. They"
             " begin once `manage.py rungossip` is ready. Run it with the same settings as this"

@@ -4,7 +4,7 @@ Start with `remote`, which the other processes use in place of the engine, and t
 
     a client process                              the engine's process
       peers     ── ForwardingHub ──┐
-      requests  ── RemoteNode ─────┴─ RpcClient ── WebSocket ──▶ RpcServer ──▶ hub and port
+      requests  ── RemoteNode ─────┴─ RpcClient ── WebSocket ──▶ RpcServer ──▶ hub and node
 
 Calls use WebSockets, because a Channels layer may lose messages. A process connects either to a
 Unix socket in the data directory, or to the address that the worker publishes with its lease in

@@ -18,7 +18,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import STEP_BYTES
 from gossip.rpc.protocol import WORKER
-from gossip.runtime.ports import NO_LOOP, STEP, Unavailable
+from gossip.runtime.interfaces import NO_LOOP, STEP, Unavailable
 from gossip.runtime.timers import instant
 from gossip.stores.damage import gap
 from gossip.stores.loading import Contents, contents, load_entries, load_entry
@@ -183,7 +183,7 @@ def _file_identity(alias: str) -> object:
 
 
 class DirectReads:
-    """Implements the read methods of `NodePort` by querying the database in the caller's thread.
+    """Implements `NodeReader` by querying the database in the caller's thread.
 
     This is for processes that can't use a background thread. Reads raise `Unavailable` if a row is
     damaged, or if the database may be missing a requested key.

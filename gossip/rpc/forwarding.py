@@ -14,7 +14,7 @@ from websockets.exceptions import ConnectionClosed
 from gossip.consumers import SERVICE_RESTART, TRY_AGAIN_LATER
 from gossip.rpc import protocol
 from gossip.rpc.client import RpcClient
-from gossip.runtime.ports import OpenLink, Unavailable, Wire
+from gossip.runtime.interfaces import OpenLink, Unavailable, Wire
 from gossip.runtime.tasks import Tasks
 
 WORKER_TIMEOUT: Final = 10.0

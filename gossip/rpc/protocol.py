@@ -1,4 +1,4 @@
-"""The RPC protocol between the processes of a node: the methods of `NodePort`, called by name.
+"""The RPC protocol between the processes of a node: the methods of `NodeInterface`, called by name.
 
 A method's type annotations determine how its arguments and its result are encoded.
 
@@ -41,8 +41,8 @@ from gossip.core.health import Mark
 from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.change_counters import Location
+from gossip.runtime.interfaces import Incomplete, NodeInterface, Unavailable, Unsure
 from gossip.runtime.listeners import Gap, Message, Topics
-from gossip.runtime.ports import Incomplete, NodePort, Unavailable, Unsure
 from gossip.runtime.tasks import Tasks
 from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 
@@ -58,7 +58,7 @@ LOCAL_PEER: Final = "/peer/local"
 BY_TLS: Final = "/tls"
 """The suffix that is added to `PEER` or `LOCAL_PEER` if the forwarded peer connected over TLS."""
 WORKER: Final = Mark.WORKER
-"""The value of `NodePort.stale` when the worker couldn't provide a current result.
+"""The value of `NodeInterface.stale` when the worker couldn't provide a current result.
 
 For example, the result was read directly from the database, or is a cached earlier response.
 """
@@ -89,7 +89,7 @@ class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
     changes: list[Change]
 
 
-class RemotePort(NodePort, Protocol):
+class WorkerInterface(NodeInterface, Protocol):
     """The methods that other processes can call in the worker."""
 
     async def counters(self) -> Location | None:
@@ -98,10 +98,10 @@ class RemotePort(NodePort, Protocol):
     async def step(
         self, prefix: str, after: str, *, live: bool = False
     ) -> tuple[list[Entry], bool]:
-        """Return the first chunk of `NodePort.entries`, and whether corrupt keys may be missing."""
+        """Return the first chunk of `entries`, and whether corrupt keys may be missing."""
 
     def changes(self, interest: ChangeFilter, after: str | None) -> AsyncIterator[ChangeBatch]:
-        """Stream the changes that match `interest`. See `NodePort.watch`."""
+        """Stream the changes that match `interest`. See `NodeInterface.watch`."""
 
     def messages(self, topics: Topics) -> AsyncIterator[list[Message | Gap]]:
         """Stream the messages for these topics. An initial empty list confirms the subscription."""
@@ -109,9 +109,9 @@ class RemotePort(NodePort, Protocol):
 
 P = ParamSpec("P")
 T = TypeVar("T")
-Method: TypeAlias = Callable[Concatenate[RemotePort, P], Coroutine[Any, Any, T]]
-"""A coroutine method of `RemotePort`, such as `RemotePort.write`."""
-Stream: TypeAlias = Callable[Concatenate[RemotePort, P], AsyncIterator[T]]
+Method: TypeAlias = Callable[Concatenate[WorkerInterface, P], Coroutine[Any, Any, T]]
+"""A coroutine method of `WorkerInterface`, such as `WorkerInterface.write`."""
+Stream: TypeAlias = Callable[Concatenate[WorkerInterface, P], AsyncIterator[T]]
 
 
 class RpcRequest(msgspec.Struct, frozen=True, array_like=True):
@@ -179,7 +179,7 @@ decode_responses: Final = msgspec.msgpack.Decoder(list[RpcResponse]).decode
 
 @cache
 def _hint_names(method: str) -> list[str]:
-    return getfullargspec(getattr(RemotePort, method)).kwonlyargs
+    return getfullargspec(getattr(WorkerInterface, method)).kwonlyargs
 
 
 @cache
@@ -188,7 +188,7 @@ def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpac
 
     For a streaming method, the second decoder reads one item of the stream.
     """
-    kinds = get_type_hints(getattr(RemotePort, method))
+    kinds = get_type_hints(getattr(WorkerInterface, method))
     result = kinds.pop("return")
     for name in _hint_names(method):
         del kinds[name]
@@ -204,7 +204,7 @@ def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpac
 def call(
     number: int, method: Callable[..., object], arguments: tuple[object, ...], **hints: object
 ) -> RpcRequest:
-    """Return the message that calls a method of `RemotePort`."""
+    """Return the message that calls a method of `WorkerInterface`."""
     return RpcRequest(number, method.__name__, msgspec.Raw(encode(arguments)), hints)
 
 

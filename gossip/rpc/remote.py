@@ -18,7 +18,7 @@ from gossip.core.user_messages import Outgoing
 from gossip.rpc.client import NO_WORKER, RESPONSE_TIMEOUT, RpcClient
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub
-from gossip.rpc.protocol import WORKER, Method, P, RemotePort, T
+from gossip.rpc.protocol import WORKER, Method, P, T, WorkerInterface
 from gossip.rpc.read_cache import ReadCache
 from gossip.rpc.server import Address
 from gossip.rpc.snapshot import ClusterSnapshot
@@ -28,8 +28,8 @@ from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import CATCH_UP_WITHIN, STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
+from gossip.runtime.interfaces import STEP, Hub, NodeInterface, Unavailable, Unsure
 from gossip.runtime.listeners import Listener, Topics
-from gossip.runtime.ports import STEP, Hub, NodePort, Unavailable, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
@@ -44,7 +44,7 @@ Each connection uses about 1 MB of memory in this process, and as much in the wo
 
 
 class RemoteNode:
-    """A proxy for the engine in the worker process. Implements `NodeHandle` and `NodePort`.
+    """A proxy for the engine in the worker process. Implements `NodeHandle` and `NodeInterface`.
 
     Create it in the event loop that uses it. `find` and `name` are passed to `RpcClient`. `alias`
     is the Django alias of the node's database, or None if this process can't read that database.
@@ -120,7 +120,7 @@ class RemoteNode:
     # `NodeHandle`
 
     @property
-    def port(self) -> NodePort:
+    def interface(self) -> NodeInterface:
         return self
 
     @property
@@ -131,11 +131,11 @@ class RemoteNode:
     def reasons(self) -> tuple[str, ...]:
         if not self.client.connected:
             return (Problem.WORKER.reason(self.client.last_error),)
-        if self.client.last(RemotePort.vitals).ready:
+        if self.client.last(WorkerInterface.vitals).ready:
             return ()
-        return self.client.last(RemotePort.overview).readiness_reasons or ("not serving",)
+        return self.client.last(WorkerInterface.overview).readiness_reasons or ("not serving",)
 
-    # `NodePort`
+    # `NodeInterface`
 
     @property
     def loop(self) -> asyncio.AbstractEventLoop:
@@ -147,7 +147,7 @@ class RemoteNode:
 
     @property
     def stale_for(self) -> float:
-        if not self.client.connected and self._snapshot_is_newer(RemotePort.overview):
+        if not self.client.connected and self._snapshot_is_newer(WorkerInterface.overview):
             return monotonic() - self._snapshot_at
         return self.client.silent_for
 
@@ -239,8 +239,8 @@ class RemoteNode:
     async def _get(self, keys: list[str]) -> list[Entry | None]:
         if len(keys) == 1:
             # Use `get` for a single key, because workers of earlier releases have no `get_many`.
-            return [await self._call_if_connected(RemotePort.get, keys[0])]
-        return await self._call_if_connected(RemotePort.get_many, keys)
+            return [await self._call_if_connected(WorkerInterface.get, keys[0])]
+        return await self._call_if_connected(WorkerInterface.get_many, keys)
 
     async def _read_cache(self) -> ReadCache | None:
         """Return the read cache for the current connection to the worker, creating it if needed.
@@ -255,7 +255,7 @@ class RemoteNode:
             # the next read asks again.
             with suppress(Unavailable):
                 try:
-                    location = await self.client.call(RemotePort.counters)
+                    location = await self.client.call(WorkerInterface.counters)
                 except asyncio.CancelledError:
                     self._cache = None, None
                     raise
@@ -297,7 +297,7 @@ class RemoteNode:
             # instead. If the whole data directory was deleted, this listing may be an export that
             # rescues the last copy of the data.
             step, self.client.partial = await self.client.call(
-                RemotePort.step, prefix, after, live=live
+                WorkerInterface.step, prefix, after, live=live
             )
             if not step:
                 return
@@ -307,7 +307,9 @@ class RemoteNode:
             async with AsyncExitStack() as held:
                 keeps_stream = not self._kept_streams.locked()
                 await held.enter_async_context(self._kept_streams if keeps_stream else self._turns)
-                stream = self.client.stream(within, RemotePort.entries, prefix, after, live=live)
+                stream = self.client.stream(
+                    within, WorkerInterface.entries, prefix, after, live=live
+                )
                 await held.enter_async_context(aclosing(stream))
                 if keeps_stream:
                     async for step in stream:
@@ -319,21 +321,21 @@ class RemoteNode:
             after = step[-1].key
 
     async def members(self) -> list[MemberView]:
-        return await self._latest(RemotePort.members)
+        return await self._latest(WorkerInterface.members)
 
     async def find_members(self, wanted: MemberFilter) -> list[MemberView]:
         try:
-            return await self._call_if_connected(RemotePort.find_members, wanted)
+            return await self._call_if_connected(WorkerInterface.find_members, wanted)
         except Unavailable:
             # The worker is unreachable, or runs an earlier release without this method. Filter
             # locally.
             return wanted.select(await self.members())
 
     async def absent(self) -> list[MemberView]:
-        return await self._call_if_connected(RemotePort.absent)
+        return await self._call_if_connected(WorkerInterface.absent)
 
     async def overview(self) -> Overview:
-        found = await self._latest(RemotePort.overview)
+        found = await self._latest(WorkerInterface.overview)
         # Don't list a problem a second time in the wording of `/readyz`.
         own = (reason for reason in self.reasons if reason not in found.readiness_reasons)
         reasons = tuple(dict.fromkeys((*found.reasons, *own)))
@@ -343,10 +345,10 @@ class RemoteNode:
         return msgspec.structs.replace(found, me=me, reasons=reasons, stale=self.stale)
 
     async def vitals(self) -> Vitals:
-        return await self._latest(RemotePort.vitals)
+        return await self._latest(WorkerInterface.vitals)
 
     async def history(self, kind: str, before: int | None, limit: int | None) -> list[Record]:
-        return await self.client.call(RemotePort.history, kind, before, limit)
+        return await self.client.call(WorkerInterface.history, kind, before, limit)
 
     async def write(
         self,
@@ -356,24 +358,24 @@ class RemoteNode:
         lifetime: int | None = None,
         copies: Copies | None = None,
     ) -> Written[Entry]:
-        return await self.client.call(RemotePort.write, key, value, only_if, lifetime, copies)
+        return await self.client.call(WorkerInterface.write, key, value, only_if, lifetime, copies)
 
     async def batch(
         self, writes: list[KeyWrite], copies: Copies | None = None
     ) -> Written[list[Entry]]:
-        return await self.client.call(RemotePort.batch, writes, copies)
+        return await self.client.call(WorkerInterface.batch, writes, copies)
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
-        return await self.client.call(RemotePort.merge, entries, copies)
+        return await self.client.call(WorkerInterface.merge, entries, copies)
 
     async def ask_for_links(self) -> None:
-        await self.client.call(RemotePort.ask_for_links)
+        await self.client.call(WorkerInterface.ask_for_links)
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
-        await self.client.call(RemotePort.tag, name, value, lifetime)
+        await self.client.call(WorkerInterface.tag, name, value, lifetime)
 
     async def forget(self, node_id: str) -> None:
-        await self.client.call(RemotePort.forget, node_id)
+        await self.client.call(WorkerInterface.forget, node_id)
 
     async def _latest(self, method: Method[[], T]) -> T:
         try:
@@ -419,7 +421,7 @@ class RemoteNode:
         return self._watches.counts
 
     async def send(self, messages: list[Outgoing]) -> None:
-        await self.client.call(RemotePort.send, messages)
+        await self.client.call(WorkerInterface.send, messages)
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
         return await self._listeners.listen(topics, reader)

@@ -26,8 +26,8 @@ from gossip.core.replica.entries import Entry
 from gossip.rpc import protocol, settings_check, tag_follower
 from gossip.rpc.protocol import SendBuffer
 from gossip.runtime.change_counters import ChangeCounters, Location
+from gossip.runtime.interfaces import Hub, NodeInterface, Unavailable
 from gossip.runtime.listeners import Gap, Message, Topics
-from gossip.runtime.ports import Hub, NodePort, Unavailable
 from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.watch import Change, ChangeFilter
@@ -91,7 +91,7 @@ class Address(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Shared(Protocol):
-    """The state that an engine shares with other processes, in addition to its `NodePort`."""
+    """The state that an engine shares with other processes, in addition to its `NodeInterface`."""
 
     @property
     def counters(self) -> ChangeCounters: ...
@@ -120,7 +120,7 @@ class RpcServer:
     def __init__(
         self,
         hub: Hub,
-        port: NodePort,
+        node: NodeInterface,
         secret: str = "",
         *,
         check: Callable[[], Awaitable[None]] = _no_check,
@@ -131,7 +131,7 @@ class RpcServer:
         self._lease_left = lease_left
         self._shared = shared
         self._hub = hub
-        self._port = port
+        self._node = node
         self._secret = secret
         self._check = check
         self._server: Server | None = None
@@ -250,7 +250,7 @@ class RpcServer:
                 self._extend_counters()
                 for request in group:
                     handling = self._handle_request(responses, request)
-                    if request.method in {"get", "get_many"} and self._port.ready:
+                    if request.method in {"get", "get_many"} and self._node.ready:
                         # On a ready node, these reads never wait, so skip the cost of creating a
                         # task.
                         await handling
@@ -264,11 +264,11 @@ class RpcServer:
     async def _handle_request(self, responses: SendBuffer, request: protocol.RpcRequest) -> None:
         try:
             ours: dict[str, Any] = {"counters": self._counters, "step": self._step}
-            method = ours.get(request.method) or getattr(self._port, request.method)
+            method = ours.get(request.method) or getattr(self._node, request.method)
             result = await method(*protocol.arguments_of(request), **protocol.hints_of(request))
-            response = protocol.result_response(request.number, result, self._port.stale)
+            response = protocol.result_response(request.number, result, self._node.stale)
         except GossipError as error:
-            response = protocol.error_response(request.number, error, self._port.stale)
+            response = protocol.error_response(request.number, error, self._node.stale)
         except Exception as error:  # noqa: BLE001  # a bug: the caller must not wait for ever
             _log.error("request_failed", exc_info=error)
             failure = WriteUnanswered if request.method in protocol.WRITING else Unavailable
@@ -284,7 +284,7 @@ class RpcServer:
         self, prefix: str, after: str, *, live: bool = False
     ) -> tuple[list[Entry], bool]:
         async with aclosing(self._entries(prefix, after, live=live)) as steps:
-            return await anext(steps, []), self._port.partial
+            return await anext(steps, []), self._node.partial
 
     def _extend_counters(self) -> None:
         if self._shared is not None:
@@ -325,32 +325,32 @@ class RpcServer:
         self, connection: ServerConnection, items: AsyncGenerator[object, None], *, listing: bool
     ) -> None:
         """Send all items and then an end marker, which shows that the stream wasn't cut short."""
-        port = self._port
+        node = self._node
         with suppress(ConnectionClosed):
             try:
                 await self._check()
                 async with aclosing(items):
                     item = await anext(items, None)
-                    omits = listing and port.partial
+                    omits = listing and node.partial
                     while item is not None:
-                        response = protocol.result_response(0, item, port.stale, omits)
+                        response = protocol.result_response(0, item, node.stale, omits)
                         await connection.send(protocol.encode(response))
                         item = await anext(items, None)
-                end = protocol.result_response(0, None, port.stale, omits)
+                end = protocol.result_response(0, None, node.stale, omits)
             except GossipError as error:
-                end = protocol.error_response(0, error, port.stale)
+                end = protocol.error_response(0, error, node.stale)
             await connection.send(protocol.encode(end))
 
     async def _entries(
         self, prefix: str, after: str, *, live: bool = False
     ) -> AsyncGenerator[list[Entry], None]:
-        async for step in self._port.entries(prefix, after, live=live):
+        async for step in self._node.entries(prefix, after, live=live):
             yield step
 
     async def _changes(
         self, interest: ChangeFilter, after: str | None
     ) -> AsyncGenerator[protocol.ChangeBatch, None]:
-        watch = await self._port.watch(interest, after, asyncio.get_running_loop())
+        watch = await self._node.watch(interest, after, asyncio.get_running_loop())
         try:
             changes: list[Change] = []
             while True:
@@ -360,7 +360,7 @@ class RpcServer:
             watch.close()
 
     async def _messages(self, topics: Topics) -> AsyncGenerator[list[Message | Gap], None]:
-        listener = await self._port.listen(topics, asyncio.get_running_loop())
+        listener = await self._node.listen(topics, asyncio.get_running_loop())
         try:
             yield []
             while True:

@@ -25,7 +25,7 @@ from gossip.core.health import Problem
 from gossip.rpc import protocol
 from gossip.rpc.tag_follower import Upstream
 from gossip.runtime.config_reload import RELOAD_INTERVAL
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.problems import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger

@@ -16,7 +16,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.stats import MemberView, Overview
 from gossip.core.wire.addresses import api_url, gossip_url
 from gossip.runtime.instruments import Distribution, Vitals
-from gossip.runtime.ports import NodePort
+from gossip.runtime.interfaces import NodeInterface
 from gossip.runtime.timers import instant
 from gossip.version import __version__
 
@@ -38,7 +38,7 @@ _STATUSES: Final = frozenset(map(str, Status))
 
 
 class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
-    """The results of `NodePort.overview`, `vitals` and `members` at one point in time."""
+    """The results of `NodeInterface.overview`, `vitals` and `members` at one point in time."""
 
     release: str
     at: int
@@ -71,7 +71,7 @@ class EncodedMembers:
         return json.loads, (self.json,)
 
 
-async def take(port: NodePort, members: EncodedMembers | None = None) -> dict[str, Any]:
+async def take(node: NodeInterface, members: EncodedMembers | None = None) -> dict[str, Any]:
     """Return a current snapshot as built-in types that share no mutable state with the node.
 
     If `members` is given, it is used instead of the current member list. It becomes a plain list
@@ -80,9 +80,9 @@ async def take(port: NodePort, members: EncodedMembers | None = None) -> dict[st
     snapshot = ClusterSnapshot(
         release=__version__,
         at=instant().wall,
-        overview=await port.overview(),
-        vitals=await port.vitals(),
-        members=await port.members() if members is None else [],
+        overview=await node.overview(),
+        vitals=await node.vitals(),
+        members=await node.members() if members is None else [],
     )
     plain: dict[str, Any] = msgspec.to_builtins(snapshot)
     return plain if members is None else plain | {"members": members}

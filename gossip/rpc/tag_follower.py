@@ -21,7 +21,7 @@ from websockets.exceptions import ConnectionClosed
 
 from gossip.rpc import protocol
 from gossip.rpc.protocol import lag_tolerant_timeout
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.shared_tags import SharedTags, TagTable
 from gossip.runtime.tasks import cancel
 from gossip.utils.log import get_logger

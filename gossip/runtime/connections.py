@@ -23,7 +23,7 @@ from gossip.core.events import (
 )
 from gossip.core.limits import Limits
 from gossip.runtime.inbox import Inbox
-from gossip.runtime.ports import Dialer, DialRefused, Hub, OpenLink, Wire
+from gossip.runtime.interfaces import Dialer, DialRefused, Hub, OpenLink, Wire
 from gossip.runtime.tasks import report_failure
 from gossip.utils.log import get_logger
 

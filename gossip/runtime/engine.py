@@ -25,9 +25,9 @@ from gossip.runtime.change_counters import ChangeCounters
 from gossip.runtime.config_reload import RulesFiles, reload_rules
 from gossip.runtime.driver import Core, Driver, JournalFactory
 from gossip.runtime.history import Record
-from gossip.runtime.in_process import InProcessPort
+from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Vitals
-from gossip.runtime.ports import Dialer, Fetcher, Hub, NodePort, OwnershipGuard, TakenOver
+from gossip.runtime.interfaces import Dialer, Fetcher, Hub, NodeInterface, OwnershipGuard, TakenOver
 from gossip.runtime.problems import process_problems
 from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel, in_thread
@@ -82,7 +82,7 @@ class Engine:
     def __init__(self, components: EngineComponents) -> None:
         self._components = components
         self._driver: Driver | None = None
-        self._port: InProcessPort | None = None
+        self._interface: InProcessNode | None = None
         self._started: Started | None = None
         self._driver_task: asyncio.Task[None] | None = None
         self._journal_task: asyncio.Task[None] | None = None
@@ -104,11 +104,11 @@ class Engine:
         return self._prepared
 
     @property
-    def port(self) -> NodePort:
+    def interface(self) -> NodeInterface:
         """The node's interface for `gossip.services`. Available after `prepare`."""
-        if self._port is None:
+        if self._interface is None:
             raise RuntimeError("the engine is not prepared")
-        return self._port
+        return self._interface
 
     @property
     def counters(self) -> ChangeCounters:
@@ -193,7 +193,7 @@ class Engine:
             copies=self._components.copies,
         )
         self._driver.recorder.history.restore(step.history)
-        self._port = InProcessPort(node, self._driver, self, self._components.offline_dir)
+        self._interface = InProcessNode(node, self._driver, self, self._components.offline_dir)
 
     def share(
         self,
@@ -208,8 +208,8 @@ class Engine:
         """
         self._prepared.guard = guard
         self._extra_reasons = extra_reasons
-        if self._port is not None:
-            self._port.extend_vitals = extend_vitals
+        if self._interface is not None:
+            self._interface.extend_vitals = extend_vitals
 
     async def begin(self, *, development: bool = False) -> None:
         """Start the node. The port that its peers connect to must be bound already.
@@ -238,7 +238,7 @@ class Engine:
         if self._prepared.guard is not None:
             self._guard_task = asyncio.create_task(self._prepared.guard.run())
             self._guard_task.add_done_callback(self._on_task_done)
-        self._background.start(self._prepared.recorder.run(self.port))
+        self._background.start(self._prepared.recorder.run(self.interface))
 
     async def close_accepted_links(self) -> None:
         """Close all connections that peers opened to this node."""

@@ -6,7 +6,7 @@ from typing import Final
 
 from gossip.core.effects import Fetch
 from gossip.core.events import Fetched
-from gossip.runtime.ports import Fetcher, FetchRefused
+from gossip.runtime.interfaces import Fetcher, FetchRefused
 from gossip.utils.log import get_logger
 
 PARALLEL: Final = 32

@@ -19,7 +19,7 @@ from gossip.core.health import Problem, by_kind
 from gossip.core.stats import Overview
 from gossip.runtime.history import SAMPLE, History, Sample
 from gossip.runtime.instruments import Distribution, Vitals
-from gossip.runtime.ports import NodePort
+from gossip.runtime.interfaces import NodeInterface
 from gossip.runtime.timers import instant
 from gossip.utils.log import get_logger
 
@@ -130,14 +130,14 @@ class Recorder:
         if reason != "condition":
             self._refused[reason] += 1
 
-    async def run(self, port: NodePort) -> None:
+    async def run(self, node: NodeInterface) -> None:
         """Poll health and take samples, until cancelled."""
         while True:
             await asyncio.sleep(POLL_INTERVAL)
-            now, overview = instant(), await port.overview()
+            now, overview = instant(), await node.overview()
             self.poll(now, overview.reasons)
             if self._baseline is None or now.monotonic - self._baseline.at >= SAMPLE_EVERY:
-                self.sample(now, overview, await port.vitals())
+                self.sample(now, overview, await node.vitals())
 
     def poll(self, now: Instant, reasons: tuple[str, ...]) -> None:
         """Add history records for what has happened since the previous poll.

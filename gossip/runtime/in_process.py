@@ -1,4 +1,4 @@
-"""The `NodePort` implementation for a node that runs in this process.
+"""The `NodeInterface` implementation for a node that runs in this process.
 
 It returns the node's own `Entry` objects without copying them. They are immutable, so other threads
 can safely read them too.
@@ -24,8 +24,8 @@ from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals, resident_memory
+from gossip.runtime.interfaces import STEP, Incomplete, Unsure
 from gossip.runtime.listeners import Listener, Topics
-from gossip.runtime.ports import STEP, Incomplete, Unsure
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
@@ -44,7 +44,7 @@ response to a health check or to a peer needs several iterations.
 _POLL = 0.02
 
 
-class PortOwner(Protocol):
+class EngineStatus(Protocol):
     """The engine that runs the node."""
 
     @property
@@ -56,8 +56,8 @@ class PortOwner(Protocol):
         """Descriptions of the health problems that the engine knows of, such as database errors."""
 
 
-class InProcessPort:
-    """Implements `gossip.runtime.ports.NodePort`. Create it in the node's event loop.
+class InProcessNode:
+    """Implements `gossip.runtime.interfaces.NodeInterface`. Create it in the node's event loop.
 
     Once the node has caught up, `get` and `get_many` don't let other tasks run, so consecutive
     reads see the same data. `entries` does let other tasks run between chunks. If many listings are
@@ -66,7 +66,9 @@ class InProcessPort:
     If the node serves a backup read-only, `offline_dir` is the backup's data directory.
     """
 
-    def __init__(self, node: Core, driver: Driver, owner: PortOwner, offline_dir: str = "") -> None:
+    def __init__(
+        self, node: Core, driver: Driver, owner: EngineStatus, offline_dir: str = ""
+    ) -> None:
         self._node = node
         self._driver = driver
         self._owner = owner

@@ -10,14 +10,14 @@ import asyncio
 import os
 from typing import Protocol
 
-from gossip.runtime.ports import Hub, NodePort
+from gossip.runtime.interfaces import Hub, NodeInterface
 
 
 class NodeHandle(Protocol):
     """Access to a node: its engine, or a connection to the process that runs it."""
 
     @property
-    def port(self) -> NodePort:
+    def interface(self) -> NodeInterface:
         """The interface through which `gossip.services` uses the node."""
 
     @property
@@ -36,7 +36,7 @@ class Fallback:
         """Return a node that is already running, for example in another process, or None."""
         return None
 
-    def reader(self) -> NodePort | None:
+    def reader(self) -> NodeInterface | None:
         """Return read-only access to the stored entries when no node is running, if possible."""
         return None
 

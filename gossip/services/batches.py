@@ -14,7 +14,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.export_lines import decode_line
 from gossip.runtime.backpressure import Written
-from gossip.runtime.ports import STEP
+from gossip.runtime.interfaces import STEP
 from gossip.services import data, dispatch
 from gossip.services.validation import (
     LIMITS,
@@ -141,8 +141,8 @@ async def abatch_checked(
     writes: list[KeyWrite], copies: Copies | None
 ) -> Written[list[Entry | None]]:
     """Write a batch that is already known to be valid, within the limits and free of duplicates."""
-    port = dispatch.serving_port()
-    written = await dispatch.write(port, port.batch(writes, copies))
+    node = dispatch.running_node()
+    written = await dispatch.write(node, node.batch(writes, copies))
     by_key = {entry.key: entry for entry in written.result}
     return Written([by_key.get(write.key) for write in writes], written.copies)
 
@@ -293,7 +293,7 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
         >>> services.get_value("carts/1") is None
         True
     """
-    dispatch.refuse_own_loop(dispatch.serving_port(), "adelete_prefix")
+    dispatch.refuse_own_loop(dispatch.running_node(), "adelete_prefix")
     copies = checked_copies(copies)
     keys = (entry.key for entry in data.entries(prefix=_checked_prefix(prefix)))
     steps = iter(lambda: list(islice(keys, STEP)), [])
@@ -319,8 +319,8 @@ def batched(writes: Iterable[KeyWrite]) -> Iterator[list[KeyWrite]]:
 
 
 async def _merge(entries: list[Entry], copies: Copies | None) -> Written[int]:
-    port = dispatch.serving_port()
-    return await dispatch.write(port, port.merge(entries, copies))
+    node = dispatch.running_node()
+    return await dispatch.write(node, node.merge(entries, copies))
 
 
 def _deletes(keys: list[str]) -> list[Write]:

@@ -21,16 +21,16 @@ from gossip.core.stats import MemberView, Overview
 from gossip.runtime import registry
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals
+from gossip.runtime.interfaces import NodeInterface
 from gossip.runtime.journal_errors import readiness_reason
-from gossip.runtime.ports import NodePort
 from gossip.runtime.problems import process_problems
 from gossip.services.dispatch import (
     ForgetRefused,
     NoEngine,
     UnknownMember,
     read,
-    reading_port,
-    serving_port,
+    readable_node,
+    running_node,
     wait,
     write,
 )
@@ -107,8 +107,8 @@ async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
         {'role': 'signer'}
     """
     checked = checked_name(plain_string(name)), checked_value(plain_string(value)), lifetime(ttl)
-    port = serving_port()
-    await write(port, port.tag(*checked))
+    node = running_node()
+    await write(node, node.tag(*checked))
 
 
 def tag(name: str, value: str, *, ttl: float | None = None) -> None:
@@ -156,8 +156,8 @@ async def auntag(name: str) -> None:
         >>> await services.atags()
         {}
     """
-    port = serving_port()
-    await write(port, port.tag(checked_name(plain_string(name)), None, None))
+    node = running_node()
+    await write(node, node.tag(checked_name(plain_string(name)), None, None))
 
 
 def untag(name: str) -> None:
@@ -200,8 +200,8 @@ async def atags() -> dict[str, str]:
         >>> await services.atags()
         {'zone': 'west'}
     """
-    port = serving_port()
-    return dict((await read(port, port.overview())).me.tags)
+    node = running_node()
+    return dict((await read(node, node.overview())).me.tags)
 
 
 def tags() -> dict[str, str]:
@@ -256,8 +256,8 @@ async def amembers(
     is_one = isinstance(tag, str | Promise) or not isinstance(tag or (), Iterable)
     texts: Any = [tag] if is_one else tag or ()
     wanted = tuple(map(_parse_tag_filter, texts))
-    port = serving_port()
-    return await read(port, _members(port, status or ("active" if wanted else None), wanted))
+    node = running_node()
+    return await read(node, _members(node, status or ("active" if wanted else None), wanted))
 
 
 def members(
@@ -302,8 +302,8 @@ def members(
 
 async def find_members(wanted: MemberFilter) -> list[MemberView]:
     """Return the other members that match a filter, sorted by node ID. This is a private API."""
-    port = serving_port()
-    return await read(port, port.find_members(wanted))
+    node = running_node()
+    return await read(node, node.find_members(wanted))
 
 
 async def ask_for_links() -> None:
@@ -328,8 +328,8 @@ async def ask_for_links() -> None:
         >>> await asyncio.sleep(0.2)
         >>> connections = {each.node_id: each.neighbours for each in await services.amembers()}
     """
-    port = serving_port()
-    await read(port, port.ask_for_links())
+    node = running_node()
+    await read(node, node.ask_for_links())
 
 
 async def aforget(node_id: str) -> None:
@@ -344,8 +344,8 @@ async def aforget(node_id: str) -> None:
         Removed node-4
     """
     node_id = coerced_string("node_id", node_id, reason="member")
-    port = serving_port()
-    await write(port, _forget(port, node_id))
+    node = running_node()
+    await write(node, _forget(node, node_id))
 
 
 def forget(node_id: str) -> None:
@@ -394,8 +394,8 @@ async def aoverview() -> Overview:
         >>> overview.live, overview.complete
         (1, True)
     """
-    port = serving_port()
-    return await read(port, _overview(port))
+    node = running_node()
+    return await read(node, _overview(node))
 
 
 def overview() -> Overview:
@@ -439,8 +439,8 @@ async def avitals() -> Vitals:
         >>> vitals.writes_waiting, vitals.journal_failing
         (0, False)
     """
-    port = serving_port()
-    return await read(port, port.vitals())
+    node = running_node()
+    return await read(node, node.vitals())
 
 
 def vitals() -> Vitals:
@@ -479,8 +479,8 @@ async def ahistory(
     """
     kind = coerced_string("kind", "" if kind in (None, "") else kind)
     before, limit = _checked_before(before), checked_limit(limit)
-    port = serving_port()
-    return await read(port, port.history(kind, before, limit))
+    node = running_node()
+    return await read(node, node.history(kind, before, limit))
 
 
 def history(kind: str = "", before: int | None = None, limit: int | None = None) -> list[Record]:
@@ -527,8 +527,8 @@ async def ahealth() -> Health:
         >>> health.status, health.active, health.reasons
         ('healthy', 2, ())
     """
-    port = serving_port()
-    return await read(port, _health(port))
+    node = running_node()
+    return await read(node, _health(node))
 
 
 def health() -> Health:
@@ -579,7 +579,7 @@ def ready() -> Readiness:
         return Readiness(ready=False, reasons=("no node runs in this process",))
     if registry.draining():
         return Readiness(ready=False, reasons=(Problem.STOPPING.reason(),))
-    if found.port.ready:
+    if found.interface.ready:
         return Readiness(ready=True)
     reasons = tuple(map(readiness_reason, found.reasons))
     return Readiness(ready=False, reasons=reasons or ("not serving",))
@@ -607,7 +607,7 @@ def stale_for() -> float:
         >>> services.stale_for()
         0.0
     """
-    return serving_port().stale_for
+    return running_node().stale_for
 
 
 def mark(*, listing: bool = False) -> str | None:
@@ -617,25 +617,25 @@ def mark(*, listing: bool = False) -> str | None:
     node isn't asked again. Returns None if there is no node or database to read from.
     """
     try:
-        port = reading_port()
+        node = readable_node()
     except NoEngine:
         return None
-    return port.stale or (Mark.PARTIAL if listing and port.partial else None)
+    return node.stale or (Mark.PARTIAL if listing and node.partial else None)
 
 
 async def _members(
-    port: NodePort, status: str | None, tags: tuple[tuple[str, str | None], ...]
+    node: NodeInterface, status: str | None, tags: tuple[tuple[str, str | None], ...]
 ) -> list[MemberView]:
     if status == "absent":
-        return MemberFilter(tags=tags).select(await port.absent())
+        return MemberFilter(tags=tags).select(await node.absent())
     if status == "all" and not tags:
-        return await port.members()
+        return await node.members()
     statuses = _LISTED if status is None else None if status == "all" else (status,)
     wanted = MemberFilter(statuses=statuses, tags=tags)
-    others = await port.find_members(wanted)
+    others = await node.find_members(wanted)
     if not tags:
         return others
-    record = (await port.overview()).me
+    record = (await node.overview()).me
     me = MemberView(record=record, status="active", heartbeat_count=0, linked=False)
     return sorted([*others, *wanted.select([me])], key=lambda view: view.record.node_id)
 
@@ -659,11 +659,11 @@ def _parse_tag_filter(text: str) -> tuple[str, str | None]:
     return checked_name(name), value if equals else None
 
 
-async def _forget(port: NodePort, node_id: str) -> None:
-    if node_id == (await port.overview()).me.node_id:
+async def _forget(node: NodeInterface, node_id: str) -> None:
+    if node_id == (await node.overview()).me.node_id:
         raise ForgetRefused(f"Member '{node_id}' is this node: stop it, and ask another one")
     wanted = MemberFilter(node_id=node_id)
-    if not (views := await port.find_members(wanted) or wanted.select(await port.absent())):
+    if not (views := await node.find_members(wanted) or wanted.select(await node.absent())):
         raise UnknownMember(node_id)
     found = views[0]
     # The connection to a machine that lost power stays open for a while, so check the status too.
@@ -671,11 +671,11 @@ async def _forget(port: NodePort, node_id: str) -> None:
         raise ForgetRefused(
             f"Member '{node_id}' is connected: stop it, and it is removed by itself"
         )
-    await port.forget(node_id)
+    await node.forget(node_id)
 
 
-async def _overview(port: NodePort) -> Overview:
-    now = await port.overview()
+async def _overview(node: NodeInterface) -> Overview:
+    now = await node.overview()
     # Add this process's own problems. For example, its copy of the tokens file may be unreadable,
     # although the process that runs the node has a good copy.
     own = [problem for problem in process_problems() if problem not in now.reasons]
@@ -685,8 +685,8 @@ async def _overview(port: NodePort) -> Overview:
     return msgspec.structs.replace(now, reasons=(*now.reasons, *own)) if own else now
 
 
-async def _health(port: NodePort) -> Health:
-    now = await _overview(port)
+async def _health(node: NodeInterface) -> Health:
+    now = await _overview(node)
     peers = PeerCounts(now.listed, now.active, now.suspected)
     return Health(status=_status(peers, now.reasons), peers=peers, overview=now)
 

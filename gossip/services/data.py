@@ -11,15 +11,15 @@ from gossip.core.health import Mark
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.runtime.backpressure import Written
-from gossip.runtime.ports import STEP, Incomplete, NodePort, Unavailable
-from gossip.runtime.ports import Unsure as Unsure  # noqa: PLC0414  # for the interfaces
+from gossip.runtime.interfaces import STEP, Incomplete, NodeInterface, Unavailable
+from gossip.runtime.interfaces import Unsure as Unsure  # noqa: PLC0414  # for the interfaces
 from gossip.runtime.tasks import running_loop
 from gossip.runtime.timers import instant
 from gossip.services.dispatch import (
     UnknownKey,
     read,
-    reading_port,
-    serving_port,
+    readable_node,
+    running_node,
     wait,
     write,
 )
@@ -80,10 +80,10 @@ async def aget(key: str) -> Entry | None:
         >>> await services.aget("no-such-key") is None
         True
     """
-    port, key = reading_port(), _text(key)
+    node, key = readable_node(), _text(key)
     # Try to read the entry directly, which is much faster than a round trip to the node's loop.
-    certain, entry = port.peek(key)
-    return entry if certain else _if_live(await read(port, port.get(key)))
+    certain, entry = node.peek(key)
+    return entry if certain else _if_live(await read(node, node.get(key)))
 
 
 async def aget_partial(key: str) -> Entry | None:
@@ -141,9 +141,9 @@ def get(key: str) -> Entry | None:
         >>> services.get("no-such-key") is None
         True
     """
-    port, key = reading_port(), _text(key)
-    certain, entry = port.peek(key)
-    return entry if certain else _fetch(port, [key]).get(key)
+    node, key = readable_node(), _text(key)
+    certain, entry = node.peek(key)
+    return entry if certain else _fetch(node, [key]).get(key)
 
 
 async def aget_value(key: str, default: Any = None) -> Any:
@@ -209,9 +209,9 @@ async def aget_many(keys: Iterable[str]) -> dict[str, Entry]:
         >>> {key: entry.data for key, entry in found.items()}
         {'flags/sale': True}
     """
-    port, wanted = reading_port(), _texts(keys)
-    found = port.peek_many(wanted)
-    return await read(port, _get_all(port, wanted)) if found is None else found
+    node, wanted = readable_node(), _texts(keys)
+    found = node.peek_many(wanted)
+    return await read(node, _get_all(node, wanted)) if found is None else found
 
 
 def get_many(keys: Iterable[str]) -> dict[str, Entry]:
@@ -242,15 +242,15 @@ def get_many(keys: Iterable[str]) -> dict[str, Entry]:
         >>> {key: entry.data for key, entry in found.items()}
         {'flags/sale': True}
     """
-    port, wanted = reading_port(), _texts(keys)
-    found = port.peek_many(wanted)
-    return _fetch(port, wanted) if found is None else found
+    node, wanted = readable_node(), _texts(keys)
+    found = node.peek_many(wanted)
+    return _fetch(node, wanted) if found is None else found
 
 
-def _fetch(port: NodePort, keys: list[str]) -> dict[str, Entry]:
-    if running_loop() is port.loop:
-        return _live(port.get_now(keys))
-    return wait("aget_many", lambda: _get_all(port, keys), port=port)
+def _fetch(node: NodeInterface, keys: list[str]) -> dict[str, Entry]:
+    if running_loop() is node.loop:
+        return _live(node.get_now(keys))
+    return wait("aget_many", lambda: _get_all(node, keys), node=node)
 
 
 async def aset(
@@ -372,8 +372,8 @@ async def aset_checked(
     key: str, text: bytes, only_if: Condition | None, millis: int | None, copies: Copies | None
 ) -> Written[Entry]:
     """Write a key whose arguments were already validated by `gossip.services.validation`."""
-    port = serving_port()
-    return await write(port, port.write(key, text, only_if, millis, copies))
+    node = running_node()
+    return await write(node, node.write(key, text, only_if, millis, copies))
 
 
 async def adelete(
@@ -463,8 +463,8 @@ def delete(
 async def adelete_counted(key: str, only_if: Condition | None, copies: object) -> Written[Entry]:
     """Delete a key, and return its tombstone with the number of nodes that stored it."""
     checked = _text(key), checked_condition(only_if), checked_copies(copies)
-    port = serving_port()
-    return await write(port, _delete(port, *checked))
+    node = running_node()
+    return await write(node, _delete(node, *checked))
 
 
 async def adelete_existing(key: str, only_if: Condition | None, copies: Copies | None) -> bool:
@@ -472,8 +472,8 @@ async def adelete_existing(key: str, only_if: Condition | None, copies: Copies |
 
     Unlike `adelete`, this writes nothing for a missing key. The arguments must already be valid.
     """
-    port = serving_port()
-    return await write(port, _delete_existing(port, key, only_if, copies)) is not None
+    node = running_node()
+    return await write(node, _delete_existing(node, key, only_if, copies)) is not None
 
 
 def aslices(
@@ -499,10 +499,10 @@ def aslices(
 
 def aslices_of(wanted: Listing) -> AsyncIterator[list[Entry]]:
     """Iterate over the entries that `wanted` selects, in chunks, from any event loop."""
-    port, wanted = reading_port(), _checked_listing(wanted)
-    if asyncio.get_running_loop() is port.loop:
-        return _steps(port, wanted)
-    return _steps_for_loop(port, wanted)
+    node, wanted = readable_node(), _checked_listing(wanted)
+    if asyncio.get_running_loop() is node.loop:
+        return _steps(node, wanted)
+    return _steps_for_loop(node, wanted)
 
 
 def slices(
@@ -614,7 +614,7 @@ async def aaside() -> list[Entry]:
         >>> await services.aaside()
         []
     """
-    serving_port()
+    running_node()
     return []
 
 
@@ -652,7 +652,7 @@ async def adrop_aside(key: str) -> Entry:
         ...     print(error)
         Key 'banner' not found
     """
-    serving_port()
+    running_node()
     raise UnknownKey(key)
 
 
@@ -706,12 +706,12 @@ def _texts(keys: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(map(_text, checked_iterable(keys))))
 
 
-async def _get_all(port: NodePort, keys: list[str]) -> dict[str, Entry]:
+async def _get_all(node: NodeInterface, keys: list[str]) -> dict[str, Entry]:
     entries: list[Entry | None] = []
     while step := keys[len(entries) : len(entries) + STEP]:
         if entries:
             await asyncio.sleep(0)
-        entries += await port.get_many(step)
+        entries += await node.get_many(step)
     return _live(entries)
 
 
@@ -724,14 +724,14 @@ def _if_live(entry: Entry | None) -> Entry | None:
 
 
 async def _delete(
-    port: NodePort, key: str, only_if: Condition | None, copies: Copies | None
+    node: NodeInterface, key: str, only_if: Condition | None, copies: Copies | None
 ) -> Written[Entry]:
-    if (written := await _delete_existing(port, key, only_if, copies)) is not None:
+    if (written := await _delete_existing(node, key, only_if, copies)) is not None:
         return written
-    raise UnknownKey(key, await _delete_missing(port, key, copies) if only_if is None else "none")
+    raise UnknownKey(key, await _delete_missing(node, key, copies) if only_if is None else "none")
 
 
-async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> Effect:
+async def _delete_missing(node: NodeInterface, key: str, copies: Copies | None) -> Effect:
     """Try to write a tombstone for a key that has no value here, and return whether that worked.
 
     The tombstone normally removes a value that was just set on another node and hasn't arrived yet.
@@ -741,29 +741,29 @@ async def _delete_missing(port: NodePort, key: str, copies: Copies | None) -> Ef
     except EntryFault:
         # No node can have a value for an invalid key.
         return "none"
-    before = await port.get(key)
+    before = await node.get(key)
     try:
-        written = await port.batch([KeyWrite.delete(key)], copies)
+        written = await node.batch([KeyWrite.delete(key)], copies)
     except WriteRefused as refusal:
         # Ignore the refusal if the key belongs to another node, which alone may delete it. The
         # caller then just reports that the key is missing.
         if refusal.reason != "owner":
             raise
         return "none"
-    return "applied" if written.result else await _effect_of_delete(port, key, before)
+    return "applied" if written.result else await _effect_of_delete(node, key, before)
 
 
-async def _effect_of_delete(port: NodePort, key: str, before: Entry | None) -> Effect:
+async def _effect_of_delete(node: NodeInterface, key: str, before: Entry | None) -> Effect:
     """Read a missing key again, to find out whether its delete has stored a tombstone.
 
     The node silently skips the tombstone if it doesn't fit the quota, or if the key belongs to
     another node. `before` is the entry that the key had before the delete.
     """
     try:
-        after = await port.get(key)
+        after = await node.get(key)
     except Unavailable:
         return "unknown"
-    if port.stale == Mark.WORKER:
+    if node.stale == Mark.WORKER:
         return "unknown"
     if after == before:
         return "none"
@@ -774,17 +774,17 @@ async def _effect_of_delete(port: NodePort, key: str, before: Entry | None) -> E
 
 
 async def _delete_existing(
-    port: NodePort, key: str, only_if: Condition | None, copies: Copies | None
+    node: NodeInterface, key: str, only_if: Condition | None, copies: Copies | None
 ) -> Written[Entry] | None:
     """Delete a live or corrupt key. For a missing key, return None without writing anything."""
     try:
-        if _if_live(await port.get(key)) is None:
+        if _if_live(await node.get(key)) is None:
             return None
     except Unsure as error:
         # Allow deleting a corrupt key. If no peer has a copy, that is the only way to remove it.
         if error.reason != "damaged":
             raise
-    return await port.write(key, None, only_if, None, copies)
+    return await node.write(key, None, only_if, None, copies)
 
 
 def _checked_listing(wanted: Listing) -> Listing:
@@ -799,19 +799,19 @@ async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
             yield entry
 
 
-def _steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """Return the chunks of a listing. Call this in the port's event loop, if it has one."""
-    if wanted.partial or port.peek(_NO_KEY)[0]:
-        steps = port.entries(wanted.prefix, wanted.after, live=not wanted.tombstones)
+def _steps(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    """Return the chunks of a listing. Call this in the node's event loop, if it has one."""
+    if wanted.partial or node.peek(_NO_KEY)[0]:
+        steps = node.entries(wanted.prefix, wanted.after, live=not wanted.tombstones)
         return _filtered(steps, wanted, instant().wall)
-    return _steps_if_caught_up(port, wanted)
+    return _steps_if_caught_up(node, wanted)
 
 
-async def _steps_if_caught_up(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
+async def _steps_if_caught_up(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
     # Check that the node has caught up before listing. Otherwise it could catch up between the
     # listing and the check, and an incomplete listing would pass as complete.
-    await port.get(_NO_KEY)
-    async for step in _steps(port, wanted._replace(partial=True)):
+    await node.get(_NO_KEY)
+    async for step in _steps(node, wanted._replace(partial=True)):
         yield step
 
 
@@ -830,22 +830,22 @@ async def _filtered(
             return
 
 
-async def _steps_for_loop(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    """Yield the chunks in the caller's event loop, reading them in `port.loop` if there is one."""
-    steps = await read(port, _start_steps(port, wanted))
-    while step := await read(port, _next(steps)):
+async def _steps_for_loop(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    """Yield the chunks in the caller's event loop, reading them in `node.loop` if there is one."""
+    steps = await read(node, _start_steps(node, wanted))
+    while step := await read(node, _next(steps)):
         yield step
 
 
 def _steps_for_thread(instead: str, wanted: Listing) -> Iterator[list[Entry]]:
-    """Yield the chunks in the calling thread, reading them in the port's loop if it has one."""
-    port, wanted = reading_port(), _checked_listing(wanted)
-    steps = wait(instead, lambda: _start_steps(port, wanted), port=port)
-    return iter(lambda: wait(instead, lambda: _next(steps), port=reading_port()), [])
+    """Yield the chunks in the calling thread, reading them in the node's loop if it has one."""
+    node, wanted = readable_node(), _checked_listing(wanted)
+    steps = wait(instead, lambda: _start_steps(node, wanted), node=node)
+    return iter(lambda: wait(instead, lambda: _next(steps), node=readable_node()), [])
 
 
-async def _start_steps(port: NodePort, wanted: Listing) -> AsyncIterator[list[Entry]]:
-    return _steps(port, wanted)
+async def _start_steps(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
+    return _steps(node, wanted)
 
 
 async def _next(steps: AsyncIterator[list[Entry]]) -> list[Entry]:

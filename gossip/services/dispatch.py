@@ -1,9 +1,9 @@
 """Runs calls in the node's event loop, and defines the related timeout and exceptions.
 
-`gossip.services` calls the node through the `NodePort` interface. In this module, `port` is an
+`gossip.services` calls the node through the `NodeInterface` interface. In this module, `port` is an
 object that implements that interface, not a network port.
 
-How a `NodePort` coroutine runs depends on where the caller is:
+How a `NodeInterface` coroutine runs depends on where the caller is:
 
 - In the node's event loop, the caller awaits it directly, without a task or a future.
 - In another event loop, it runs in the node's loop and the caller awaits the result.
@@ -18,7 +18,7 @@ from typing import Any, Final, TypeVar
 
 from gossip.core.errors import GossipError, WriteUnanswered
 from gossip.runtime import registry
-from gossip.runtime.ports import NO_LOOP, NodePort, Unavailable
+from gossip.runtime.interfaces import NO_LOOP, NodeInterface, Unavailable
 from gossip.runtime.tasks import running_loop
 from gossip.utils.reasons import Effect
 
@@ -94,7 +94,7 @@ class ForgetRefused(GossipError):
     """
 
 
-def serving_port() -> NodePort:
+def running_node() -> NodeInterface:
     """Return the interface to the running node. In development, start the node if necessary.
 
     Raises `NoEngine` if there is no node, and `Unavailable` if starting one failed.
@@ -102,16 +102,16 @@ def serving_port() -> NodePort:
     found = registry.running() or registry.fallback().writer()
     if found is None:
         raise NoEngine(ours=registry.has_own_node())
-    return found.port
+    return found.interface
 
 
-def reading_port() -> NodePort:
+def readable_node() -> NodeInterface:
     """Return an interface that reads from the node or its database, or raise `NoEngine`."""
     if (found := registry.running()) is not None:
-        return found.port
-    if (port := registry.fallback().reader()) is None:
+        return found.interface
+    if (node := registry.fallback().reader()) is None:
         raise NoEngine(ours=registry.has_own_node())
-    return port
+    return node
 
 
 def check_store() -> None:
@@ -123,29 +123,29 @@ def check_store() -> None:
         raise Unavailable(why)
 
 
-def read(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+def read(node: NodeInterface, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
     """Wrap a read from the node so that it can be awaited in any event loop.
 
     If the node runs in a different loop, the read raises `Unavailable` after `TIMEOUT` seconds.
     """
-    if asyncio.get_running_loop() is port.loop or port.loop is NO_LOOP:
+    if asyncio.get_running_loop() is node.loop or node.loop is NO_LOOP:
         return work
-    return _with_timeout(port, work, Unavailable)
+    return _with_timeout(node, work, Unavailable)
 
 
-def write(port: NodePort, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+def write(node: NodeInterface, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
     """Wrap a write to the node so that it can be awaited in any event loop.
 
     Awaiting it raises `WriteUnanswered` after `TIMEOUT` seconds.
     """
-    return _with_timeout(port, work, WriteUnanswered)
+    return _with_timeout(node, work, WriteUnanswered)
 
 
 def wait(
     instead: str,
     work: Callable[[], Coroutine[Any, Any, T]],
     timeout_error: Callable[[str], GossipError] = Unavailable,
-    port: NodePort | None = None,
+    node: NodeInterface | None = None,
 ) -> T:
     """Run `work()` in the node's event loop, and block the thread until it returns.
 
@@ -155,11 +155,11 @@ def wait(
     A call from the node's own loop would block the node, so it raises `RuntimeError`. `instead` is
     the name of the async function that the error message recommends.
     """
-    port = port or serving_port()
-    if port.loop is NO_LOOP:
+    node = node or running_node()
+    if node.loop is NO_LOOP:
         return _run_without_loop(work())
-    refuse_own_loop(port, instead)
-    future = asyncio.run_coroutine_threadsafe(work(), port.loop)
+    refuse_own_loop(node, instead)
+    future = asyncio.run_coroutine_threadsafe(work(), node.loop)
     try:
         return future.result(TIMEOUT)
     except TimeoutError:
@@ -167,9 +167,9 @@ def wait(
         raise timeout_error(_timeout_message()) from None
 
 
-def refuse_own_loop(port: NodePort, instead: str) -> None:
+def refuse_own_loop(node: NodeInterface, instead: str) -> None:
     """Raise `RuntimeError` in the node's event loop, naming the coroutine function to await."""
-    if running_loop() is port.loop:
+    if running_loop() is node.loop:
         raise RuntimeError(
             "This function would block the node's event loop, so you can't call it from async code"
             f" such as an async view. Use await {instead}() instead."
@@ -182,17 +182,17 @@ def _run_without_loop(work: Coroutine[Any, Any, T]) -> T:
     except StopIteration as done:
         result: T = done.value
         return result
-    raise RuntimeError("a port without an event loop must not suspend")
+    raise RuntimeError("a reader without an event loop must not suspend")
 
 
 async def _with_timeout(
-    port: NodePort, work: Coroutine[Any, Any, T], timeout_error: Callable[[str], GossipError]
+    node: NodeInterface, work: Coroutine[Any, Any, T], timeout_error: Callable[[str], GossipError]
 ) -> T:
     try:
         async with asyncio.timeout(TIMEOUT):
-            if asyncio.get_running_loop() is port.loop:
+            if asyncio.get_running_loop() is node.loop:
                 return await work
-            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, port.loop))
+            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, node.loop))
     except TimeoutError:
         raise timeout_error(_timeout_message()) from None
 

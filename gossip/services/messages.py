@@ -21,7 +21,7 @@ from gossip.runtime.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.watch import Subscription, WatchEnded
 from gossip.runtime.watchers import WatchCounts
 from gossip.services import dispatch
-from gossip.services.dispatch import read, serving_port, wait, write
+from gossip.services.dispatch import read, running_node, wait, write
 from gossip.services.validation import (
     LIMITS,
     checked_seconds,
@@ -222,8 +222,8 @@ def reply(message: Message, value: object) -> None:
 
 async def asend_checked(messages: list[user_messages.Outgoing]) -> None:
     """Send messages that `checked_message` has already validated."""
-    port = serving_port()
-    await write(port, port.send(messages))
+    node = running_node()
+    await write(node, node.send(messages))
 
 
 def checked_message(
@@ -440,7 +440,7 @@ def listener_counts() -> WatchCounts:
         ...     print(services.listener_counts())
         WatchCounts(watching=1, refused=0, dropped=0)
     """
-    return serving_port().listener_counts
+    return running_node().listener_counts
 
 
 class Query:
@@ -470,8 +470,8 @@ class Blocking(Generic[T]):
 
     def __init__(self, subscription: Subscription[T], wait: float | None) -> None:
         self._subscription = subscription
-        self._port = serving_port()
-        self._loop = self._port.loop
+        self._node = running_node()
+        self._loop = self._node.loop
         self._timer = None if wait is None else self._loop.call_later(wait, _finish, subscription)
         self._batch: deque[T] = deque()
         self._next: futures.Future[list[T]] | None = None
@@ -510,7 +510,7 @@ class Blocking(Generic[T]):
         raise StopIteration
 
     def _fetch(self) -> None:
-        dispatch.refuse_own_loop(self._port, "alisten")
+        dispatch.refuse_own_loop(self._node, "alisten")
         if self._next is None:
             self._next = asyncio.run_coroutine_threadsafe(self._subscription.batch(), self._loop)
         try:
@@ -531,7 +531,7 @@ def _is_unicode(text: str) -> bool:
 
 
 def _send(instead: str, messages: list[user_messages.Outgoing]) -> None:
-    wait(instead, lambda: serving_port().send(messages), WriteUnanswered)
+    wait(instead, lambda: running_node().send(messages), WriteUnanswered)
 
 
 def _reply_to(message: Message, value: object) -> user_messages.Outgoing:
@@ -607,8 +607,8 @@ def _query(topic: str, value: object, to: str | None, wait: float) -> user_messa
 
 
 async def _subscribe(topics: Topics) -> Listener:
-    port = serving_port()
-    return await read(port, port.listen(topics, asyncio.get_running_loop()))
+    node = running_node()
+    return await read(node, node.listen(topics, asyncio.get_running_loop()))
 
 
 async def _send_query(query: user_messages.Outgoing) -> Subscription[Message]:

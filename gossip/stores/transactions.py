@@ -18,7 +18,7 @@ from django.db import Error as DatabaseFailure
 from django.db import connections, transaction
 
 from gossip.core.replica.entries import Entry
-from gossip.runtime.ports import DatabaseLost, EpochOver
+from gossip.runtime.interfaces import DatabaseLost, EpochOver
 from gossip.stores import sqlite
 from gossip.stores.backlog import BacklogBatch
 from gossip.stores.damage import note_dropped, replace_damaged

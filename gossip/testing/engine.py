@@ -12,9 +12,9 @@ from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView
 from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.runtime.driver import Driver, JournalFactory
-from gossip.runtime.in_process import InProcessPort
+from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Histogram
-from gossip.runtime.ports import Committed, DialRefused, Failed, FetchRefused, Hub, Journal
+from gossip.runtime.interfaces import Committed, DialRefused, Failed, FetchRefused, Hub, Journal
 from gossip.runtime.timers import instant
 from gossip.testing.messages import MessageRecorder
 from gossip.testing.resettable import ResettableNode, SavedState
@@ -98,7 +98,7 @@ class MemoryEngine:
         self._driver = Driver(
             self.node, dialer=_refuse_dial, fetcher=_refuse_fetch, journal=journal
         )
-        self.port = _Port(self.node, self._driver, self)
+        self.interface = _TestNode(self.node, self._driver, self)
         self.recorder = MessageRecorder()
         self.hub: Hub = self._driver
         self.reasons: tuple[str, ...] = ()
@@ -159,7 +159,7 @@ class MemoryEngine:
                 self._driver.feed.member(notice)
 
 
-class _Port(InProcessPort):
+class _TestNode(InProcessNode):
     def __init__(self, node: ResettableNode, driver: Driver, engine: MemoryEngine) -> None:
         super().__init__(node, driver, engine)
         self._engine = engine

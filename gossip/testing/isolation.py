@@ -19,7 +19,7 @@ from types import FrameType
 from typing import Final, NamedTuple, cast
 from unittest import TestCase
 
-from gossip.runtime.ports import NodePort
+from gossip.runtime.interfaces import NodeInterface
 from gossip.runtime.tasks import running_loop
 from gossip.testing.engine import MemoryEngine
 from gossip.testing.loop import BackgroundLoop
@@ -57,13 +57,13 @@ class ScopedEngine:
         self._lock = threading.RLock()
 
     @property
-    def port(self) -> NodePort:
+    def interface(self) -> NodeInterface:
         """The interface to the node.
 
         A test's first access saves the node's state, so that the test's writes can be undone.
         """
         self.enter()
-        return self.engine.port
+        return self.engine.interface
 
     def enter(self) -> None:
         """Undo the writes of finished tests, classes and modules.
@@ -72,7 +72,7 @@ class ScopedEngine:
         """
         # Do nothing between tests, or in the node's own thread. Code in that thread runs on behalf
         # of a call from another thread, which has already called `enter()`.
-        if running_loop() is self.engine.port.loop or (scopes := _scopes()) is None:
+        if running_loop() is self.engine.interface.loop or (scopes := _scopes()) is None:
             return
         with self._lock:
             if any(scope not in scopes.running for scope, _ in self._saved):
@@ -138,9 +138,9 @@ class Isolation:
         self._inherited: ScopedEngine | None = None
         """After a fork, the parent's node. Its thread doesn't exist in this process."""
 
-    def reader(self) -> NodePort | None:
+    def reader(self) -> NodeInterface | None:
         """Return the node's interface, or None until the first write has started the node."""
-        return self.writer().port if self._node or self._inherited else None
+        return self.writer().interface if self._node or self._inherited else None
 
     def writer(self) -> ScopedEngine:
         """Return the node, and start it if necessary."""

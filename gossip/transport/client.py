@@ -14,7 +14,7 @@ from websockets.exceptions import ConnectionClosed, InvalidHandshake, InvalidSta
 from gossip.core.effects import Dial
 from gossip.core.members.admission_rules import Admission
 from gossip.core.wire.addresses import place, without_final_dot
-from gossip.runtime.ports import DialRefused, Hub, OpenLink
+from gossip.runtime.interfaces import DialRefused, Hub, OpenLink
 from gossip.runtime.websocket import (
     MESSAGE_LIMIT,
     PING_INTERVAL,

@@ -16,7 +16,7 @@ import h11
 
 from gossip.core.effects import Fetch
 from gossip.core.wire.addresses import place, without_final_dot
-from gossip.runtime.ports import FetchRefused
+from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.connecting import ConnectFailed, connect_first
 from gossip.transport.resolver import Candidates, Resolver
 from gossip.transport.tls import PeerTls

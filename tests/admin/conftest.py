@@ -5,8 +5,8 @@ from pytest_django import Settings
 
 from gossip.runtime import registry
 from gossip.testing.loop import BackgroundLoop
-from tests.api.conftest import FakeNode
-from tests.support.fake_node import FakePort
+from tests.api.conftest import FakeHandle
+from tests.support.fake_node import FakeNode
 
 
 @pytest.fixture(autouse=True)
@@ -16,15 +16,15 @@ def quick_passwords(settings: Settings) -> None:
 
 
 @pytest.fixture
-def port() -> Iterator[FakePort]:
+def fake() -> Iterator[FakeNode]:
     """A fake node that runs in a background thread, and that `gossip.services` talks to."""
 
-    async def make() -> FakePort:
-        return FakePort()
+    async def make() -> FakeNode:
+        return FakeNode()
 
     with BackgroundLoop() as background:
         fake = background.run(make())
-        node = FakeNode(fake)
+        node = FakeHandle(fake)
         registry.register(node)
         yield fake
         registry.unregister(node)

@@ -15,7 +15,7 @@ from gossip.admin import tables
 from gossip.core.errors import WriteRefused
 from gossip.core.replica.entries import Entry
 from gossip.stores.rows import upsert_entries
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.forms import open_form
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
@@ -60,25 +60,25 @@ def browse(client: Client, name: str, *texts: str) -> str:
 
 
 def test_dead_member_can_be_removed_in_custom_admin_site(
-    client: Client, port: FakePort, name: str
+    client: Client, fake: FakeNode, name: str
 ) -> None:
-    port.know("0xa", "lost", name="zulu")
+    fake.know("0xa", "lost", name="zulu")
     address = link(browse(client, name, "Members"), "Forget…")
     page = open_form(client, address).submit("Forget").text
     assert "Forgotten: zulu" in page
     assert f"The {name} of the shop" in page
-    assert port.views == []
+    assert fake.views == []
 
 
-def test_index_links_to_history_and_node(client: Client, port: FakePort, name: str) -> None:
-    port.past.add(1, "peer_removed", "0xa", "node3")
+def test_index_links_to_history_and_node(client: Client, fake: FakeNode, name: str) -> None:
+    fake.past.add(1, "peer_removed", "0xa", "node3")
     assert "node3 is lost" in browse(client, name, "History")
     assert "Refused input" in browse(client, name, "Node")
 
 
-def test_history_footer_counts_events(client: Client, port: FakePort) -> None:
+def test_history_footer_counts_events(client: Client, fake: FakeNode) -> None:
     for number, footer in enumerate(("1 event", "2 events"), start=1):
-        port.past.add(number, "peer_removed", "0xa", "node3")
+        fake.past.add(number, "peer_removed", "0xa", "node3")
         page = browse(client, "admin", "History")
         assert re.search(rf"\b{footer}\b", page.partition('class="paginator"')[2])
         assert "Events" not in page
@@ -102,7 +102,7 @@ def test_old_urls_and_url_names_redirect(
 
 @pytest.mark.parametrize("page", ["Members", "History", "Node"])
 def test_members_history_and_node_pages_do_not_query_node_database(
-    client: Client, port: FakePort, page: str
+    client: Client, fake: FakeNode, page: str
 ) -> None:
     """These pages must work with Redis, where the node's SQLite file may be on another machine."""
     with CaptureQueriesContext(connection) as queries:
@@ -110,8 +110,8 @@ def test_members_history_and_node_pages_do_not_query_node_database(
     assert [query for query in queries if "gossip_" in query["sql"]] == []
 
 
-def test_view_only_user_cannot_forget_members(client: Client, port: FakePort) -> None:
-    port.know("0xa", "lost")
+def test_view_only_user_cannot_forget_members(client: Client, fake: FakeNode) -> None:
+    fake.know("0xa", "lost")
     address = link(browse(client, "admin", "Members"), "Forget…")
     clerk = User.objects.create_user("clerk", is_staff=True)
     clerk.user_permissions.add(Permission.objects.get(codename="view_peerrow"))
@@ -120,7 +120,7 @@ def test_view_only_user_cannot_forget_members(client: Client, port: FakePort) ->
     assert client.post(address, {"node_id": "0xa"}).status_code == 403
     client.logout()
     assert "/login/" in client.post(address, {"node_id": "0xa"})["Location"]
-    assert len(port.views) == 1
+    assert len(fake.views) == 1
 
 
 def test_failed_entry_deletion_redirects_within_custom_admin_site(
@@ -135,7 +135,7 @@ def test_failed_entry_deletion_redirects_within_custom_admin_site(
     assert answer["Location"] == f"/{name}/gossip/entryrow/"
 
 
-def test_app_index_warning_links_to_node_page_of_same_site(client, port, name):
-    port.know("0xa")
-    port.set_overview(reasons=("clock: far off",))
+def test_app_index_warning_links_to_node_page_of_same_site(client, fake, name):
+    fake.know("0xa")
+    fake.set_overview(reasons=("clock: far off",))
     assert link(client.get(f"/{name}/gossip/").text, "What to do") == f"/{name}/gossip/noderow/"

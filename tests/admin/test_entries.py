@@ -182,8 +182,8 @@ def writers(client: Client) -> list[str]:
     return re.findall(r'title="version \d+">by ([^<]*)', listed(client, "?q=w/")[0])
 
 
-def test_list_shows_escaped_member_names_of_writers(client, port):
-    port.know("0xnamed", "lost", name="<b>web-2")
+def test_list_shows_escaped_member_names_of_writers(client, fake):
+    fake.know("0xnamed", "lost", name="<b>web-2")
     assert writers(client) == ["localhost:3001", "&lt;b&gt;web-2", "0xffffffff…ffffff"]
 
 
@@ -191,11 +191,11 @@ def test_list_shows_writer_ids_when_no_node_is_running(client):
     assert writers(client) == ["0xme", "0xnamed", "0xffffffff…ffffff"]
 
 
-def test_list_shows_writer_ids_when_node_does_not_respond(client, port):
+def test_list_shows_writer_ids_when_node_does_not_respond(client, fake):
     async def silent():
         raise services.Unavailable("no worker")
 
-    port.overview = silent
+    fake.overview = silent
     assert writers(client)[0] == "0xme"
 
 
@@ -305,8 +305,8 @@ def test_cancelling_deletion_returns_to_same_search_and_page(client):
     assert link(confirmation, "No, go back") == LIST + query
 
 
-def test_double_click_on_bulk_delete_reports_no_failure(client, port):
-    port.hold(Entry("long", 1, b"1"))
+def test_double_click_on_bulk_delete_reports_no_failure(client, fake):
+    fake.hold(Entry("long", 1, b"1"))
     form = read_form(select(client, "long", query="?q=long").submit())
     form.submit(follow=False)
     page = form.submit()
@@ -314,8 +314,8 @@ def test_double_click_on_bulk_delete_reports_no_failure(client, port):
     assert read_form(page, having="q")["q"] == "long"
 
 
-def test_failed_bulk_delete_reports_key_at_which_deletion_stopped(client, port):
-    port.refusal = WriteRefused("journal", "the disk is full")
+def test_failed_bulk_delete_reports_key_at_which_deletion_stopped(client, fake):
+    fake.refusal = WriteRefused("journal", "the disk is full")
     [error] = messages(read_form(select(client, "key/00001", "key/00002").submit()).submit())
     assert error.startswith("The deletion stopped at “key/00001”")
     assert "the disk is full" in error

@@ -37,18 +37,18 @@ urlpatterns = [path("office/", office.urls)]
 
 
 @pytest.fixture
-def client(admin_user, port):
+def client(admin_user, fake):
     upsert_entries("default", ENTRIES)
-    port.hold(*ENTRIES)
+    fake.hold(*ENTRIES)
     client = Client(headers={"host": "localhost"})
     client.force_login(admin_user)
     return client
 
 
 @pytest.fixture
-def deleted(port):
+def deleted(fake):
     """A function that returns the keys that the node has deleted."""
-    return lambda: [entry.key for entry in ENTRIES if port._entries[entry.key].value is None]
+    return lambda: [entry.key for entry in ENTRIES if fake._entries[entry.key].value is None]
 
 
 def select(client, *keys):

@@ -40,11 +40,11 @@ def client():
 
 
 @pytest.fixture
-def store(port):
+def store(fake):
     """Return a function that puts an entry in both the node's memory and its database."""
 
     def store(entry):
-        port.hold(entry)
+        fake.hold(entry)
         upsert_entries("default", [entry])
 
     return store
@@ -59,7 +59,7 @@ def history():
     return [entry.get_change_message() for entry in LogEntry.objects.order_by("pk")]
 
 
-def test_added_entry_is_written_and_logged(client, port):
+def test_added_entry_is_written_and_logged(client, fake):
     page = open_form(client, ADD).fill(key="k", value='"mine"').submit("Save")
     assert messages(page) == ["The entry “k” was added successfully."]
     assert (stored(), history()) == (b'"mine"', ["Added."])
@@ -74,14 +74,14 @@ def test_added_entry_is_written_and_logged(client, port):
         ("key", "k" * 513, "bytes"),
     ],
 )
-def test_invalid_input_shows_error_and_stays_in_form(client, port, field, value, expected):
+def test_invalid_input_shows_error_and_stays_in_form(client, fake, field, value, expected):
     page = open_form(client, ADD).fill(**{"key": "k", "value": "1", field: value}).submit()
     [error] = messages(page)
     assert expected in error
     assert read_form(page)[field] == value
 
 
-def test_spaces_around_key_are_preserved(client, port):
+def test_spaces_around_key_are_preserved(client, fake):
     open_form(client, ADD).fill(key=" k ", value="1").submit()
     assert stored(" k ") == b"1"
 
@@ -145,7 +145,7 @@ def test_changing_value_keeps_expiry(client, store):
     assert (written.value, written.expires_at is not None) == (b"2", True)
 
 
-def test_saving_expired_entry_restores_it_without_expiry(client, port):
+def test_saving_expired_entry_restores_it_without_expiry(client, fake):
     upsert_entries("default", [EXPIRED])
     open_form(client, CHANGE).submit()
     [written] = services.entries()
@@ -153,7 +153,7 @@ def test_saving_expired_entry_restores_it_without_expiry(client, port):
 
 
 @pytest.mark.parametrize("text", ['a "b"\nc\n', "\nstarts with a line break", " 42 "])
-def test_plain_text_is_stored_exactly_as_typed(client, port, text):
+def test_plain_text_is_stored_exactly_as_typed(client, fake, text):
     open_form(client, ADD).fill(key="k", value=text).check("as_text").submit()
     assert services.get_value("k") == text
 
@@ -194,7 +194,7 @@ def test_json_is_indented_unless_result_is_too_long(client, store):
         pytest.param("\n".join(["A" * 64] * 30), "\n".join(["A" * 64] * 30), id="certificate"),
     ],
 )
-def test_json_suggested_by_error_stores_intended_value(client, port, typed, meant):
+def test_json_suggested_by_error_stores_intended_value(client, fake, typed, meant):
     page = open_form(client, ADD).fill(key="k", value=typed).submit()
     [error] = messages(page)
     read_form(page).fill(value=error.partition("so type ")[2]).submit()
@@ -202,7 +202,7 @@ def test_json_suggested_by_error_stores_intended_value(client, port, typed, mean
 
 
 @pytest.mark.parametrize("typed", ["{'a': 1}", "1e999"])
-def test_error_for_malformed_json_does_not_suggest_quotes(client, port, typed):
+def test_error_for_malformed_json_does_not_suggest_quotes(client, fake, typed):
     [error] = messages(open_form(client, ADD).fill(key="k", value=typed).submit())
     assert "double quotes" not in error
 
@@ -277,17 +277,17 @@ def test_add_form_does_not_reveal_whether_add_only_user_guessed_existing_value(s
 
 
 @pytest.mark.parametrize("view", ["change", "delete", "history"])
-def test_add_only_user_gets_403_for_admin_pages_of_missing_key(port, view):
+def test_add_only_user_gets_403_for_admin_pages_of_missing_key(fake, view):
     assert logged_in("add").get(f"{LIST}missing/{view}/").status_code == 403
 
 
-def test_empty_plain_text_is_stored_as_empty_string(client, port):
+def test_empty_plain_text_is_stored_as_empty_string(client, fake):
     open_form(client, ADD).fill(key="k").check("as_text").submit()
     assert stored() == b'""'
 
 
 @pytest.mark.parametrize("typed", ["[section]\nname = 1", '"two\nlines"', "two\nlines"])
-def test_error_for_multiline_invalid_json_suggests_plain_text_option(client, port, typed):
+def test_error_for_multiline_invalid_json_suggests_plain_text_option(client, fake, typed):
     [error] = messages(open_form(client, ADD).fill(key="k", value=typed).submit())
     assert "“Plain text”" in error
 

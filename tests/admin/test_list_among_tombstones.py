@@ -24,9 +24,9 @@ def client(admin_user):
     return client
 
 
-def store(port, entries):
+def store(fake, entries):
     upsert_entries("default", entries)
-    port.hold(*entries)
+    fake.hold(*entries)
 
 
 def tombstones(start, stop):
@@ -54,11 +54,11 @@ def keys_and_steps(client, query):
         ("?state=expiring", ["jobs/z"]),
     ],
 )
-def test_database_work_does_not_grow_with_tombstones(client, port, query, expected):
-    store(port, [Entry("jobs/a", 1, b"1"), Entry("jobs/z", 1, b"1", FAR_FUTURE)])
-    store(port, tombstones(0, 2 * MAX_ROWS))
+def test_database_work_does_not_grow_with_tombstones(client, fake, query, expected):
+    store(fake, [Entry("jobs/a", 1, b"1"), Entry("jobs/z", 1, b"1", FAR_FUTURE)])
+    store(fake, tombstones(0, 2 * MAX_ROWS))
     _, before = keys_and_steps(client, query)
-    store(port, tombstones(2 * MAX_ROWS, 8 * MAX_ROWS))
+    store(fake, tombstones(2 * MAX_ROWS, 8 * MAX_ROWS))
     keys, after = keys_and_steps(client, query)
     assert keys == expected
     assert after < 1.5 * before
@@ -67,9 +67,9 @@ def test_database_work_does_not_grow_with_tombstones(client, port, query, expect
 @pytest.mark.parametrize(
     ("trouble", "value"), [("unavailable", Unavailable("no answer")), ("catching_up", True)]
 )
-def test_list_uses_database_if_node_cannot_list(client, port, trouble, value):
-    store(port, [*tombstones(0, 2 * MAX_ROWS), Entry("jobs/z", 1, b"1")])
-    setattr(port, trouble, value)
+def test_list_uses_database_if_node_cannot_list(client, fake, trouble, value):
+    store(fake, [*tombstones(0, 2 * MAX_ROWS), Entry("jobs/z", 1, b"1")])
+    setattr(fake, trouble, value)
     assert keys_and_steps(client, "?state=live")[0] == ["jobs/z"]
 
 
@@ -77,11 +77,11 @@ def test_list_uses_database_if_node_cannot_list(client, port, trouble, value):
 @pytest.mark.parametrize("descending", [False, True])
 @pytest.mark.parametrize("limit", [5, MAX_ROWS])
 def test_result_is_same_whether_node_or_table_supplies_keys(
-    port, monkeypatch, few, descending, limit
+    fake, monkeypatch, few, descending, limit
 ):
     monkeypatch.setattr(changelist, "FEW", few)
     entries = [Entry(f"{number:05}", 1 + number % 3, b"1") for number in range(2_500)]
-    store(port, entries)
+    store(fake, entries)
     rows = EntryRow.objects.filter(version=1)
     found = changelist.first_keys(rows, [""], "", limit, descending=descending, live=True)
     assert found == sorted((entry.key for entry in entries[::3]), reverse=descending)[:limit]

@@ -14,10 +14,10 @@ from django.utils.html import strip_tags
 
 from gossip.conf.loading import load
 from gossip.core.errors import WriteRefused, WriteUnconfirmed
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.interfaces import Unavailable
 from gossip.stores.rows import upsert_peers
 from gossip.utils.reasons import HINTS, hint_for
-from tests.support.fake_node import ME, NOW, FakePort
+from tests.support.fake_node import ME, NOW, FakeNode
 from tests.support.forms import link, messages, open_form, read_form
 
 pytestmark = pytest.mark.django_db
@@ -37,18 +37,18 @@ def client(admin_user: User) -> Client:
     return client
 
 
-def test_pages_show_members_and_history(client: Client, port: FakePort) -> None:
-    port.know("0xa", name="north")
+def test_pages_show_members_and_history(client: Client, fake: FakeNode) -> None:
+    fake.know("0xa", name="north")
     assert "north" in client.get(MEMBERS).content.decode()
-    port.past.add(1, "peer_removed", "0xa", "node3")
+    fake.past.add(1, "peer_removed", "0xa", "node3")
     assert "node3 is lost" in client.get(HISTORY).content.decode()
 
 
 def test_silent_member_with_open_socket_is_shown_as_not_responding(
-    client: Client, port: FakePort
+    client: Client, fake: FakeNode
 ) -> None:
-    port.know("0xa", "suspected")
-    port.views = [msgspec.structs.replace(port.views[0], linked=True, silent_since=1)]
+    fake.know("0xa", "suspected")
+    fake.views = [msgspec.structs.replace(fake.views[0], linked=True, silent_since=1)]
     page = client.get(MEMBERS).content.decode()
     assert ">not responding</td>" in page
 
@@ -65,13 +65,13 @@ def table(page: str) -> list[dict[str, str]]:
 
 
 def test_member_list_shows_problems_first_and_offers_forget_only_for_disconnected_members(
-    client: Client, port: FakePort
+    client: Client, fake: FakeNode
 ) -> None:
-    port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
-    port.know("0xa", name="a", last_seen=NOW - 3_000)
-    port.views = [msgspec.structs.replace(port.views[0], linked=True, encryption="none")]
-    port.know("0x1", "inactive", name="b", last_seen=NOW - 9_000)
-    port.know("0x2", "lost", name="z", last_seen=NOW - 5_000)
+    fake.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
+    fake.know("0xa", name="a", last_seen=NOW - 3_000)
+    fake.views = [msgspec.structs.replace(fake.views[0], linked=True, encryption="none")]
+    fake.know("0x1", "inactive", name="b", last_seen=NOW - 9_000)
+    fake.know("0x2", "lost", name="z", last_seen=NOW - 5_000)
     rows = table(client.get(MEMBERS).text)
     assert [(it["Member"], it["Status"], it["Connection"], it["Last seen"]) for it in rows] == [
         ("z", "lost Forget…", "none", "5 s ago"),
@@ -95,23 +95,23 @@ def test_no_node_message_formats_command_as_code(client: Client) -> None:
     assert "<code>manage.py rungossip</code>" in client.get(MEMBERS).text
 
 
-def test_old_forget_url_forgets_member(client: Client, port: FakePort) -> None:
-    port.know("0xa", "inactive")
+def test_old_forget_url_forgets_member(client: Client, fake: FakeNode) -> None:
+    fake.know("0xa", "inactive")
     open_form(client, "/admin/now/members/forget/?node_id=0xa").submit("Forget")
-    assert port.views == []
+    assert fake.views == []
 
 
 @pytest.mark.parametrize("path", [*PAGES, "/admin/", "/admin/gossip/entryrow/"])
-def test_pages_open_while_node_catches_up(client: Client, port: FakePort, path: str) -> None:
-    port.fall_behind()
+def test_pages_open_while_node_catches_up(client: Client, fake: FakeNode, path: str) -> None:
+    fake.fall_behind()
     assert client.get(path).status_code == 200
 
 
 @pytest.mark.parametrize("reason", ["quota", "behind", "damaged"])
 def test_entry_form_shows_write_rejection_and_keeps_input(
-    client: Client, port: FakePort, reason: str
+    client: Client, fake: FakeNode, reason: str
 ) -> None:
-    port.refusal = WriteRefused(reason, "the words of the node")
+    fake.refusal = WriteRefused(reason, "the words of the node")
     form = {"key": "k", "value": "12345", "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
     assert "Nothing was changed: the words of the node" in page
@@ -120,39 +120,39 @@ def test_entry_form_shows_write_rejection_and_keeps_input(
 
 
 def test_rejected_write_shows_message_as_text_and_hint_for_full_disk(
-    client: Client, port: FakePort
+    client: Client, fake: FakeNode
 ) -> None:
-    port.refusal = WriteRefused("journal", "<b>`x`</b>: database or disk is full")
+    fake.refusal = WriteRefused("journal", "<b>`x`</b>: database or disk is full")
     form = {"key": "k", "value": "1", "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form).content.decode()
     assert "&lt;b&gt;`x`&lt;/b&gt;: database or disk is full. " in page
     assert hint_for("journal", "database or disk is full") in unescape(page)
 
 
-def test_all_dead_members_can_be_removed_with_one_form(client: Client, port: FakePort) -> None:
+def test_all_dead_members_can_be_removed_with_one_form(client: Client, fake: FakeNode) -> None:
     for node_id, status in {"0xa": "lost", "0xb": "lost", "0xc": "active"}.items():
-        port.know(node_id, status)
-    port.set_overview(lost=2)
+        fake.know(node_id, status)
+    fake.set_overview(lost=2)
     open_form(client, link(client.get(MEMBERS), "Forget 2 lost members…")).submit("Forget")
-    assert [view.record.node_id for view in port.views] == ["0xc"]
+    assert [view.record.node_id for view in fake.views] == ["0xc"]
 
 
 def test_form_for_removing_many_members_stays_below_django_field_limit(
-    client: Client, port: FakePort
+    client: Client, fake: FakeNode
 ) -> None:
     for number in range(1_001):
-        port.know(f"0x{number}", "lost")
+        fake.know(f"0x{number}", "lost")
     confirmation = client.get(FORGET)
     assert "the other 501 lost members" in confirmation.text
     read_form(confirmation).submit("Forget")
-    assert len(port.views) == 501
+    assert len(fake.views) == 501
 
 
 @pytest.mark.parametrize("path", PAGES)
 def test_pages_return_503_while_node_is_unavailable(
-    client: Client, port: FakePort, path: str
+    client: Client, fake: FakeNode, path: str
 ) -> None:
-    port.unavailable = Unavailable("the <view> does not answer")
+    fake.unavailable = Unavailable("the <view> does not answer")
     answer = client.get(path)
     assert answer.status_code == 503
     assert "There is nothing to show: the &lt;view&gt; does not answer." in answer.text
@@ -160,21 +160,21 @@ def test_pages_return_503_while_node_is_unavailable(
 
 
 def test_forget_reports_unavailable_node_once_and_changes_nothing(
-    client: Client, port: FakePort
+    client: Client, fake: FakeNode
 ) -> None:
-    port.know("0xa", "inactive")
-    port.unavailable = Unavailable("the view does not answer")
+    fake.know("0xa", "inactive")
+    fake.unavailable = Unavailable("the view does not answer")
     answer = client.post("/admin/now/members/forget/", {"node_id": ["0xa", "0xb"]}, follow=True)
     assert answer.text.count('<li class="error">The view does not answer') == 1
     assert not LogEntry.objects.exists()
-    assert [view.record.node_id for view in port.views] == ["0xa"]
+    assert [view.record.node_id for view in fake.views] == ["0xa"]
 
 
 def test_member_search_ignores_case_and_combines_with_status_filter(
-    client: Client, port: FakePort
+    client: Client, fake: FakeNode
 ) -> None:
-    port.know("0xa", region="Zürich")
-    port.know("0xb", "lost", region="zürich\u202e")
+    fake.know("0xa", region="Zürich")
+    fake.know("0xb", "lost", region="zürich\u202e")
     page = client.get(f"{MEMBERS}?q=ZÜR").content.decode()
     assert "2 members" in page
     assert r"zürich\u202e" in client.get(f"{MEMBERS}0xb/change/").text
@@ -183,16 +183,16 @@ def test_member_search_ignores_case_and_combines_with_status_filter(
 
 
 @pytest.mark.parametrize("query", ["only=dead", "region=north", "seen=earlier"])
-def test_unknown_filter_is_dropped_with_warning(client: Client, port: FakePort, query: str) -> None:
-    port.know("0xa", name="north")
+def test_unknown_filter_is_dropped_with_warning(client: Client, fake: FakeNode, query: str) -> None:
+    fake.know("0xa", name="north")
     page = client.get(f"{MEMBERS}?q=north&{query}", follow=True).text
     assert "a filter that this page doesn&#x27;t support" in page
     assert [row["Member"] for row in table(page)] == ["north"]
 
 
-def test_member_list_is_paginated(client: Client, port: FakePort) -> None:
+def test_member_list_is_paginated(client: Client, fake: FakeNode) -> None:
     for number in range(150):
-        port.know(f"0x{number}", name=f"n{number:03}")
+        fake.know(f"0x{number}", name=f"n{number:03}")
     assert table(client.get(f"{MEMBERS}?p=2").text)[0]["Member"] == "n099"
     assert link(client.get(MEMBERS), "Show all") is None
     assert link(client.get(f"{MEMBERS}?q=n0"), "Show all") is not None
@@ -200,17 +200,17 @@ def test_member_list_is_paginated(client: Client, port: FakePort) -> None:
     assert table(bookmarked.text)[0]["Member"] == "n099"
 
 
-def test_history_trouble_filter_shows_only_problem_events(client: Client, port: FakePort) -> None:
-    port.past.add(1, "peer_removed", "0xa", "node3")
-    port.past.add(2, "peer_joined", "0xa", "node3")
+def test_history_trouble_filter_shows_only_problem_events(client: Client, fake: FakeNode) -> None:
+    fake.past.add(1, "peer_removed", "0xa", "node3")
+    fake.past.add(2, "peer_joined", "0xa", "node3")
     page = client.get(f"{HISTORY}?q=NODE3&only=trouble").content.decode()
     assert ("node3 is lost" in page, "node3 joined" in page) == (True, False)
 
 
-def test_member_page_shows_history_only_with_permission(client: Client, port: FakePort) -> None:
-    port.know("a/..", "lost", name="<b>zulu")
-    port.past.add(1, "peer_removed", "a/..", "zulu")
-    port.past.add(2, "peer_removed", "0xb", "other")
+def test_member_page_shows_history_only_with_permission(client: Client, fake: FakeNode) -> None:
+    fake.know("a/..", "lost", name="<b>zulu")
+    fake.past.add(1, "peer_removed", "a/..", "zulu")
+    fake.past.add(2, "peer_removed", "0xb", "other")
     address = re.findall(r'href="([^"]*/change/)"', client.get(MEMBERS).text)[0]
     page = client.get(address).text
     assert [it in page for it in ("zulu is lost", "Forget…")] == [True, True]
@@ -221,9 +221,9 @@ def test_member_page_shows_history_only_with_permission(client: Client, port: Fa
     assert [it in page for it in ("zulu", "zulu is lost", "Forget…")] == [True, False, False]
 
 
-def test_node_page_explains_each_health_reason(client: Client, port: FakePort) -> None:
-    port.know("0xa")
-    port.set_overview(reasons=("clock: <far> off", "quota: full"))
+def test_node_page_explains_each_health_reason(client: Client, fake: FakeNode) -> None:
+    fake.know("0xa")
+    fake.set_overview(reasons=("clock: <far> off", "quota: full"))
     page = client.get(NODE).text
     wanted = ">degraded<", "clock: &lt;far&gt; off", "with NTP", "quota: full", "1 active"
     assert [text for text in wanted if text not in page] == []
@@ -252,11 +252,11 @@ def test_node_page_explains_each_health_reason(client: Client, port: FakePort) -
     ],
 )
 def test_pages_show_one_health_warning_unless_node_is_healthy_or_standalone(
-    client, port, settings, path, active, reasons, peers, warning
+    client, fake, settings, path, active, reasons, peers, warning
 ):
     settings.GOSSIP = replace(settings.GOSSIP, bootstrap_peers=peers)
-    port.know("0xa", "active" if active else "inactive")
-    port.set_overview(reasons=reasons)
+    fake.know("0xa", "active" if active else "inactive")
+    fake.set_overview(reasons=reasons)
     for _ in range(2):
         shown = re.findall(r'"warning">This node is (.*?)\.', client.get(path).text)
         assert shown == ([warning] if warning else [])
@@ -270,15 +270,15 @@ def test_login_page_explains_how_to_create_first_user() -> None:
     assert "createsuperuser" not in stranger.get("/admin/login/").text
 
 
-def test_member_list_shows_tags_and_searches_by_tag(client: Client, port: FakePort) -> None:
-    port.know("0xa", tags={"role": "signer", "note": "<b>"})
-    port.know("0xb", tags={"role": "idle"})
+def test_member_list_shows_tags_and_searches_by_tag(client: Client, fake: FakeNode) -> None:
+    fake.know("0xa", tags={"role": "signer", "note": "<b>"})
+    fake.know("0xb", tags={"role": "idle"})
     page = client.get(MEMBERS, {"q": "role=signer"}).content.decode()
     assert re.findall(r'class="tag">(.*?)<', page) == ["role=signer", "note=&lt;b&gt;"]
 
 
 def test_value_with_rounded_number_and_duplicate_key_is_saved_with_warnings(
-    client: Client, port: FakePort
+    client: Client, fake: FakeNode
 ) -> None:
     form = {"key": "k", "value": '{"<b>": 1, "<b>": 9007199254740993}', "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form, follow=True).content.decode()
@@ -288,9 +288,9 @@ def test_value_with_rounded_number_and_duplicate_key_is_saved_with_warnings(
 
 
 def test_under_replicated_write_shows_warning_and_is_recorded_in_admin_log(
-    client: Client, port: FakePort
+    client: Client, fake: FakeNode
 ) -> None:
-    port.refusal = WriteUnconfirmed(1, "the write has too few copies")
+    fake.refusal = WriteUnconfirmed(1, "the write has too few copies")
     form = {"key": "k", "value": "1", "seen": "0"}
     page = client.post("/admin/gossip/entryrow/add/", form, follow=True).content.decode()
     assert "he write has too few copies" in page
@@ -336,7 +336,7 @@ def fields(page: str) -> dict[str, str]:
     return {label: " ".join(unescape(strip_tags(html)).split()) for label, html in found}
 
 
-def test_node_page_shows_all_nine_gossip_protocol_settings(client, port, settings, tmp_path):
+def test_node_page_shows_all_nine_gossip_protocol_settings(client, fake, settings, tmp_path):
     variables = {
         "GOSSIP_BOOTSTRAP_PEERS": "ws://a:1/ws",
         "GOSSIP_INTERVAL": "1234",
@@ -362,7 +362,7 @@ def test_node_page_shows_all_nine_gossip_protocol_settings(client, port, setting
 
 
 def test_node_page_shows_auto_for_unset_hop_limit_and_suspicion_timeout(
-    client, port, settings, tmp_path
+    client, fake, settings, tmp_path
 ):
     settings.GOSSIP = load({}, tmp_path)
     shown = fields(client.get(NODE).text)
@@ -370,19 +370,19 @@ def test_node_page_shows_auto_for_unset_hop_limit_and_suspicion_timeout(
     assert shown["Suspicion timeout"].startswith("auto (")
 
 
-def test_node_page_marks_setting_that_differs_between_processes(client, port):
-    port.set_overview(reasons=("settings: the processes of this node differ in GOSSIP_FANOUT",))
+def test_node_page_marks_setting_that_differs_between_processes(client, fake):
+    fake.set_overview(reasons=("settings: the processes of this node differ in GOSSIP_FANOUT",))
     shown = fields(client.get(NODE).text)
     assert [label for label, text in shown.items() if "worker may be using" in text] == ["Fanout"]
 
 
-def test_entry_page_warns_while_worker_does_not_respond(client, port):
-    port.unavailable = Unavailable("the worker does not respond")
+def test_entry_page_warns_while_worker_does_not_respond(client, fake):
+    fake.unavailable = Unavailable("the worker does not respond")
     assert '"warning">The worker does not respond.' in client.get(f"{ENTRIES}add/").text
 
 
-def test_forget_returns_to_filtered_list_and_appears_in_recent_actions(client, port):
-    port.know("0xa", "lost", name="zulu")
+def test_forget_returns_to_filtered_list_and_appears_in_recent_actions(client, fake):
+    fake.know("0xa", "lost", name="zulu")
     confirmation = client.get(link(client.get(f"{MEMBERS}?q=zu&only=lost"), "Forget…"))
     assert link(confirmation, "No, go back") == f"{MEMBERS}?q=zu&only=lost"
     response = read_form(confirmation).submit("Forget")
@@ -410,7 +410,7 @@ def test_member_list_is_read_from_database_while_no_node_runs(client):
         ("view_entryrow", {"aside"}),
     ],
 )
-def test_old_urls_require_same_permissions_as_target_pages(client, port, permission, allowed):
+def test_old_urls_require_same_permissions_as_target_pages(client, fake, permission, allowed):
     client.force_login(clerk := User.objects.create_user("clerk", is_staff=True))
     clerk.user_permissions.add(Permission.objects.get(codename=permission))
     for name in "members", "forget", "history", "refused", "aside":
@@ -428,14 +428,14 @@ def test_createsuperuser_hint_avoids_manage_py_in_wheel_installation(monkeypatch
 
 
 @pytest.mark.parametrize("query", ["", "?only=unknown"])
-def test_change_history_of_member_lists_log_entries_instead_of_members(client, port, query):
-    port.know("0xa")
+def test_change_history_of_member_lists_log_entries_instead_of_members(client, fake, query):
+    fake.know("0xa")
     page = client.get(f"{MEMBERS}0xa/history/{query}")
     assert list(page.context["action_list"]) == []
 
 
-def test_change_history_does_not_reveal_members_to_user_without_permission(client, port):
-    port.know("0xa")
+def test_change_history_does_not_reveal_members_to_user_without_permission(client, fake):
+    fake.know("0xa")
     client.force_login(User.objects.create_user("nobody", is_staff=True))
     for node_id in ("0xa", "0xb"):
         assert client.get(f"{MEMBERS}{node_id}/history/").status_code == 403

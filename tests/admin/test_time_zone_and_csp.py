@@ -32,17 +32,17 @@ def client(admin_user):
     return client
 
 
-def store(port, expires_at=None):
+def store(fake, expires_at=None):
     entry = Entry("licence", 5, b"1", expires_at)
-    port.hold(entry)
+    fake.hold(entry)
     upsert_entries("default", [entry])
 
 
 @pytest.mark.parametrize("page", ENTRY_PAGES)
-def test_admin_of_site_shows_times_in_current_time_zone(client, port, settings, page):
+def test_admin_of_site_shows_times_in_current_time_zone(client, fake, settings, page):
     settings.GOSSIP = replace(settings.GOSSIP, embedded=True)
     settings.TIME_ZONE = "Asia/Tokyo"
-    store(port, YEAR_2100)
+    store(fake, YEAR_2100)
     assert "2100-01-01 09:00:00 JST" in client.get(page).text
     with timezone.override("Europe/Berlin"):
         assert "2100-01-01 01:00:00 CET" in client.get(page).text
@@ -52,9 +52,9 @@ def test_admin_of_site_shows_times_in_current_time_zone(client, port, settings, 
 @pytest.mark.parametrize(
     ("zone", "shown"), [("Europe/Berlin", "23:59:59 UTC"), ("America/New_York", "18:59:59 EST")]
 )
-def test_expiry_at_end_of_year_9999_is_shown(client, port, settings, page, zone, shown):
+def test_expiry_at_end_of_year_9999_is_shown(client, fake, settings, page, zone, shown):
     settings.TIME_ZONE = zone
-    store(port, END_OF_9999)
+    store(fake, END_OF_9999)
     assert f"9999-12-31 {shown}" in client.get(page).text
 
 
@@ -95,8 +95,8 @@ def nonce_policy(settings):
         *(f"{ENTRIES}licence/history/", f"{ENTRIES}licence/delete/", f"{ENTRIES}add/"),
     ],
 )
-def test_stylesheets_and_scripts_have_csp_nonce(client, port, page):
-    store(port)
+def test_stylesheets_and_scripts_have_csp_nonce(client, fake, page):
+    store(fake)
     response = client.get(page, follow=True)
     assert response.status_code == 200
     nonce = "abc"
@@ -110,8 +110,8 @@ def test_stylesheets_and_scripts_have_csp_nonce(client, port, page):
     assert [tag for tag in tags if f'nonce="{nonce}"' not in tag] == []
 
 
-def test_pages_have_no_nonce_without_csp(client, port):
-    store(port)
+def test_pages_have_no_nonce_without_csp(client, fake):
+    store(fake)
     for page in ("/admin/gossip/", f"{ENTRIES}licence/history/"):
         response = client.get(page)
         assert (response.status_code, "nonce" in response.text) == (200, False)

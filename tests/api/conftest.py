@@ -11,17 +11,17 @@ from django.test import override_settings
 
 from gossip.api.handler import ApiHandler
 from gossip.runtime import registry
-from gossip.runtime.ports import Hub
-from tests.support.fake_node import FakePort
+from gossip.runtime.interfaces import Hub
+from tests.support.fake_node import FakeNode
 
 Configure: TypeAlias = Callable[..., httpx.AsyncClient]
 
 
-class FakeNode:
-    """A fake running node, whose data comes from a `FakePort`."""
+class FakeHandle:
+    """What the registry holds for a `FakeNode`."""
 
-    def __init__(self, port: FakePort) -> None:
-        self.port = port
+    def __init__(self, fake: FakeNode) -> None:
+        self.interface = fake
         self.reasons: tuple[str, ...] = ()
 
     @property
@@ -30,18 +30,18 @@ class FakeNode:
 
 
 @pytest.fixture
-async def node() -> AsyncIterator[FakeNode]:
+async def node() -> AsyncIterator[FakeHandle]:
     """Register a fake node as the node that runs in this process."""
-    fake = FakeNode(FakePort())
-    registry.register(fake)
-    yield fake
-    registry.unregister(fake)
+    handle = FakeHandle(FakeNode())
+    registry.register(handle)
+    yield handle
+    registry.unregister(handle)
 
 
 @pytest.fixture
-def port(node: FakeNode) -> FakePort:
-    """The fake node's `FakePort`, through which tests set its data and members."""
-    return node.port
+def fake(node: FakeHandle) -> FakeNode:
+    """The registered `FakeNode`, through which tests set its data and members."""
+    return node.interface
 
 
 @pytest.fixture
@@ -66,6 +66,6 @@ def configure() -> Iterator[Configure]:
 
 
 @pytest.fixture
-def client(configure: Configure, port: FakePort) -> httpx.AsyncClient:
+def client(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
     """An HTTP client on loopback, for a node with default settings."""
     return configure()

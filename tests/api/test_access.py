@@ -10,7 +10,7 @@ from gossip.api.schema import document
 from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 TOKENS = frozenset({"first-token", "second-token"})
 REMOTE = "192.0.2.7"
@@ -26,22 +26,22 @@ async def write(client: httpx.AsyncClient, **headers: str) -> httpx.Response:
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "127.8.9.10", "::1", "::ffff:127.0.0.1"])
 async def test_a_client_on_this_machine_may_write_without_a_token(
-    configure: Configure, port: FakePort, address: str
+    configure: Configure, fake: FakeNode, address: str
 ) -> None:
     assert (await write(configure(address=address))).status_code == 201
 
 
 @pytest.mark.parametrize("address", [REMOTE, "::ffff:192.0.2.7", "2001:db8::1", "", "unix:"])
 async def test_a_remote_client_may_not_write_without_a_token(
-    configure: Configure, port: FakePort, address: str
+    configure: Configure, fake: FakeNode, address: str
 ) -> None:
     answer = await write(configure(address=address))
     assert answer.status_code == 403
     assert "GOSSIP_API_TOKENS" in answer.json()["message"]
-    assert await port.get("k") is None
+    assert await fake.get("k") is None
 
 
-async def test_a_client_without_an_address_may_not_write(port: FakePort) -> None:
+async def test_a_client_without_an_address_may_not_write(fake: FakeNode) -> None:
     request = scope("DELETE", b"/gossip/data/k", client=None)
     assert (await ask(ApiHandler(), request)).status == 403
 
@@ -51,12 +51,12 @@ async def test_a_client_without_an_address_may_not_write(port: FakePort) -> None
     ["X_Forwarded_For", "X_Forwarded_Proto", "X_Forwarded_Host", "Forwarded", "Via", "X_Real_IP"],
 )
 async def test_a_proxy_on_this_machine_may_not_write_without_a_token(
-    client: httpx.AsyncClient, port: FakePort, header: str
+    client: httpx.AsyncClient, fake: FakeNode, header: str
 ) -> None:
     answer = await write(client, **{header: "127.0.0.1"})
     assert answer.status_code == 403
     assert "proxy" in answer.json()["message"]
-    assert await port.get("k") is None
+    assert await fake.get("k") is None
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ async def test_a_proxy_on_this_machine_may_not_write_without_a_token(
     ],
 )
 async def test_an_exposed_node_refuses_writes_without_a_token(
-    configure: Configure, port: FakePort, exposed: dict[str, object]
+    configure: Configure, fake: FakeNode, exposed: dict[str, object]
 ) -> None:
     answer = await write(configure(**exposed))
     assert answer.status_code == 403
@@ -78,7 +78,7 @@ async def test_an_exposed_node_refuses_writes_without_a_token(
 
 
 async def test_write_without_token_is_refused_if_node_does_not_know_its_bind_address(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     """Under a third-party ASGI server, the node relies on the `HOST` variable for the address."""
     message = (await write(configure(binds_itself=False))).json()["message"]
@@ -89,7 +89,7 @@ async def test_write_without_token_is_refused_if_node_does_not_know_its_bind_add
 
 
 async def test_refused_write_suggests_api_token_if_node_is_embedded_in_django_site(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     message = (await write(configure(binds_itself=False, embedded=True))).json()["message"]
     assert "GOSSIP_API_TOKENS" in message
@@ -98,16 +98,16 @@ async def test_refused_write_suggests_api_token_if_node_is_embedded_in_django_si
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 async def test_remote_put_and_delete_without_token_are_refused(
-    configure: Configure, port: FakePort, method: str
+    configure: Configure, fake: FakeNode, method: str
 ) -> None:
-    port.hold(Entry("k", 5, b"1"))
+    fake.hold(Entry("k", 5, b"1"))
     client = configure(address=REMOTE)
     assert (await client.request(method, "/gossip/data/k", json=2)).status_code == 403
-    assert await port.get("k") == Entry("k", 5, b"1")
+    assert await fake.get("k") == Entry("k", 5, b"1")
 
 
-async def test_anybody_may_read_by_default(configure: Configure, port: FakePort) -> None:
-    port.hold(Entry("k", 5, b"1"))
+async def test_anybody_may_read_by_default(configure: Configure, fake: FakeNode) -> None:
+    fake.hold(Entry("k", 5, b"1"))
     client = configure(address=REMOTE, host="0.0.0.0", api_tokens=TOKENS)
     for path in ("/gossip/data", "/gossip/data/k", "/gossip/state", "/gossip/peers"):
         assert (await client.get(path)).status_code == 200
@@ -120,7 +120,7 @@ async def test_anybody_may_read_by_default(configure: Configure, port: FakePort)
     "header", ["Bearer first-token", "bearer  second-token", "BEARER first-token"]
 )
 async def test_a_valid_token_lets_any_client_write(
-    configure: Configure, port: FakePort, header: str
+    configure: Configure, fake: FakeNode, header: str
 ) -> None:
     client = configure(address=REMOTE, host="0.0.0.0", api_tokens=TOKENS)
     answer = await write(client, Authorization=header, X_Forwarded_For="192.0.2.9")
@@ -142,32 +142,32 @@ async def test_a_valid_token_lets_any_client_write(
     ],
 )
 async def test_a_missing_or_wrong_token_is_refused_with_401(
-    configure: Configure, port: FakePort, header: str
+    configure: Configure, fake: FakeNode, header: str
 ) -> None:
     answer = await write(configure(api_tokens=TOKENS), Authorization=header)
     assert answer.status_code == 401
     assert answer.headers["WWW-Authenticate"] == 'Bearer realm="gossip"'
     assert "GOSSIP_API_TOKENS" in answer.json()["message"]
     assert "first-token" not in answer.text
-    assert await port.get("k") is None
+    assert await fake.get("k") is None
 
 
 async def test_basic_auth_meant_for_proxy_is_not_accepted_as_token(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     answer = await write(configure(api_tokens=TOKENS), Authorization="Basic b3BlcmF0b3I6eA==")
     assert answer.status_code == 401
     assert "login of a proxy" in answer.json()["message"]
 
 
-async def test_a_token_of_non_ascii_bytes_is_refused(configure: Configure, port: FakePort) -> None:
+async def test_a_token_of_non_ascii_bytes_is_refused(configure: Configure, fake: FakeNode) -> None:
     headers = {"Authorization": b"Bearer \xff\xe9"}
     answer = await configure(api_tokens=TOKENS).delete("/gossip/data/k", headers=headers)  # type: ignore[arg-type]
     assert answer.status_code == 401
 
 
 async def test_an_unsupported_method_gets_405_without_a_token(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     assert (await configure(api_tokens=TOKENS).put("/gossip/data")).status_code == 405
 
@@ -183,16 +183,16 @@ async def test_an_unsupported_method_gets_405_without_a_token(
     ],
 )
 async def test_write_from_foreign_origin_is_refused(
-    client: httpx.AsyncClient, port: FakePort, origin: str
+    client: httpx.AsyncClient, fake: FakeNode, origin: str
 ) -> None:
     answer = await write(client, Origin=origin)
     assert answer.status_code == 403
     assert "GOSSIP_CORS_ORIGINS" in answer.json()["message"]
-    assert await port.get("k") is None
+    assert await fake.get("k") is None
 
 
 async def test_write_from_foreign_origin_is_refused_even_with_token(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     client = configure(api_tokens=TOKENS)
     answer = await write(client, Origin="https://evil.example", Authorization="Bearer first-token")
@@ -208,7 +208,7 @@ async def test_write_from_foreign_origin_is_refused_even_with_token(
     ],
 )
 async def test_write_from_own_origin_or_cors_origin_is_accepted(
-    configure: Configure, port: FakePort, origin: str
+    configure: Configure, fake: FakeNode, origin: str
 ) -> None:
     client = configure(
         cors_origins=frozenset({"https://app.example"}),
@@ -237,8 +237,8 @@ def password(token: str, user: str = "anybody") -> str:
 
 
 @pytest.fixture
-def closed(configure: Configure, port: FakePort) -> httpx.AsyncClient:
-    port.hold(Entry("k", 5, b"1"))
+def closed(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
+    fake.hold(Entry("k", 5, b"1"))
     return configure(api_tokens=TOKENS, reads_need_token=True)
 
 
@@ -280,14 +280,14 @@ async def test_a_wrong_password_does_not_allow_reading(
 
 
 async def test_token_sent_as_basic_auth_password_cannot_write(
-    closed: httpx.AsyncClient, port: FakePort
+    closed: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     answer = await closed.put(
         "/gossip/data/k", json=2, headers={"Authorization": password("first-token")}
     )
     assert answer.status_code == 401
     assert answer.headers["WWW-Authenticate"].startswith("Bearer ")
-    assert await port.get("k") == Entry("k", 5, b"1")
+    assert await fake.get("k") == Entry("k", 5, b"1")
 
 
 @pytest.mark.parametrize("path", PROBES)
@@ -305,7 +305,7 @@ async def test_plain_http_request_to_websocket_path_gets_426_even_without_token(
 
 @pytest.mark.parametrize("writers", [TOKENS, frozenset()])
 async def test_a_read_token_reads_and_cannot_write(
-    configure: Configure, port: FakePort, writers: frozenset[str]
+    configure: Configure, fake: FakeNode, writers: frozenset[str]
 ) -> None:
     client = configure(api_tokens=writers, read_tokens=frozenset({"reader"}), reads_need_token=True)
     for header in (password("reader"), "Bearer reader"):

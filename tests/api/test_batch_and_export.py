@@ -9,7 +9,7 @@ import pytest
 
 from gossip.api.batches import MAX_BATCH
 from gossip.services import LIMITS
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 
@@ -149,10 +149,10 @@ def test_export_rejects_limit_parameter(http: httpx.Client) -> None:
 
 
 async def test_export_fails_if_node_has_not_caught_up_or_has_damaged_keys(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_overview(damaged=1)
+    fake.set_overview(damaged=1)
     assert "damaged" in (await client.get("/gossip/export")).json()["message"]
-    port.set_overview(damaged=0)
-    port.fall_behind()
+    fake.set_overview(damaged=0)
+    fake.fall_behind()
     assert (await client.get("/gossip/export")).status_code == 503

@@ -5,7 +5,7 @@ import gzip
 import httpx
 import pytest
 
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 TEXT = '{"key": "k", "value": "é€\\u0000"}'
 VALUE = '"é€\\u0000"'.encode()
@@ -30,13 +30,13 @@ VALUE = '"é€\\u0000"'.encode()
 )
 @pytest.mark.parametrize("method", ["POST", "PUT"])
 async def test_a_body_is_decoded_by_its_byte_order_mark_or_its_charset(
-    client: httpx.AsyncClient, port: FakePort, encoding: str, declared: str, method: str
+    client: httpx.AsyncClient, fake: FakeNode, encoding: str, declared: str, method: str
 ) -> None:
     path, text = ("/gossip/data", TEXT) if method == "POST" else ("/gossip/data/k", VALUE.decode())
     headers = {"Content-Type": f"application/json{declared}"}
     answer = await client.request(method, path, content=text.encode(encoding), headers=headers)
     assert answer.status_code == 201, answer.text
-    stored = await port.get("k")
+    stored = await fake.get("k")
     assert stored is not None
     assert stored.value == VALUE
 
@@ -46,7 +46,7 @@ async def test_a_body_is_decoded_by_its_byte_order_mark_or_its_charset(
     [("cp1252", "line 2 is not UTF-8"), ("utf-16-le", "NUL"), ("utf-16-be", "NUL")],
 )
 async def test_a_body_in_an_unknown_encoding_is_refused(
-    client: httpx.AsyncClient, port: FakePort, encoding: str, problem: str
+    client: httpx.AsyncClient, fake: FakeNode, encoding: str, problem: str
 ) -> None:
     text = '{"key": "k",\n"value": "é"}' if encoding == "cp1252" else '{"key": "k", "value": 1}'
     headers = {"Content-Type": "application/json"}
@@ -54,12 +54,12 @@ async def test_a_body_in_an_unknown_encoding_is_refused(
     assert answer.status_code == 400
     assert problem in answer.json()["message"]
     assert "write it in UTF-8" in answer.json()["message"]
-    assert await port.held() == []
+    assert await fake.held() == []
 
 
 @pytest.mark.parametrize("coding", ["gzip", "br", "deflate, gzip"])
 async def test_a_compressed_body_is_refused_with_415(
-    client: httpx.AsyncClient, port: FakePort, coding: str
+    client: httpx.AsyncClient, fake: FakeNode, coding: str
 ) -> None:
     headers = {"Content-Type": "application/json", "Content-Encoding": coding}
     for method, path in (("POST", "/gossip/data"), ("PUT", "/gossip/data/k")):
@@ -67,7 +67,7 @@ async def test_a_compressed_body_is_refused_with_415(
         assert answer.status_code == 415
         expected = f"The body has Content-Encoding: {coding}: send it without"
         assert answer.json()["message"] == expected
-    assert await port.held() == []
+    assert await fake.held() == []
 
 
 async def test_get_and_delete_ignore_content_encoding_header(

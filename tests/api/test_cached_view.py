@@ -13,19 +13,19 @@ import pytest
 
 from gossip.core.stats import Stats
 from gossip.rpc.snapshot import parse, take
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 PATHS = ("/gossip/peers?status=all", "/gossip/stats", "/gossip/health", "/metrics", "/")
 WRONG: tuple[object, ...] = (None, -(2**62), 2**62, 2**64, 1e308, "ws://[", [], {"a": "b"})
 
 
 @pytest.fixture
-async def plain(port: FakePort) -> Any:
+async def plain(fake: FakeNode) -> Any:
     """A snapshot of the node's status and members, as decoded from the JSON in Redis."""
-    port.know("0xa", "suspected")
-    port.views[0] = msgspec.structs.replace(port.views[0], silent_since=NOW)
-    port.set_overview(stats=Stats(refused=Counter({"size": 2}), last_gossip_time=NOW))
-    return msgspec.json.decode(msgspec.json.encode(await take(port)))
+    fake.know("0xa", "suspected")
+    fake.views[0] = msgspec.structs.replace(fake.views[0], silent_since=NOW)
+    fake.set_overview(stats=Stats(refused=Counter({"size": 2}), last_gossip_time=NOW))
+    return msgspec.json.decode(msgspec.json.encode(await take(fake)))
 
 
 def spoiled(value: Any) -> Iterator[Any]:
@@ -38,9 +38,9 @@ def spoiled(value: Any) -> Iterator[Any]:
         yield from ([wrong, *value[1:]] for wrong in spoiled(value[0]))
 
 
-async def test_cached_view_round_trips_through_json(plain: Any, port: FakePort) -> None:
+async def test_cached_view_round_trips_through_json(plain: Any, fake: FakeNode) -> None:
     view = parse(plain)
-    assert (view.overview, view.members) == (await port.overview(), await port.members())
+    assert (view.overview, view.members) == (await fake.overview(), await fake.members())
     assert type(view.overview.stats.refused) is Counter
 
 
@@ -61,15 +61,15 @@ def test_cached_view_over_member_limit_is_rejected(plain: Any) -> None:
 
 
 async def test_corrupt_cached_view_is_rejected_or_renders_without_error(
-    plain: Any, port: FakePort, client: httpx.AsyncClient
+    plain: Any, fake: FakeNode, client: httpx.AsyncClient
 ) -> None:
     for wrong in spoiled(plain):
         try:
             view = parse(wrong)
         except ValueError:
             continue
-        port.set_overview(**msgspec.structs.asdict(view.overview))
-        port.set_vitals(**msgspec.structs.asdict(view.vitals))
-        port.views = view.members
+        fake.set_overview(**msgspec.structs.asdict(view.overview))
+        fake.set_vitals(**msgspec.structs.asdict(view.vitals))
+        fake.views = view.members
         for path in PATHS:
             assert (await client.get(path)).status_code == 200, (path, wrong)

@@ -8,7 +8,7 @@ import pytest
 
 from gossip import services
 from gossip.api.warnings import MAX_WARNINGS
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 JSON = {"Content-Type": "application/json"}
 WAYS = {
@@ -62,9 +62,9 @@ async def test_write_warns_if_integer_is_rounded_or_json_field_is_duplicated(
 
 @pytest.mark.parametrize("way", WAYS)
 async def test_response_includes_warnings_even_if_replication_times_out(
-    client: httpx.AsyncClient, port: FakePort, way: str
+    client: httpx.AsyncClient, fake: FakeNode, way: str
 ) -> None:
-    port.refusal = services.WriteUnconfirmed(1)
+    fake.refusal = services.WriteUnconfirmed(1)
     method, path, body = WAYS[way]
     content = body.replace("VALUE", "9007199254740993")
     response = await client.request(method, path, content=content, headers=JSON)
@@ -97,7 +97,7 @@ async def test_truncated_warning_list_reports_number_omitted(
 
 
 async def test_rounded_integer_warning_from_python_api_points_to_calling_file(
-    port: FakePort,
+    fake: FakeNode,
 ) -> None:
     with pytest.warns(RuntimeWarning, match="rounded") as caught:
         await services.aset("k", {"id": 2**53 + 1})

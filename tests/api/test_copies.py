@@ -14,7 +14,7 @@ from gossip.core.errors import WriteRefused, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
 from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 TOKEN = "t" * 32
 KINDS = ("put", "delete", "post", "form", "writes", "entries")
@@ -22,9 +22,9 @@ HELD = Entry("k", 1, b"0")
 
 
 @pytest.fixture
-def client(configure: Configure, port: FakePort) -> httpx.AsyncClient:
-    port.hold(HELD)
-    port.know("0xa")
+def client(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
+    fake.hold(HELD)
+    fake.know("0xa")
     client = configure(api_tokens=frozenset({TOKEN}))
     client.headers["Authorization"] = f"Bearer {TOKEN}"
     return client
@@ -67,13 +67,13 @@ async def test_write_response_omits_replica_count_unless_client_requested_replic
 
 @pytest.mark.parametrize("kind", KINDS)
 async def test_invalid_replica_count_gets_400_and_nothing_is_written(
-    client: httpx.AsyncClient, port: FakePort, kind: str
+    client: httpx.AsyncClient, fake: FakeNode, kind: str
 ) -> None:
     for wrong in (0, -1, 1.5, True, None, "", "most", [2], services.LIMITS.members + 1, 10**30):
         answer = await write(client, kind, copies=wrong)
         assert answer.status_code == 400, wrong
         assert "copies" in answer.json()["message"]
-    assert await port.held() == [HELD]
+    assert await fake.held() == [HELD]
 
 
 @pytest.mark.parametrize(
@@ -97,12 +97,12 @@ async def test_replica_count_gets_400_on_unsupported_endpoint_or_in_wrong_part_o
 
 @pytest.mark.parametrize("kind", KINDS)
 async def test_write_gets_503_if_too_few_peers_exist_and_504_if_replication_times_out(
-    client: httpx.AsyncClient, port: FakePort, kind: str
+    client: httpx.AsyncClient, fake: FakeNode, kind: str
 ) -> None:
-    port.refusal = WriteRefused("copies", "too few peers")
+    fake.refusal = WriteRefused("copies", "too few peers")
     refused = await write(client, kind, copies=3)
     assert (refused.status_code, refused.headers["Retry-After"]) == (503, "1")
-    port.refusal = WriteUnconfirmed(2, "the write is made")
+    fake.refusal = WriteUnconfirmed(2, "the write is made")
     late = await write(client, kind, copies=3)
     assert (late.status_code, late.headers.get("Retry-After")) == (504, None)
     assert late.json() == error_body("The write is made", "unconfirmed", "applied", copies=2)

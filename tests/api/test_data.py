@@ -10,11 +10,11 @@ from gossip.api.handler import ApiHandler
 from gossip.api.parsers import MAX_BODY
 from gossip.core.errors import WriteRefused, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.runtime.ports import STEP
+from gossip.runtime.interfaces import STEP
 from gossip.services import dispatch
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 JSON = {"Content-Type": "application/json"}
 
@@ -35,9 +35,9 @@ def nested(depth: int) -> str:
 
 
 async def test_all_data_is_listed_in_the_order_of_keys(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(entry("b", b"null"), entry('a"', b'{"x":[1]}'), entry("gone", None))
+    fake.hold(entry("b", b"null"), entry('a"', b'{"x":[1]}'), entry("gone", None))
     answer = await client.get("/gossip/data")
     assert answer.status_code == 200
     assert answer.headers["Content-Type"] == "application/json"
@@ -61,18 +61,18 @@ async def test_listing_of_empty_node_is_empty_object(client: httpx.AsyncClient) 
     ],
 )
 async def test_prefix_after_and_limit_select_a_page_of_the_data(
-    client: httpx.AsyncClient, port: FakePort, query: str, keys: list[str]
+    client: httpx.AsyncClient, fake: FakeNode, query: str, keys: list[str]
 ) -> None:
-    port.hold(*map(entry, ["a", "b1", "b2", "b3", "c"]), entry("b0", None))
+    fake.hold(*map(entry, ["a", "b1", "b2", "b3", "c"]), entry("b0", None))
     answer = await client.get(f"/gossip/data?{query}")
     assert list(answer.json()["data"]) == keys
 
 
 async def test_consecutive_pages_contain_every_key_once(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     keys = [f"k{number:05}" for number in range(2 * STEP + 3)]
-    port.hold(*map(entry, keys))
+    fake.hold(*map(entry, keys))
     seen: list[str] = []
     for _ in range(5):
         after = seen[-1] if seen else ""
@@ -90,8 +90,8 @@ async def test_a_limit_that_is_no_positive_integer_is_refused(
     assert answer.json() == error_body("`limit` must be a positive integer", "invalid")
 
 
-async def test_a_long_listing_lets_other_tasks_run(port: FakePort) -> None:
-    port.hold(*(Entry(f"k{number}", 1, b"1", expires_at=1) for number in range(20 * STEP)))
+async def test_a_long_listing_lets_other_tasks_run(fake: FakeNode) -> None:
+    fake.hold(*(Entry(f"k{number}", 1, b"1", expires_at=1) for number in range(20 * STEP)))
     turns = 0
 
     async def other() -> None:
@@ -108,15 +108,15 @@ async def test_a_long_listing_lets_other_tasks_run(port: FakePort) -> None:
     assert turns >= 20
 
 
-async def test_a_listing_is_sent_in_parts_of_bounded_size(port: FakePort) -> None:
-    port.hold(*(entry(f"k{number}", b'"%b"' % (b"v" * 1_000)) for number in range(300)))
+async def test_a_listing_is_sent_in_parts_of_bounded_size(fake: FakeNode) -> None:
+    fake.hold(*(entry(f"k{number}", b'"%b"' % (b"v" * 1_000)) for number in range(300)))
     answer = await ask(ApiHandler(), scope("GET", b"/gossip/data"))
     assert len(answer.json()["data"]) == 300
     assert max(map(len, answer.parts)) <= 65_536
 
 
-async def test_head_request_for_listing_has_no_body(port: FakePort) -> None:
-    port.hold(entry("k"))
+async def test_head_request_for_listing_has_no_body(fake: FakeNode) -> None:
+    fake.hold(entry("k"))
     answer = await ask(ApiHandler(), scope("HEAD", b"/gossip/data"))
     assert (answer.status, answer.body) == (200, b"")
     assert answer.headers["content-type"] == "application/json"
@@ -125,29 +125,29 @@ async def test_head_request_for_listing_has_no_body(port: FakePort) -> None:
 # Writing
 
 
-async def test_write_response_includes_version(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_write_response_includes_version(client: httpx.AsyncClient, fake: FakeNode) -> None:
     answer = await post(client, '{"key": "k", "value": {"status": "active", "n": 1.0}}')
     assert answer.status_code == 201
     expected = f'{{"success":true,"message":"Data set for key \'k\'","version":{NOW}}}'
     assert answer.text == expected
-    stored = await port.get("k")
+    stored = await fake.get("k")
     assert stored is not None
     assert stored.value == b'{"status":"active","n":1}'
 
 
 @pytest.mark.parametrize("value", ["null", "0", "false", '""', "[]", '"\\ud83d\\ude00"'])
 async def test_every_json_value_can_be_written(
-    client: httpx.AsyncClient, port: FakePort, value: str
+    client: httpx.AsyncClient, fake: FakeNode, value: str
 ) -> None:
     assert (await post(client, f'{{"key":"k","value":{value}}}')).status_code == 201
-    assert await port.get("k") is not None
+    assert await fake.get("k") is not None
 
 
-async def test_last_duplicate_json_field_wins(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_last_duplicate_json_field_wins(client: httpx.AsyncClient, fake: FakeNode) -> None:
     answer = await post(client, '{"key":"a","value":1,"key":"b","value":{"x":1,"x":2}}')
     assert answer.status_code == 201
-    assert await port.get("a") is None
-    stored = await port.get("b")
+    assert await fake.get("a") is None
+    stored = await fake.get("b")
     assert stored is not None
     assert stored.value == b'{"x":2}'
 
@@ -191,29 +191,29 @@ async def test_last_duplicate_json_field_wins(client: httpx.AsyncClient, port: F
     ],
 )
 async def test_an_invalid_body_is_refused_and_writes_nothing(
-    client: httpx.AsyncClient, port: FakePort, text: str | bytes
+    client: httpx.AsyncClient, fake: FakeNode, text: str | bytes
 ) -> None:
     answer = await post(client, text)
     assert answer.status_code == 400
     assert answer.json() == error_body(answer.json()["message"], "invalid")
-    assert await port.held() == []
+    assert await fake.held() == []
 
 
 @pytest.mark.parametrize(("ttl", "milliseconds"), [("60", 60_000), ("0.25", 250), ("1e-9", 1)])
 async def test_write_with_ttl_returns_expiry_time(
-    client: httpx.AsyncClient, port: FakePort, ttl: str, milliseconds: int
+    client: httpx.AsyncClient, fake: FakeNode, ttl: str, milliseconds: int
 ) -> None:
     answer = await post(client, f'{{"key":"k","value":1,"ttl":{ttl}}}')
     assert answer.status_code == 201
     assert answer.json()["expiresAt"] == NOW + milliseconds
-    [written] = await port.held()
+    [written] = await fake.held()
     assert written.expires_at == NOW + milliseconds
 
 
 async def test_an_expired_key_is_neither_listed_nor_found(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(Entry("past", 1, b"1", 1), Entry("future", 1, b"2", 2**53 - 1))
+    fake.hold(Entry("past", 1, b"1", 1), Entry("future", 1, b"2", 2**53 - 1))
     assert (await client.get("/gossip/data")).json()["data"] == {"future": 2}
     assert (await client.get("/gossip/data/past")).status_code == 404
     assert (await client.get("/gossip/data/future")).json()["data"] == 2
@@ -232,14 +232,14 @@ async def test_an_expired_key_is_neither_listed_nor_found(
     ],
 )
 async def test_a_write_with_if_version_needs_the_current_version(
-    client: httpx.AsyncClient, port: FakePort, stored: Entry | None, version: int, status: int
+    client: httpx.AsyncClient, fake: FakeNode, stored: Entry | None, version: int, status: int
 ) -> None:
     if stored is not None:
-        port.hold(stored)
+        fake.hold(stored)
     answer = await post(client, f'{{"key":"k","value":2,"ifVersion":{version}}}')
     assert answer.status_code == status
     assert answer.json()["success"] is (status == 201)
-    assert (await port.get("k") is stored) is (status == 409)
+    assert (await fake.get("k") is stored) is (status == 409)
 
 
 @pytest.mark.parametrize("text", ["-1", "1.5", '"1"', "true", "null", "9007199254740992"])
@@ -270,10 +270,10 @@ async def test_an_invalid_if_version_is_refused(client: httpx.AsyncClient, text:
     ],
 )
 async def test_a_write_obeys_if_match_and_if_none_match(
-    client: httpx.AsyncClient, port: FakePort, headers: dict[str, str], status: int
+    client: httpx.AsyncClient, fake: FakeNode, headers: dict[str, str], status: int
 ) -> None:
     stored = entry("k")
-    port.hold(stored)
+    fake.hold(stored)
     given = {
         name: value.replace("TAG", f'"{stored.tag}"').replace("BARE", stored.tag)
         for name, value in headers.items()
@@ -281,18 +281,18 @@ async def test_a_write_obeys_if_match_and_if_none_match(
     body = {"key": "k", "value": 2}
     answer = await client.post("/gossip/data", json=body, headers=given)
     assert answer.status_code == status, answer.text
-    assert (await port.get("k") is stored) is (status != 201)
+    assert (await fake.get("k") is stored) is (status != 201)
 
 
 async def test_write_must_satisfy_both_if_version_and_precondition_headers(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     body = {"key": "k", "value": 2, "ifVersion": 0}
     answer = await client.post("/gossip/data", json=body, headers={"If-Match": "*"})
     assert answer.status_code == 412
     answer = await client.post("/gossip/data", json=body, headers={"If-None-Match": "*"})
     assert answer.status_code == 201
-    assert await port.get("k") is not None
+    assert await fake.get("k") is not None
 
 
 async def test_a_key_has_at_most_512_bytes(client: httpx.AsyncClient) -> None:
@@ -327,14 +327,14 @@ async def test_body_over_size_limit_gets_413(client: httpx.AsyncClient) -> None:
     ["", "text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=x"],
 )
 async def test_a_body_without_a_json_content_type_is_refused(
-    client: httpx.AsyncClient, port: FakePort, content_type: str
+    client: httpx.AsyncClient, fake: FakeNode, content_type: str
 ) -> None:
     answer = await client.post(
         "/gossip/data", content='{"key":"k","value":1}', headers={"Content-Type": content_type}
     )
     assert answer.status_code == 415
     assert "application/json" in answer.json()["message"]
-    assert await port.get("k") is None
+    assert await fake.get("k") is None
 
 
 async def test_parameters_of_the_content_type_do_not_matter(client: httpx.AsyncClient) -> None:
@@ -347,7 +347,7 @@ async def test_parameters_of_the_content_type_do_not_matter(client: httpx.AsyncC
 
 
 async def test_a_body_without_a_content_length_is_accepted(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     async def chunks() -> object:
         yield b'{"key":"k",'
@@ -355,13 +355,13 @@ async def test_a_body_without_a_content_length_is_accepted(
 
     answer = await client.post("/gossip/data", content=chunks(), headers=JSON)  # type: ignore[arg-type]
     assert answer.status_code == 201
-    assert await port.get("k") is not None
+    assert await fake.get("k") is not None
 
 
 async def test_write_with_unknown_outcome_gets_503_saying_it_may_still_happen(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.refusal = WriteUnanswered("the node is stopping")
+    fake.refusal = WriteUnanswered("the node is stopping")
     answer = await post(client, '{"key":"k","value":1}')
     assert answer.status_code == 503
     assert answer.headers["Retry-After"]
@@ -371,9 +371,9 @@ async def test_write_with_unknown_outcome_gets_503_saying_it_may_still_happen(
 
 @pytest.mark.parametrize("reason", ["clock", "journal", "overloaded", "stopping"])
 async def test_a_refused_write_gets_503_with_the_reason(
-    client: httpx.AsyncClient, port: FakePort, reason: str
+    client: httpx.AsyncClient, fake: FakeNode, reason: str
 ) -> None:
-    port.refusal = WriteRefused(reason, "what happened")
+    fake.refusal = WriteRefused(reason, "what happened")
     answer = await post(client, '{"key":"k","value":1}')
     assert answer.status_code == 503
     assert answer.headers["Retry-After"] == "1"
@@ -381,29 +381,29 @@ async def test_a_refused_write_gets_503_with_the_reason(
 
 
 async def test_write_to_key_owned_by_another_node_gets_403(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.refusal = WriteRefused("owner", "it belongs to another node")
+    fake.refusal = WriteRefused("owner", "it belongs to another node")
     answer = await post(client, '{"key":"@0x1/status","value":1}')
     assert answer.status_code == 403
     assert answer.json() == error_body("It belongs to another node", "owner")
 
 
 async def test_thousand_pending_writes_need_no_extra_threads(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Raise the timeout, because the first writes must wait until the last ones have arrived.
     monkeypatch.setattr(dispatch, "TIMEOUT", 60.0)
-    port.gate.clear()
+    fake.gate.clear()
     threads = threading.active_count()
     writes = [
         asyncio.create_task(post(client, f'{{"key":"k{number}","value":{number}}}'))
         for number in range(1_000)
     ]
     async with asyncio.timeout(30):
-        await port.until_waiting(1_000)
+        await fake.until_waiting(1_000)
     assert threading.active_count() <= threads
-    port.gate.set()
+    fake.gate.set()
     answers = await asyncio.gather(*writes)
     assert {answer.status_code for answer in answers} == {201}
-    assert len(await port.held()) == 1_000
+    assert len(await fake.held()) == 1_000

@@ -22,7 +22,7 @@ from gossip.core.replica.entries import Entry
 from gossip.services import Unavailable
 from gossip.services.batches import STEP
 from gossip.utils.reasons import EFFECTS, HINTS
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.manual import ROOT, text_of
 
 TABLE = {
@@ -78,9 +78,9 @@ def test_openapi_document_lists_every_reason_and_effect() -> None:
     ],
 )
 async def test_hint_says_when_disk_is_full(
-    client: httpx.AsyncClient, port: FakePort, detail: str, is_full: bool
+    client: httpx.AsyncClient, fake: FakeNode, detail: str, is_full: bool
 ) -> None:
-    port.refusal = WriteRefused("journal", detail)
+    fake.refusal = WriteRefused("journal", detail)
     body = (await client.put("/gossip/data/k", json=1)).json()
     assert (body["reason"], body["message"]) == (
         "journal",
@@ -116,51 +116,51 @@ async def test_hint_gives_remedy_for_common_mistake(
     "request_line", ["PUT /gossip/data/k", "DELETE /gossip/data/k", "PUT /v1/kv/k"]
 )
 async def test_unanswered_write_has_unknown_effect(
-    client: httpx.AsyncClient, port: FakePort, request_line: str
+    client: httpx.AsyncClient, fake: FakeNode, request_line: str
 ) -> None:
-    port.refusal = WriteUnanswered("the worker was lost")
+    fake.refusal = WriteUnanswered("the worker was lost")
     body = (await client.request(*request_line.split(), json=1)).json()
     assert (body["reason"], body["effect"]) == ("unanswered", "unknown")
 
 
 async def test_delete_of_missing_key_has_unknown_effect_if_worker_is_lost_after_commit(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    batch = port.batch
+    batch = fake.batch
 
     async def lose_worker_afterwards(*arguments: Any) -> Any:
         written = await batch(*arguments)
-        port.unavailable = Unavailable("the worker was lost")
+        fake.unavailable = Unavailable("the worker was lost")
         return written
 
-    monkeypatch.setattr(port, "batch", lose_worker_afterwards)
+    monkeypatch.setattr(fake, "batch", lose_worker_afterwards)
     response = await client.delete("/gossip/data/k")
     assert (response.status_code, response.json()["effect"]) == (404, "unknown")
 
 
 @pytest.mark.parametrize("error", [WriteRefused("journal"), WriteUnconfirmed(1)])
 async def test_recursive_delete_that_fails_halfway_has_unknown_effect(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch, error: Exception
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch, error: Exception
 ) -> None:
-    port.hold(*(Entry(f"a/{number}", 1, b"1") for number in range(STEP + 1)))
-    batch = port.batch
+    fake.hold(*(Entry(f"a/{number}", 1, b"1") for number in range(STEP + 1)))
+    batch = fake.batch
 
     async def fail_next_batch(*arguments: Any) -> Any:
         written = await batch(*arguments)
-        port.refusal = error
+        fake.refusal = error
         return written
 
-    monkeypatch.setattr(port, "batch", fail_next_batch)
+    monkeypatch.setattr(fake, "batch", fail_next_batch)
     body = (await client.delete("/v1/kv/a/?recurse")).json()
-    assert sum(not entry.deleted for entry in await port.held()) == 1
+    assert sum(not entry.deleted for entry in await fake.held()) == 1
     assert body["effect"] == "unknown"
     assert "don't repeat" not in body["hint"]
 
 
 async def test_forget_has_unknown_effect_if_worker_is_lost(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.unavailable = Unavailable("the worker was lost")
+    fake.unavailable = Unavailable("the worker was lost")
     body = (await client.delete("/gossip/peers/other")).json()
     assert (body["reason"], body["effect"]) == ("unavailable", "unknown")
 
@@ -180,7 +180,7 @@ def test_error_from_project_middleware_has_unknown_effect_if_view_may_have_writt
     assert f'"effect":"{effect}"' in view(request, error).content.decode()
 
 
-async def test_gzip_middleware_leaves_error_editable_for_proxy(port: FakePort) -> None:
+async def test_gzip_middleware_leaves_error_editable_for_proxy(fake: FakeNode) -> None:
     async def call_view(request: HttpRequest) -> Any:
         return await resolve(request.path).func(request, key="k")
 

@@ -17,7 +17,7 @@ from gossip.runtime.watchers import WATCHERS
 from gossip.services import ChangeKind
 from gossipnode.client.sse import COMMENT, EventReader, ServerSentEvent
 from tests.support.asgi import ask, scope
-from tests.support.fake_node import ME, NOW, FakePort
+from tests.support.fake_node import ME, NOW, FakeNode
 from tests.support.runtime_fakes import until
 
 ALL = frozenset(ChangeKind)
@@ -81,8 +81,8 @@ async def heard(browser: Browser, count: int) -> list[ServerSentEvent]:
     return browser.events[1:]
 
 
-async def test_stream_starts_with_hello_event_with_node_id_and_event_id(port: FakePort) -> None:
-    port.set_overview(started=NOW)
+async def test_stream_starts_with_hello_event_with_node_id_and_event_id(fake: FakeNode) -> None:
+    fake.set_overview(started=NOW)
     async with browsing() as browser:
         assert browser.status == 200
         assert browser.headers["content-type"] == "text/event-stream"
@@ -98,11 +98,11 @@ async def test_stream_starts_with_hello_event_with_node_id_and_event_id(port: Fa
     }
 
 
-async def test_writes_deletes_and_member_changes_are_sent_as_events(port: FakePort) -> None:
+async def test_writes_deletes_and_member_changes_are_sent_as_events(fake: FakeNode) -> None:
     async with browsing() as browser:
-        await port.write("k", b'{"a":"line\\nbreak"}')
-        port.feed.member(Notice(NoticeKind.PEER_SUSPECTED, "0xpeer", "it is silent"))
-        await port.write("k", None)
+        await fake.write("k", b'{"a":"line\\nbreak"}')
+        fake.feed.member(Notice(NoticeKind.PEER_SUSPECTED, "0xpeer", "it is silent"))
+        await fake.write("k", None)
         written, suspected, deleted = await heard(browser, 3)
     about = {"key": "k", "timestamp": NOW, "origin": ME.node_id}
     assert written[:2] == ("data_set", about | {"value": {"a": "line\nbreak"}, "version": NOW})
@@ -112,11 +112,11 @@ async def test_writes_deletes_and_member_changes_are_sent_as_events(port: FakePo
     assert len({written.id, suspected.id, deleted.id}) == 3
 
 
-async def test_events_can_be_filtered_by_type_and_prefix(port: FakePort) -> None:
+async def test_events_can_be_filtered_by_type_and_prefix(fake: FakeNode) -> None:
     async with browsing(b"types=data_set,%20peer_left&prefix=a%2F") as browser:
-        port.hold(Entry("b", 1, b"1"), Entry("a/1", 1, b"1"), Entry("a/1", 2, None))
-        port.feed.member(Notice(NoticeKind.PEER_JOINED, "0xpeer"))
-        port.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
+        fake.hold(Entry("b", 1, b"1"), Entry("a/1", 1, b"1"), Entry("a/1", 2, None))
+        fake.feed.member(Notice(NoticeKind.PEER_JOINED, "0xpeer"))
+        fake.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
         events = await heard(browser, 2)
     assert [event.kind for event in events] == ["data_set", "peer_left"]
 
@@ -128,11 +128,11 @@ async def test_an_unknown_event_type_is_refused(client: httpx.AsyncClient, types
     assert "data_set" in answer.json()["message"]
 
 
-async def test_the_stream_resumes_after_the_last_event_id(port: FakePort) -> None:
+async def test_the_stream_resumes_after_the_last_event_id(fake: FakeNode) -> None:
     async with browsing() as browser:
-        port.hold(Entry("a", 1, b"1"))
+        fake.hold(Entry("a", 1, b"1"))
         [seen] = await heard(browser, 1)
-    port.hold(Entry("b", 1, b"1"), Entry("c", 1, b"1"))
+    fake.hold(Entry("b", 1, b"1"), Entry("c", 1, b"1"))
     async with browsing(last_id=seen.id) as browser:
         events = await heard(browser, 2)
         assert browser.events[0].data["resumed"] is True
@@ -142,43 +142,43 @@ async def test_the_stream_resumes_after_the_last_event_id(port: FakePort) -> Non
     assert [event.data["key"] for event in events] == ["b", "c"]
 
 
-async def test_a_stream_that_cannot_resume_reports_a_gap(port: FakePort) -> None:
+async def test_a_stream_that_cannot_resume_reports_a_gap(fake: FakeNode) -> None:
     async with browsing(last_id="elsewhere-1\x7f") as browser:
         opened, gap = browser.events
-        port.hold(Entry("a", 1, b"1"))
+        fake.hold(Entry("a", 1, b"1"))
         assert len(await heard(browser, 2)) == 2
     assert opened.data["resumed"] is False
     assert gap.kind == "gap"
     assert gap.id is None
 
 
-async def test_a_key_with_line_breaks_cannot_forge_an_event(port: FakePort) -> None:
+async def test_a_key_with_line_breaks_cannot_forge_an_event(fake: FakeNode) -> None:
     key = "k\n\nevent: end\ndata: {}\r\u2028"
     async with browsing() as browser:
-        await port.write(key, b'"</script>"')
+        await fake.write(key, b'"</script>"')
         [event] = await heard(browser, 1)
     assert event.data["key"] == key
 
 
-async def test_idle_stream_sends_comments_as_heartbeats(port: FakePort) -> None:
+async def test_idle_stream_sends_comments_as_heartbeats(fake: FakeNode) -> None:
     events = stream(ALL, "", None, heartbeat=0.0)
     hello, *silence = [await anext(events) for _ in range(3)]
-    port.hold(Entry("a", 1, b"1"))
+    fake.hold(Entry("a", 1, b"1"))
     text = hello + await anext(events)
     assert silence == [b":\n\n"] * 2
     assert [event.kind for event in parse(text)] == ["hello", "data_set"]
 
 
-async def test_heartbeat_option_shortens_heartbeat_interval(port: FakePort) -> None:
+async def test_heartbeat_option_shortens_heartbeat_interval(fake: FakeNode) -> None:
     async with browsing(b"heartbeat=1") as browser:
         await until(lambda: browser.body.endswith(b"\n:\n\n"))
 
 
 @pytest.mark.parametrize("query", [b"key=limit", b"key=limit&prefix=limit"])
-async def test_a_stream_can_follow_exactly_one_key(port: FakePort, query: bytes) -> None:
+async def test_a_stream_can_follow_exactly_one_key(fake: FakeNode, query: bytes) -> None:
     async with browsing(query) as browser:
-        port.hold(*(Entry(key, 1, b"1") for key in ("limit_old", "lim", "limit")))
-        port.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
+        fake.hold(*(Entry(key, 1, b"1") for key in ("limit_old", "lim", "limit")))
+        fake.feed.member(Notice(NoticeKind.PEER_LEFT, "0xpeer"))
         written, left = await heard(browser, 2)
     assert (written.data["key"], left.kind) == ("limit", "peer_left")
 
@@ -190,32 +190,32 @@ async def test_invalid_key_or_heartbeat_option_gets_400(
     assert (await client.get(f"/gossip/events?{query}")).status_code == 400
 
 
-async def test_the_stream_ends_with_a_reason_when_the_node_stops(port: FakePort) -> None:
+async def test_the_stream_ends_with_a_reason_when_the_node_stops(fake: FakeNode) -> None:
     async with browsing() as browser:
-        port.hold(Entry("a", 1, b"1"))
-        port.feed.close()
+        fake.hold(Entry("a", 1, b"1"))
+        fake.feed.close()
         await until(lambda: browser.ended)
         assert [event.kind for event in browser.events] == ["hello", "data_set", "end"]
         assert browser.events[-1].data["reason"] == "stopping"
 
 
-async def test_slow_reader_is_disconnected_with_reason_slow(port: FakePort) -> None:
+async def test_slow_reader_is_disconnected_with_reason_slow(fake: FakeNode) -> None:
     events = stream(ALL, "", None)
     await anext(events)
     for number in range(QUEUED // 131_000 + 1):
-        port.hold(Entry(f"k{number}", 1, b'"%b"' % (b"x" * 131_000)))
+        fake.hold(Entry(f"k{number}", 1, b'"%b"' % (b"x" * 131_000)))
     [end] = parse(b"".join([text async for text in events]))
     assert (end.kind, end.data["reason"]) == ("end", "slow")
-    assert port.watch_counts.dropped == 1
+    assert fake.watch_counts.dropped == 1
 
 
-async def test_disconnect_frees_watcher_slot(port: FakePort) -> None:
+async def test_disconnect_frees_watcher_slot(fake: FakeNode) -> None:
     async with browsing():
-        assert port.watch_counts.watching == 1
-    assert port.watch_counts.watching == 0
+        assert fake.watch_counts.watching == 1
+    assert fake.watch_counts.watching == 0
 
 
-async def test_watcher_over_limit_gets_503(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_watcher_over_limit_gets_503(client: httpx.AsyncClient, fake: FakeNode) -> None:
     watches = [stream(ALL, "", None) for _ in range(WATCHERS)]
     for watch in watches:
         await anext(watch)
@@ -229,9 +229,9 @@ async def test_watcher_over_limit_gets_503(client: httpx.AsyncClient, port: Fake
 
 
 async def test_stopping_node_sends_eventsource_client_retry_delay_instead_of_503(
-    port: FakePort,
+    fake: FakeNode,
 ) -> None:
-    port.feed.close()
+    fake.feed.close()
     request = scope("GET", b"/gossip/events", headers={"accept": "text/event-stream"})
     answer = await ask(ApiHandler(), request)
     assert (answer.status, answer.headers["content-type"]) == (200, "text/event-stream")
@@ -243,12 +243,12 @@ async def test_stopping_node_sends_eventsource_client_retry_delay_instead_of_503
 
 
 async def test_a_head_request_does_not_start_a_watch(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     answer = await client.head("/gossip/events")
     assert answer.status_code == 200
     assert answer.headers["Content-Type"] == "text/event-stream"
-    assert not port.feed.watched
+    assert not fake.feed.watched
 
 
 async def test_events_cannot_be_posted(client: httpx.AsyncClient) -> None:

@@ -7,7 +7,7 @@ from gossip.api.handler import ApiHandler
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 PATHS = {
     "/gossip/peers": "GET, HEAD, OPTIONS",
@@ -62,7 +62,7 @@ async def test_an_unknown_path_gets_404(client: httpx.AsyncClient, path: str) ->
     assert answer.json() == error_body(f"Cannot GET {path}", "no-route")
 
 
-async def test_a_path_with_a_line_break_at_its_end_gets_404(port: FakePort) -> None:
+async def test_a_path_with_a_line_break_at_its_end_gets_404(fake: FakeNode) -> None:
     assert (await ask(ApiHandler(), scope("GET", b"/gossip/stats%0A"))).status == 404
 
 
@@ -89,9 +89,9 @@ async def test_a_query_with_too_many_parameters_is_refused(client: httpx.AsyncCl
 
 
 async def test_an_internal_error_reveals_no_details(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.views = None  # type: ignore[assignment]
+    fake.views = None  # type: ignore[assignment]
     answer = await client.get("/gossip/peers")
     assert answer.status_code == 500
     assert answer.json() == error_body(

@@ -14,7 +14,7 @@ from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.support.asgi import ask, scope, stays_connected
 from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.runtime_fakes import until
 
 JSON = {"content-type": "application/json"}
@@ -22,7 +22,7 @@ JSON = {"content-type": "application/json"}
 
 @pytest.mark.parametrize("handler", [ApiHandler, ASGIHandler])
 async def test_api_handler_and_django_handler_give_same_responses(
-    port: FakePort, handler: type[ASGIHandler]
+    fake: FakeNode, handler: type[ASGIHandler]
 ) -> None:
     application = handler()
     written = await ask(application, scope("PUT", b"/gossip/data/k", headers=JSON), b"[1]")
@@ -51,7 +51,7 @@ class Upload:
 
 @pytest.mark.parametrize(("headers", "read"), [({}, 3), ({"content-length": "3276800"}, 0)])
 async def test_oversized_body_gets_early_413_and_remainder_is_discarded(
-    port: FakePort, headers: dict[str, str], read: int
+    fake: FakeNode, headers: dict[str, str], read: int
 ) -> None:
     client = Upload(50)
     request = scope("POST", b"/gossip/data", headers=JSON | headers)
@@ -66,19 +66,19 @@ async def test_oversized_body_gets_early_413_and_remainder_is_discarded(
     assert not end.get("more_body")
 
 
-async def test_a_body_of_exactly_the_limit_is_read(port: FakePort) -> None:
+async def test_a_body_of_exactly_the_limit_is_read(fake: FakeNode) -> None:
     request = scope("PUT", b"/gossip/data/k", headers=JSON | {"content-length": str(MAX_BODY)})
     assert (await ask(ApiHandler(), request, b"1".ljust(MAX_BODY))).status == 201
 
 
-async def test_discarding_endless_body_stops_at_byte_limit(port: FakePort) -> None:
+async def test_discarding_endless_body_stops_at_byte_limit(fake: FakeNode) -> None:
     client = Upload(float("inf"))
     await ApiHandler()(scope("POST", b"/gossip/data", headers=JSON), client.receive, client.send)
     assert (client.sent - 3) * 65_536 == LINGER_BYTES
 
 
 async def test_413_response_completes_even_if_declared_body_never_arrives(
-    port: FakePort, monkeypatch: pytest.MonkeyPatch
+    fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("gossip.api.uploads.LINGER", 0)
     client = Upload(0)
@@ -89,7 +89,7 @@ async def test_413_response_completes_even_if_declared_body_never_arrives(
     assert not client.events[-1][1].get("more_body")
 
 
-async def test_an_incomplete_body_writes_nothing(port: FakePort) -> None:
+async def test_an_incomplete_body_writes_nothing(fake: FakeNode) -> None:
     incoming: list[dict[str, Any]] = [
         {"type": "http.disconnect"},
         {"type": "http.request", "body": b'{"key":"k",', "more_body": True},
@@ -102,11 +102,11 @@ async def test_an_incomplete_body_writes_nothing(port: FakePort) -> None:
         raise AssertionError(event)
 
     await ApiHandler()(scope("POST", b"/gossip/data", headers=JSON), receive, send)
-    assert await port.held() == []
+    assert await fake.held() == []
 
 
-async def test_listing_stops_when_client_disconnects(port: FakePort) -> None:
-    port.hold(
+async def test_listing_stops_when_client_disconnects(fake: FakeNode) -> None:
+    fake.hold(
         *(Entry(f"k{number}", 1, b'"%b"' % bytes(1_000).hex().encode()) for number in range(99))
     )
     stuck = asyncio.Event()
@@ -128,7 +128,7 @@ async def test_listing_stops_when_client_disconnects(port: FakePort) -> None:
     assert stuck.is_set()
 
 
-async def test_an_error_while_sending_is_not_swallowed(port: FakePort) -> None:
+async def test_an_error_while_sending_is_not_swallowed(fake: FakeNode) -> None:
     incoming = [{"type": "http.request", "body": b"", "more_body": False}]
 
     async def receive() -> Message:
@@ -143,10 +143,10 @@ async def test_an_error_while_sending_is_not_swallowed(port: FakePort) -> None:
 
 @pytest.mark.parametrize("method", ["GET", "PUT"])
 async def test_request_cancelled_at_server_shutdown_gets_503(
-    port: FakePort, monkeypatch: pytest.MonkeyPatch, method: str
+    fake: FakeNode, monkeypatch: pytest.MonkeyPatch, method: str
 ) -> None:
-    port.gate.clear()
-    monkeypatch.setattr(port, "get", lambda key: port.write(key, b"1"))
+    fake.gate.clear()
+    monkeypatch.setattr(fake, "get", lambda key: fake.write(key, b"1"))
     sent: asyncio.Queue[Message] = asyncio.Queue()
 
     async def receive() -> Message:
@@ -154,7 +154,7 @@ async def test_request_cancelled_at_server_shutdown_gets_503(
 
     request = scope(method, b"/gossip/data/k", headers=JSON)
     answering = asyncio.create_task(ApiHandler()(request, receive, sent.put))
-    await port.until_waiting(1)
+    await fake.until_waiting(1)
     answering.cancel()
     await asyncio.wait([answering])
     assert answering.cancelled()
@@ -165,7 +165,7 @@ async def test_request_cancelled_at_server_shutdown_gets_503(
 
 
 async def test_only_small_bodies_are_accepted_while_other_uploads_fill_memory_limit(
-    port: FakePort, monkeypatch: pytest.MonkeyPatch
+    fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("gossip.api.handler.BODIES", 100_000 - SMALL)
     handler, request = ApiHandler(), scope("PUT", b"/gossip/data/k", headers=JSON)

@@ -5,16 +5,16 @@ import pytest
 
 from gossip.core.stats import Stats
 from gossip.runtime import registry
-from tests.api.conftest import Configure, FakeNode
+from tests.api.conftest import Configure, FakeHandle
 from tests.support.error_bodies import error_body
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 
 async def test_health_response_includes_status_peer_counts_and_gossip_statistics(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("0xa")
-    port.set_overview(stats=Stats(gossip_rounds=3, messages_sent=4, last_gossip_time=NOW))
+    fake.know("0xa")
+    fake.set_overview(stats=Stats(gossip_rounds=3, messages_sent=4, last_gossip_time=NOW))
     answer = (await client.get("/gossip/health")).json()
     assert answer["success"] is True
     assert answer["health"] == {
@@ -47,14 +47,14 @@ async def test_health_response_includes_status_peer_counts_and_gossip_statistics
 )
 async def test_health_status_depends_on_member_statuses_and_reported_problems(
     client: httpx.AsyncClient,
-    port: FakePort,
+    fake: FakeNode,
     members: list[str],
     reasons: tuple[str, ...],
     status: str,
 ) -> None:
     for number, member in enumerate(members):
-        port.know(f"0x{number}", member)
-    port.set_overview(reasons=reasons)
+        fake.know(f"0x{number}", member)
+    fake.set_overview(reasons=reasons)
     answer = await client.get("/gossip/health")
     assert answer.status_code == 200
     assert answer.json()["health"]["status"] == status
@@ -62,19 +62,19 @@ async def test_health_status_depends_on_member_statuses_and_reported_problems(
 
 
 async def test_health_is_degraded_if_more_members_are_suspected_than_active(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for number, member in enumerate(["active", "suspected", "suspected"]):
-        port.know(f"0x{number}", member)
+        fake.know(f"0x{number}", member)
     health = (await client.get("/gossip/health")).json()["health"]
     assert health["status"] == "degraded"
     assert health["reasons"] == ["suspected: 2 members, against 1 active"]
 
 
-async def test_peer_totals_omit_lost_members(client: httpx.AsyncClient, port: FakePort) -> None:
-    port.know("0xa")
+async def test_peer_totals_omit_lost_members(client: httpx.AsyncClient, fake: FakeNode) -> None:
+    fake.know("0xa")
     for number in range(3):
-        port.know(f"0x{number}", "lost")
+        fake.know(f"0x{number}", "lost")
     health = (await client.get("/gossip/health")).json()["health"]
     assert health["peers"] == {"total": 1, "active": 1, "suspected": 0}
     assert (await client.get("/gossip/stats")).json()["stats"]["totalPeers"] == 1
@@ -100,9 +100,9 @@ async def test_a_running_node_is_ready(client: httpx.AsyncClient) -> None:
 
 
 async def test_a_node_that_is_not_ready_gives_its_reasons(
-    client: httpx.AsyncClient, node: FakeNode
+    client: httpx.AsyncClient, node: FakeHandle
 ) -> None:
-    node.port.ready = False
+    node.interface.ready = False
     node.reasons = ("journal", "stopping")
     answer = await client.get("/readyz")
     assert answer.status_code == 503
@@ -114,15 +114,15 @@ async def test_a_node_that_is_not_ready_gives_its_reasons(
 
 @pytest.mark.parametrize(("method", "fine"), [("GET", 200), ("HEAD", 200), ("OPTIONS", 204)])
 async def test_readiness_probe_reports_status_for_get_head_and_options(
-    client: httpx.AsyncClient, node: FakeNode, method: str, fine: int
+    client: httpx.AsyncClient, node: FakeHandle, method: str, fine: int
 ) -> None:
     assert (await client.request(method, "/readyz")).status_code == fine
-    node.port.ready = False
+    node.interface.ready = False
     assert (await client.request(method, "/readyz")).status_code == 503
 
 
 async def test_a_draining_node_is_not_ready_but_reports_its_health(
-    client: httpx.AsyncClient, node: FakeNode, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, node: FakeHandle, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(registry, "_draining", False)
     await registry.drain(0)

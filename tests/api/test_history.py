@@ -4,14 +4,14 @@ import httpx
 import pytest
 
 from gossip.runtime.history import SAMPLE
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 
 @pytest.fixture(autouse=True)
-def night(port: FakePort) -> None:
-    port.past.add(NOW, "peer_suspected", "0xa", "node3", "it does not answer")
-    port.past.add(NOW + 1_000, SAMPLE, detail='{"writes":1.5}')
-    port.past.add(NOW + 2_000, "stopped")
+def night(fake: FakeNode) -> None:
+    fake.past.add(NOW, "peer_suspected", "0xa", "node3", "it does not answer")
+    fake.past.add(NOW + 1_000, SAMPLE, detail='{"writes":1.5}')
+    fake.past.add(NOW + 2_000, "stopped")
 
 
 async def asked(client: httpx.AsyncClient, query: str) -> list[dict[str, object]]:
@@ -46,10 +46,10 @@ async def test_history_can_be_filtered_by_limit_before_and_kind(
 
 
 async def test_history_response_has_at_most_1440_records(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for _ in range(1_440):
-        port.past.add(NOW, "started")
+        fake.past.add(NOW, "started")
     assert len(await asked(client, "")) == 100
     assert len(await asked(client, "?limit=2000")) == 1_440
 

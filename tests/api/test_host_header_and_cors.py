@@ -11,7 +11,7 @@ from gossip.core.errors import WriteRefused
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 APP = "https://app.example"
 ALLOWED = "Access-Control-Allow-Origin"
@@ -40,7 +40,7 @@ async def get(client: httpx.AsyncClient, host: str, path: str = "/gossip/stats")
     ],
 )
 async def test_host_header_with_a_configured_host_name_is_accepted(
-    configure: Configure, port: FakePort, host: str
+    configure: Configure, fake: FakeNode, host: str
 ) -> None:
     client = configure(
         public_url="https://node.example",
@@ -66,13 +66,13 @@ async def test_a_request_to_another_host_name_is_refused(
     assert "GOSSIP_ALLOWED_HOSTS" in answer.json()["message"]
 
 
-async def test_a_request_with_two_host_headers_is_refused(port: FakePort) -> None:
+async def test_a_request_with_two_host_headers_is_refused(fake: FakeNode) -> None:
     request = scope("GET", b"/gossip/stats")
     request["headers"].append((b"host", b"evil.example"))
     assert (await ask(ApiHandler(), request)).status == 400
 
 
-async def test_a_request_without_a_host_header_is_accepted(port: FakePort) -> None:
+async def test_a_request_without_a_host_header_is_accepted(fake: FakeNode) -> None:
     """Health checks may omit `Host`. Allowing that is safe, as browsers always send it."""
     request = scope("GET", b"/gossip/stats", http_version="1.0")
     request["headers"].clear()
@@ -102,7 +102,7 @@ async def test_cross_origin_reading_is_off_by_default(client: httpx.AsyncClient)
 
 @pytest.mark.parametrize("path", ["/gossip/data", "/gossip/data/unknown"])
 async def test_allowed_origin_gets_cors_headers(
-    configure: Configure, port: FakePort, path: str
+    configure: Configure, fake: FakeNode, path: str
 ) -> None:
     client = configure(cors_origins=frozenset({APP}))
     answer = await client.get(path, headers={"Origin": APP})
@@ -116,7 +116,7 @@ async def test_allowed_origin_gets_cors_headers(
 
 @pytest.mark.parametrize("origin", ["https://evil.example", "null", f"{APP}.evil.example"])
 async def test_unlisted_origin_gets_no_cors_headers(
-    configure: Configure, port: FakePort, origin: str
+    configure: Configure, fake: FakeNode, origin: str
 ) -> None:
     client = configure(cors_origins=frozenset({APP}))
     answer = await client.get("/gossip/data", headers={"Origin": origin})
@@ -125,7 +125,7 @@ async def test_unlisted_origin_gets_no_cors_headers(
 
 
 async def test_a_preflight_request_allows_put_with_a_token(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     client = configure(cors_origins=frozenset({APP}))
     asked = {"Origin": APP, "Access-Control-Request-Method": "PUT"}
@@ -137,9 +137,9 @@ async def test_a_preflight_request_allows_put_with_a_token(
     assert {"Authorization", "X-Consul-Token"} <= set(allowed)
 
 
-async def refusals(port: FakePort, client: httpx.AsyncClient) -> dict[int, httpx.Response]:
+async def refusals(fake: FakeNode, client: httpx.AsyncClient) -> dict[int, httpx.Response]:
     """Trigger each kind of error with `Origin: APP`, and return the responses by status code."""
-    port.refusal = WriteRefused("journal", "the disk is full")
+    fake.refusal = WriteRefused("journal", "the disk is full")
     json = {"content": b"1", "headers": {"Origin": APP, "Content-Type": "application/json"}}
     token = {"Authorization": "Bearer right"}
     authorised: dict[str, Any] = json | {"headers": json["headers"] | token}
@@ -162,16 +162,16 @@ async def refusals(port: FakePort, client: httpx.AsyncClient) -> dict[int, httpx
 
 
 async def test_error_responses_have_cors_headers_for_allowed_origin(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     client = configure(cors_origins=frozenset({APP}), api_tokens=frozenset({"right"}))
-    found = await refusals(port, client)
+    found = await refusals(fake, client)
     assert found.keys() == {400, 401, 404, 405, 413, 415, 503}
     assert all(answer.json()["message"] for answer in found.values())
 
 
 async def test_invalid_utf8_query_error_has_cors_headers(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     configure(cors_origins=frozenset({APP}))
     request = scope("GET", b"/gossip/data", query=b"prefix=\xff", headers={"origin": APP})
@@ -180,7 +180,7 @@ async def test_invalid_utf8_query_error_has_cors_headers(
     assert answer.json() == error_body("The query string is not valid UTF-8", "invalid")
 
 
-async def test_refused_remote_write_has_cors_headers(configure: Configure, port: FakePort) -> None:
+async def test_refused_remote_write_has_cors_headers(configure: Configure, fake: FakeNode) -> None:
     client = configure(cors_origins=frozenset({APP}), address="192.0.2.7")
     answer = await client.delete("/gossip/data/k", headers={"Origin": APP})
     assert (answer.status_code, answer.headers[ALLOWED]) == (403, APP)

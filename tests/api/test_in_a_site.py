@@ -17,7 +17,7 @@ from gossip import services
 from gossip.api.batches import MAX_BATCH
 from gossip.core.replica.entries import Entry
 from tests.support.asgi import ask, scope
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 PROJECT = Path(__file__).parents[2]
 GZIP = {"accept-encoding": "gzip"}
@@ -69,14 +69,14 @@ django.setup()
 from django.core.management import call_command
 from django.test import AsyncClient
 from gossip.runtime import registry
-from tests.api.conftest import FakeNode
-from tests.support.fake_node import NOW, FakePort
+from tests.api.conftest import FakeHandle
+from tests.support.fake_node import NOW, FakeNode
 
 async def ask(lines):
-    port = FakePort()
-    port.know("0xa", name="Zürich")
-    port.past.add(NOW, "started")
-    registry.register(FakeNode(port))
+    fake = FakeNode()
+    fake.know("0xa", name="Zürich")
+    fake.past.add(NOW, "started")
+    registry.register(FakeHandle(fake))
     answers = {}
     for line in lines:
         method, path = line.split()
@@ -157,16 +157,16 @@ def compressing(settings: Any) -> None:
 @pytest.mark.usefixtures("compressing")
 @pytest.mark.parametrize("path", [b"/gossip/data", b"/gossip/state"])
 async def test_gzip_middleware_does_not_compress_streamed_listing(
-    port: FakePort, path: bytes
+    fake: FakeNode, path: bytes
 ) -> None:
-    port.hold(*(Entry(f"k{number}", 1, b'"%b"' % (b"x" * 2_000)) for number in range(99)))
+    fake.hold(*(Entry(f"k{number}", 1, b'"%b"' % (b"x" * 2_000)) for number in range(99)))
     answer = await ask(ASGIHandler(), scope("GET", path, headers=GZIP))
     assert "content-encoding" not in answer.headers
     assert len(answer.json().get("state", answer.json())["data"]) == 99
 
 
 @pytest.mark.usefixtures("compressing")
-async def test_gzip_middleware_does_not_buffer_event_stream(port: FakePort) -> None:
+async def test_gzip_middleware_does_not_buffer_event_stream(fake: FakeNode) -> None:
     answer = await AsyncClient().get("/gossip/events", headers=GZIP)
     async with aclosing(aiter(answer)) as events, asyncio.timeout(10):
         assert b"event: hello" in await anext(events)
@@ -175,7 +175,7 @@ async def test_gzip_middleware_does_not_buffer_event_stream(port: FakePort) -> N
             assert b'"value":%d' % number in await anext(events)
 
 
-async def test_body_size_limits_ignore_site_upload_limit(port: FakePort, settings: Any) -> None:
+async def test_body_size_limits_ignore_site_upload_limit(fake: FakeNode, settings: Any) -> None:
     settings.DATA_UPLOAD_MAX_MEMORY_SIZE = 1_000
     body = b'{"writes":[{"key":"k","value":1}]}'.ljust(MAX_BATCH)
     for path, text, status in (

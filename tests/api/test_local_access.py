@@ -7,7 +7,7 @@ import pytest
 
 from gossip.conf import load
 from tests.api.conftest import Configure
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 
@@ -20,7 +20,7 @@ SAFE = {
 
 
 async def test_local_client_may_write_without_token_even_if_node_listens_on_all_interfaces(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     client = configure(local_http=True, host="0.0.0.0")
     assert (await client.put("/gossip/data/k", json=1)).status_code == 201

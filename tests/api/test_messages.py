@@ -13,7 +13,7 @@ from gossip.services import LIMITS, LONGEST_WAIT, SendRefused
 from tests.api.conftest import Configure
 from tests.api.test_access import password
 from tests.api.test_events import browsing, heard, parse
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.runtime_fakes import until
 
 PATH = "/gossip/messages"
@@ -26,13 +26,13 @@ def named(body: bytes) -> list[Any]:
 
 
 async def test_listener_receives_messages_under_topic_prefix_and_is_told_of_lost_messages(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     async with browsing(b"prefix=new", path=PATH.encode()) as listener:
         await client.post(PATH, json={"topic": "other", "value": 0})
         answer = await client.post(PATH, json={"topic": "news\n\ndata: x", "value": None})
         assert (answer.status_code, answer.json()) == (202, {"success": True, "sent": 1})
-        port.listeners.deliver(
+        fake.listeners.deliver(
             [DeliveryGap("0xa"), DeliveredMessage("0xa", "new", b"[1]", "0xme", "_reply/1")]
         )
         assert [(event.kind, event.data) for event in await heard(listener, 3)] == [
@@ -44,12 +44,12 @@ async def test_listener_receives_messages_under_topic_prefix_and_is_told_of_lost
             ),
         ]
         assert listener.events[0].kind == "hello"
-    await until(lambda: port.listener_counts.watching == 0)
+    await until(lambda: fake.listener_counts.watching == 0)
 
 
-async def test_identical_messages_are_streamed_with_distinct_positions(port: FakePort) -> None:
+async def test_identical_messages_are_streamed_with_distinct_positions(fake: FakeNode) -> None:
     async with browsing(path=PATH.encode()) as listener:
-        port.listeners.deliver(
+        fake.listeners.deliver(
             [DeliveredMessage("0xa", "t", b"1", position=(7, n, 0)) for n in (1, 2)]
         )
         positions = [event.data["position"] for event in await heard(listener, 2)]
@@ -57,14 +57,14 @@ async def test_identical_messages_are_streamed_with_distinct_positions(port: Fak
 
 
 async def test_query_events_include_deadline_and_expired_queries_are_skipped(
-    port: FakePort,
+    fake: FakeNode,
 ) -> None:
     async with browsing(path=PATH.encode()) as listener:
         await until(lambda: listener.events)
         now = listener.events[0].data["now"]
         assert abs(now - time.time() * 1000) < 20_000
         deadlines = now + 60_000, now, now + 70_000
-        port.listeners.deliver(
+        fake.listeners.deliver(
             DeliveredMessage("0xa", "t", b"1", "", "r", None, at) for at in deadlines
         )
         delivered = [event.data["deadline"] for event in await heard(listener, 2)]
@@ -72,7 +72,7 @@ async def test_query_events_include_deadline_and_expired_queries_are_skipped(
 
 
 async def test_message_stream_has_heartbeat_events_only_if_client_requests_them(
-    port: FakePort,
+    fake: FakeNode,
 ) -> None:
     async with (
         browsing(b"heartbeat=1", path=PATH.encode()) as plain,
@@ -93,9 +93,9 @@ async def test_reply_stream_has_heartbeat_events_only_if_client_requests_them(
     assert kinds == [{"end"}, {"heartbeat", "end"}]
 
 
-async def test_a_listener_learns_that_the_node_stops(port: FakePort) -> None:
+async def test_a_listener_learns_that_the_node_stops(fake: FakeNode) -> None:
     async with browsing(path=PATH.encode()) as listener:
-        port.listeners.close()
+        fake.listeners.close()
         await until(lambda: listener.ended)
     assert listener.events[-1].data["reason"] == "stopping"
 
@@ -126,7 +126,7 @@ async def test_query_response_header_warns_about_rounded_integers_and_duplicate_
 
 
 async def test_messages_do_not_appear_in_change_event_stream(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     async with browsing() as watcher:
         await client.post(PATH, json=NEWS)
@@ -135,11 +135,11 @@ async def test_messages_do_not_appear_in_change_event_stream(
 
 
 async def test_message_batch_is_sent_in_order_and_may_exceed_single_message_size(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     messages = [{"topic": str(number), "value": "x" * 500} for number in range(LIMITS.batch_keys)]
     assert (await client.post(PATH, json={"messages": messages})).json()["sent"] == len(messages)
-    assert [each.topic for each in port.sent] == [each["topic"] for each in messages]
+    assert [each.topic for each in fake.sent] == [each["topic"] for each in messages]
 
 
 @pytest.mark.parametrize(
@@ -167,10 +167,10 @@ async def test_message_batch_is_sent_in_order_and_may_exceed_single_message_size
     ],
 )
 async def test_a_refused_request_sends_nothing(
-    client: httpx.AsyncClient, port: FakePort, body: Any, status: int, expected: str
+    client: httpx.AsyncClient, fake: FakeNode, body: Any, status: int, expected: str
 ) -> None:
     answer = await client.post(PATH, json=body)
-    assert (answer.status_code, port.sent, port.listener_counts.watching) == (status, [], 0)
+    assert (answer.status_code, fake.sent, fake.listener_counts.watching) == (status, [], 0)
     assert expected in answer.json()["message"]
 
 
@@ -183,30 +183,30 @@ async def test_too_deeply_nested_message_gets_400(client: httpx.AsyncClient, dep
 
 @pytest.mark.parametrize("option", ["to=0xa", "wait=1", "ttl=1"])
 async def test_send_options_in_query_string_get_400(
-    client: httpx.AsyncClient, port: FakePort, option: str
+    client: httpx.AsyncClient, fake: FakeNode, option: str
 ) -> None:
     assert (await client.post(f"{PATH}?{option}", json=NEWS)).status_code == 400
-    assert port.sent == []
+    assert fake.sent == []
 
 
 @pytest.mark.parametrize("body", [NEWS, NEWS | {"wait": 1}])
 @pytest.mark.parametrize(("reason", "status"), [("overloaded", 429), ("stopping", 503)])
 async def test_overloaded_or_stopping_node_rejects_send_with_retry_after(
-    client: httpx.AsyncClient, port: FakePort, body: Any, reason: str, status: int
+    client: httpx.AsyncClient, fake: FakeNode, body: Any, reason: str, status: int
 ) -> None:
-    port.send_refusal = SendRefused(reason)
+    fake.send_refusal = SendRefused(reason)
     answer = await client.post(PATH, json=body, headers={"Accept": "text/event-stream"})
     assert (answer.status_code, answer.headers["Retry-After"]) == (status, "1")
 
 
 async def test_query_streams_replies_until_wait_expires(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     posting = asyncio.create_task(client.post(PATH, json=NEWS | {"wait": 0.3}))
-    await until(lambda: port.sent)
-    [query] = port.sent
+    await until(lambda: fake.sent)
+    [query] = fake.sent
     assert query == Outgoing("news", b"1", "", query.reply, timeout=300)
-    port.listeners.deliver([DeliveredMessage("0xa", query.reply, b'"yes"', "0xme", "")])
+    fake.listeners.deliver([DeliveredMessage("0xa", query.reply, b'"yes"', "0xme", "")])
     answer = await posting
     assert (answer.status_code, answer.headers["Content-Type"]) == (200, "text/event-stream")
     reply, end = named(answer.content)
@@ -225,12 +225,12 @@ async def test_query_streams_replies_until_wait_expires(
     ],
 )
 async def test_sending_and_listening_need_the_right_to_write(
-    configure: Configure, port: FakePort, method: str, headers: dict[str, str], status: int
+    configure: Configure, fake: FakeNode, method: str, headers: dict[str, str], status: int
 ) -> None:
     client = configure(api_tokens=frozenset({"writer"}), read_tokens=frozenset({"reader"}))
     async with asyncio.timeout(5):
         answer = await client.request(method, PATH, headers=headers, json=NEWS)
-    assert (answer.status_code, port.sent) == (status, [])
+    assert (answer.status_code, fake.sent) == (status, [])
     assert answer.headers.get("WWW-Authenticate", "Bearer").startswith("Bearer")
 
 
@@ -247,7 +247,7 @@ async def test_sending_and_listening_need_the_right_to_write(
     ],
 )
 async def test_without_tokens_only_local_clients_and_allowed_origins_may_listen(
-    configure: Configure, port: FakePort, address: str, headers: dict[str, str], status: int
+    configure: Configure, fake: FakeNode, address: str, headers: dict[str, str], status: int
 ) -> None:
     client = configure(address=address, cors_origins=frozenset({"https://our.example"}))
     assert (await client.head(PATH, headers=headers)).status_code == status

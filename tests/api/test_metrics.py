@@ -13,7 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from gossip.core.stats import COUNTERS, Stats
 from gossip.runtime.instruments import Histogram, LayerCounts
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.node_process import ROOT
 from tests.support.system import needs_proc
 
@@ -39,16 +39,16 @@ async def samples(client: httpx.AsyncClient) -> dict[tuple[str, str], float]:
     }
 
 
-async def test_every_counter_is_a_metric(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_every_counter_is_a_metric(client: httpx.AsyncClient, fake: FakeNode) -> None:
     numbers = {name: number for number, name in enumerate(COUNTERS, 1)}
-    port.set_overview(stats=msgspec.convert(numbers, Stats))
+    fake.set_overview(stats=msgspec.convert(numbers, Stats))
     found = await samples(client)
     for name, number in numbers.items():
         assert found[f"gossip_{name.removeprefix('gossip_')}_total", ""] == number
 
 
-async def test_every_number_in_stats_has_metric(client: httpx.AsyncClient, port: FakePort) -> None:
-    port.set_overview(stats=Stats(refused=Counter({"json": 1})))
+async def test_every_number_in_stats_has_metric(client: httpx.AsyncClient, fake: FakeNode) -> None:
+    fake.set_overview(stats=Stats(refused=Counter({"json": 1})))
     found = {name for name, _ in await samples(client)}
     for field, value in (await client.get("/gossip/stats")).json()["stats"].items():
         if field not in RENAMED_FIELDS and isinstance(value, str | list | None):
@@ -61,15 +61,15 @@ async def test_every_number_in_stats_has_metric(client: httpx.AsyncClient, port:
 
 
 async def test_the_metrics_count_members_keys_reasons_and_refusals(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("a")
-    port.know("b", "suspected")
-    port.know("c", "lost")
+    fake.know("a")
+    fake.know("b", "suspected")
+    fake.know("c", "lost")
     await client.put("/gossip/data/k", json=1)
     stats = Stats()
     stats.refused["json"] += 3
-    port.set_overview(stats=stats, reasons=("clock: …",), absent=2)
+    fake.set_overview(stats=stats, reasons=("clock: …",), absent=2)
     found = await samples(client)
     assert found["gossip_members", "absent"] == 2
     assert found["gossip_members", "active"] == found["gossip_members", "suspected"] == 1
@@ -81,9 +81,9 @@ async def test_the_metrics_count_members_keys_reasons_and_refusals(
 
 
 async def test_metrics_report_data_size_quota_completeness_and_damaged_keys(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_overview(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
+    fake.set_overview(state_bytes=700, max_state_bytes=1_000, complete=False, damaged=2)
     found = await samples(client)
     names = ("state_bytes", "max_state_bytes", "complete", "damaged_keys", "withheld_keys")
     assert [found[f"gossip_{name}", ""] for name in names] == [700, 1_000, 0, 2, 0]
@@ -92,23 +92,23 @@ async def test_metrics_report_data_size_quota_completeness_and_damaged_keys(
 
 
 async def test_suspected_member_with_open_socket_is_not_counted_as_connected(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("a")
-    port.know("b", "suspected")
-    port.views = [msgspec.structs.replace(view, linked=True) for view in port.views]
+    fake.know("a")
+    fake.know("b", "suspected")
+    fake.views = [msgspec.structs.replace(view, linked=True) for view in fake.views]
     assert (await samples(client))["gossip_members_linked", "none"] == 1
 
 
 async def test_metrics_and_peer_list_report_connection_encryption(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     kinds = ["keys", "keys", "none", None]
     for name in "abcd":
-        port.know(name)
-    port.views = [
+        fake.know(name)
+    fake.views = [
         msgspec.structs.replace(view, linked=kind is not None, encryption=kind)
-        for view, kind in zip(port.views, kinds, strict=True)
+        for view, kind in zip(fake.views, kinds, strict=True)
     ]
     found = await samples(client)
     counts = [found["gossip_members_by_encryption", kind] for kind in ("keys", "tls", "none")]
@@ -118,21 +118,21 @@ async def test_metrics_and_peer_list_report_connection_encryption(
 
 
 async def test_lost_members_with_same_name_share_one_time_series(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for node_id in ("a", "b"):
-        port.know(node_id, "lost", name="twin")
-    port.views = [msgspec.structs.replace(view, silent_since=5_000) for view in port.views]
+        fake.know(node_id, "lost", name="twin")
+    fake.views = [msgspec.structs.replace(view, silent_since=5_000) for view in fake.views]
     text = (await client.get("/metrics")).text
     silent = [line for line in text.splitlines() if line.startswith("gossip_member_silent")]
     assert silent == ['gossip_member_silent_timestamp_seconds{member="twin",status="lost"} 5.0']
 
 
-async def test_the_event_loop_lag_is_a_histogram(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_the_event_loop_lag_is_a_histogram(client: httpx.AsyncClient, fake: FakeNode) -> None:
     lag = Histogram()
     for seconds in (0.0005, 0.03, 9.0):
         lag.observe(seconds)
-    port.set_vitals(loop_lag=lag.read(), backlog=7, journal_failing=True)
+    fake.set_vitals(loop_lag=lag.read(), backlog=7, journal_failing=True)
     found = await samples(client)
     assert found["gossip_event_loop_lag_seconds_bucket", "0.001"] == 1
     assert found["gossip_event_loop_lag_seconds_bucket", "0.05"] == 2
@@ -143,17 +143,17 @@ async def test_the_event_loop_lag_is_a_histogram(client: httpx.AsyncClient, port
 
 
 async def test_the_metrics_count_the_web_processes(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_vitals(web_processes=3)
+    fake.set_vitals(web_processes=3)
     assert (await samples(client))["gossip_web_processes", ""] == 3
 
 
 async def test_deprecated_channel_layer_counters_are_reported_as_zero(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     assert "gossip_layer_" not in (await client.get("/metrics")).text
-    port.set_vitals(layer={"web": LayerCounts()})
+    fake.set_vitals(layer={"web": LayerCounts()})
     found = await samples(client)
     for name in ("resent", "dropped", "failures"):
         assert found[f"gossip_layer_{name}_total", "web"] == 0
@@ -161,7 +161,7 @@ async def test_deprecated_channel_layer_counters_are_reported_as_zero(
 
 @needs_proc
 async def test_the_metrics_include_memory_and_open_files_of_the_process(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     found = await samples(client)
     assert found["process_resident_memory_bytes", ""] > 1_000_000
@@ -169,20 +169,20 @@ async def test_the_metrics_include_memory_and_open_files_of_the_process(
 
 
 async def test_a_refusal_reason_chosen_by_a_peer_cannot_forge_a_metric(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     stats = Stats()
     stats.refused['x"} 1\ngossip_ready 0\n'] += 1
-    port.set_overview(stats=stats)
+    fake.set_overview(stats=stats)
     found = await samples(client)
     assert found["gossip_ready", ""] == 1
 
 
 @needs_proc
 async def test_the_alert_rules_and_the_dashboard_query_only_existing_metrics(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_vitals(resident_memory=4096, cpu_seconds=1.0)
+    fake.set_vitals(resident_memory=4096, cpu_seconds=1.0)
     exposition = (await client.get("/metrics")).text
     known = set(re.findall(r"^# TYPE (\w+)", exposition, re.MULTILINE))
     manual = ROOT / "docs" / "monitoring"
@@ -202,14 +202,14 @@ def test_the_prometheus_library_is_not_loaded_before_the_first_use() -> None:
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 
-async def test_worker_metrics_are_separate_from_metrics_of_serving_process(client, port):
-    port.set_vitals(resident_memory=4096, cpu_seconds=0.0)
+async def test_worker_metrics_are_separate_from_metrics_of_serving_process(client, fake):
+    fake.set_vitals(resident_memory=4096, cpu_seconds=0.0)
     found = await samples(client)
     assert found["gossip_worker_resident_memory_bytes", ""] == 4096
     assert found["gossip_worker_cpu_seconds_total", ""] == 0
     assert found.get(("process_resident_memory_bytes", "")) != 4096
 
 
-async def test_worker_metrics_are_omitted_if_worker_does_not_report_them(client, port):
-    port.set_vitals(resident_memory=None, cpu_seconds=None)
+async def test_worker_metrics_are_omitted_if_worker_does_not_report_them(client, fake):
+    fake.set_vitals(resident_memory=None, cpu_seconds=None)
     assert not [name for name, _ in await samples(client) if name.startswith("gossip_worker_")]

@@ -19,7 +19,7 @@ from gossip.runtime.watch import QUEUED
 from gossip.runtime.watchers import WATCHERS
 from gossip.services import LIMITS
 from tests.api.conftest import Configure
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.manual import text_of
 
 PROJECT = Path(__file__).parents[2]
@@ -69,14 +69,14 @@ async def test_openapi_document_is_served_at_api_schema(client: httpx.AsyncClien
 
 
 async def test_openapi_server_url_includes_path_prefix(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     client = configure(public_url="https://node.example/node1")
     assert (await client.get("/api/schema")).json()["servers"] == [{"url": "/node1"}]
 
 
 async def test_openapi_document_describes_every_stats_field(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert sorted(stats) == document()["components"]["schemas"]["Stats"]["required"]

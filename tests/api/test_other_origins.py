@@ -10,7 +10,7 @@ from tests.api import test_routes
 from tests.api.conftest import Configure
 from tests.consul import test_access
 from tests.support.asgi import ask, scope
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 APP = "https://app.example"
 OPEN = (*test_routes.PROBES, "/favicon.ico")
@@ -31,7 +31,7 @@ async def head(handler: Any, url: str, headers: dict[str, str]) -> Any:
 
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
 async def test_cross_origin_script_load_gets_403_except_for_probes(
-    port: FakePort, kind: type[ASGIHandler]
+    fake: FakeNode, kind: type[ASGIHandler]
 ) -> None:
     handler, script = kind(), fetch("cross-site", "no-cors", "script")
     for path in (*READS, *OPEN):
@@ -40,7 +40,7 @@ async def test_cross_origin_script_load_gets_403_except_for_probes(
 
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
 async def test_read_responses_have_cross_origin_isolation_headers(
-    port: FakePort, kind: type[ASGIHandler]
+    fake: FakeNode, kind: type[ASGIHandler]
 ) -> None:
     handler = kind()
     # Skip the message stream, whose status and headers reveal nothing about the node's data.
@@ -69,7 +69,7 @@ async def test_read_responses_have_cross_origin_isolation_headers(
     ids=str,
 )
 async def test_browser_may_read_only_by_navigation_or_from_same_or_allowed_origin(
-    configure: Configure, port: FakePort, headers: dict[str, str], status: int
+    configure: Configure, fake: FakeNode, headers: dict[str, str], status: int
 ) -> None:
     client = configure(cors_origins=frozenset({APP}))
     for path in ("/", "/gossip/data", "/v1/kv/?keys"):
@@ -77,7 +77,7 @@ async def test_browser_may_read_only_by_navigation_or_from_same_or_allowed_origi
 
 
 async def test_embedded_node_allows_cross_origin_fetch_but_not_cross_origin_script_tag(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
     client = configure(embedded=True)
     with_cors = fetch("cross-site", "cors", "empty", origin=APP)

@@ -7,14 +7,14 @@ import pytest
 
 from gossip.api.parsers import MAX_BODY
 from tests.api.conftest import Configure
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 FORM = "application/x-www-form-urlencoded"
 HEADERS = {"Content-Type": FORM, "Authorization": "Bearer writer"}
 
 
 @pytest.fixture
-def client(configure: Configure, port: FakePort) -> httpx.AsyncClient:
+def client(configure: Configure, fake: FakeNode) -> httpx.AsyncClient:
     return configure(api_tokens=frozenset({"writer"}), read_tokens=frozenset({"reader"}))
 
 
@@ -101,12 +101,12 @@ async def test_form_with_invalid_token_origin_or_encoding_is_refused(
 
 @pytest.mark.parametrize("authorization", ["", "Bearer writer"])
 async def test_node_without_tokens_rejects_forms(
-    configure: Configure, port: FakePort, authorization: str
+    configure: Configure, fake: FakeNode, authorization: str
 ) -> None:
     answer = await post(configure(), "key=a&value=1", Authorization=authorization)
     assert answer.status_code == 415
     assert "GOSSIP_API_TOKENS" in answer.json()["message"]
-    assert await port.get("a") is None
+    assert await fake.get("a") is None
 
 
 @pytest.mark.parametrize(

@@ -7,16 +7,16 @@ import msgspec
 import pytest
 
 from gossip.core.legacy.state_sync import OWN_RECORD
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 SEEN = "2026-11-22T06:03:21.824Z"
 
 
 @pytest.fixture
-def cluster(port: FakePort) -> None:
+def cluster(fake: FakeNode) -> None:
     statuses = {"0xd": "lost", "0xc": "inactive", "0xb": "suspected", "0xa": "active"}
     for node_id, status in statuses.items():
-        port.know(node_id, status)
+        fake.know(node_id, status)
 
 
 @pytest.mark.usefixtures("cluster")
@@ -27,10 +27,10 @@ async def test_request_that_identifies_legacy_nodes_gets_empty_peer_list_from_go
 
 
 async def test_the_list_of_peers_begins_with_this_node(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_overview(heartbeats_sent=3)
-    port.know("0xa", gossip_endpoint=None)
+    fake.set_overview(heartbeats_sent=3)
+    fake.know("0xa", gossip_endpoint=None)
     me, other = (await client.get("/gossip/peers/")).json()["peers"]
     assert list(me) == [
         "nodeId",
@@ -82,10 +82,10 @@ async def test_members_can_be_listed_by_status(
 
 
 async def test_optional_member_fields_come_last_in_peer_list_json(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("0xa", "lost", name="node3", software="0.2.0", cluster_keys=("ab",))
-    port.views = [msgspec.structs.replace(port.views[0], silent_since=NOW)]
+    fake.know("0xa", "lost", name="node3", software="0.2.0", cluster_keys=("ab",))
+    fake.views = [msgspec.structs.replace(fake.views[0], silent_since=NOW)]
     [peer] = (await client.get("/gossip/peers?status=lost")).json()["peers"]
     assert list(peer)[-4:] == ["name", "software", "silentSince", "clusterKeys"]
     assert (peer["name"], peer["software"], peer["silentSince"]) == ("node3", "0.2.0", SEEN)
@@ -123,11 +123,11 @@ async def test_the_deprecated_list_of_peers_omits_this_node(client: httpx.AsyncC
 
 @pytest.mark.parametrize("path", ["/gossip/peers", "/p2p/peers"])
 async def test_other_requests_are_answered_while_thousands_of_members_are_listed(
-    client: httpx.AsyncClient, port: FakePort, path: str
+    client: httpx.AsyncClient, fake: FakeNode, path: str
 ) -> None:
     ids = [f"0x{number:04}" for number in range(5_001)]
     for node_id in ids:
-        port.know(node_id)
+        fake.know(node_id)
     listing = asyncio.create_task(client.get(path))
     answered = 0
     while not listing.done():

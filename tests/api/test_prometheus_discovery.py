@@ -5,7 +5,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 
 async def groups(client: httpx.AsyncClient, query: str = "") -> dict[str, Any]:
@@ -24,39 +24,39 @@ async def groups(client: httpx.AsyncClient, query: str = "") -> dict[str, Any]:
     ],
 )
 async def test_prometheus_target_uses_scheme_and_path_of_member_url(
-    client: httpx.AsyncClient, port: FakePort, endpoint: str, scraped: str
+    client: httpx.AsyncClient, fake: FakeNode, endpoint: str, scraped: str
 ) -> None:
-    port.know("0xa", api_endpoint=endpoint)
+    fake.know("0xa", api_endpoint=endpoint)
     group = (await groups(client))["0xa"]
     [target], labels = group["targets"], group["labels"]
     assert f"{labels['__scheme__']} {target} {labels['__metrics_path__']}" == scraped
 
 
 async def test_instance_label_includes_host_port_and_path(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for number, path in enumerate(["/", "/node1", "/node2/"]):
-        port.know(f"0x{number}", api_endpoint=f"https://a.example{path}")
+        fake.know(f"0x{number}", api_endpoint=f"https://a.example{path}")
     found = await groups(client)
     instances = [found[f"0x{number}"]["labels"]["instance"] for number in range(3)]
     assert instances == ["a.example:443", "a.example:443/node1", "a.example:443/node2"]
 
 
 async def test_targets_include_unresponsive_members_but_not_members_without_metrics(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for status in ("active", "suspected", "lost", "inactive"):
-        port.know(status, status)
-    port.know("legacy", capabilities=())
-    port.know("unreachable", api_endpoint=None)
+        fake.know(status, status)
+    fake.know("legacy", capabilities=())
+    fake.know("unreachable", api_endpoint=None)
     assert (await groups(client)).keys() == {"0xme", "active", "suspected", "lost"}
     assert (await groups(client, "status=active")).keys() == {"0xme", "active"}
 
 
 async def test_tags_filter_targets_and_become_valid_prometheus_labels(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("0xa", "suspected", tags={"app.kind-1": "ü", "spare": ""})
+    fake.know("0xa", "suspected", tags={"app.kind-1": "ü", "spare": ""})
     [group] = (await groups(client, "tag=spare")).values()
     assert {name: value for name, value in group["labels"].items() if "_tag" in name} == {
         "__meta_gossip_tag_app_kind_1": "ü",

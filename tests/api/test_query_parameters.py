@@ -9,7 +9,7 @@ from gossip import services
 from gossip.api.urls import VIEWS
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.export_lines import MOST_OTHERS
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 JSON = {"Content-Type": "application/json"}
 UNRELATED = "&".join(
@@ -21,10 +21,10 @@ UNRELATED = "&".join(
 )
 
 
-async def test_a_key_put_with_a_ttl_expires(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_a_key_put_with_a_ttl_expires(client: httpx.AsyncClient, fake: FakeNode) -> None:
     answer = await client.put("/gossip/data/k?ttl=2.5", content="1", headers=JSON)
     assert answer.status_code == 201
-    stored = await port.get("k")
+    stored = await fake.get("k")
     assert stored is not None
     assert stored.expires_at == answer.json()["expiresAt"]
     assert stored.expires_at is not None
@@ -32,28 +32,28 @@ async def test_a_key_put_with_a_ttl_expires(client: httpx.AsyncClient, port: Fak
 
 @pytest.mark.parametrize("ttl", ["", "0", "-1", "60s", "1m", "nan", "1e999", "null", "true"])
 async def test_a_put_with_an_invalid_ttl_is_refused(
-    client: httpx.AsyncClient, port: FakePort, ttl: str
+    client: httpx.AsyncClient, fake: FakeNode, ttl: str
 ) -> None:
     answer = await client.put(f"/gossip/data/k?ttl={ttl}", content="1", headers=JSON)
     assert answer.status_code == 400
     assert "ttl" in answer.json()["message"]
-    assert await port.get("k") is None
+    assert await fake.get("k") is None
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 async def test_put_and_delete_with_if_version_need_the_current_version(
-    client: httpx.AsyncClient, port: FakePort, method: str
+    client: httpx.AsyncClient, fake: FakeNode, method: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
-    port.hold(stored)
+    fake.hold(stored)
     for version in (NOW - 1, 0):
         path = f"/gossip/data/k?ifVersion={version}"
         answer = await client.request(method, path, content="2", headers=JSON)
         assert answer.status_code == 409
-        assert await port.get("k") is stored
+        assert await fake.get("k") is stored
     path = f"/gossip/data/k?ifVersion={NOW}"
     assert (await client.request(method, path, content="2", headers=JSON)).is_success
-    assert await port.get("k") is not stored
+    assert await fake.get("k") is not stored
 
 
 @pytest.mark.parametrize(
@@ -72,15 +72,15 @@ async def test_put_and_delete_with_if_version_need_the_current_version(
     ],
 )
 async def test_option_meant_for_another_endpoint_or_method_gets_400(
-    client: httpx.AsyncClient, port: FakePort, method: str, path: str
+    client: httpx.AsyncClient, fake: FakeNode, method: str, path: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
-    port.hold(stored)
+    fake.hold(stored)
     answer = await client.request(method, path, json={"key": "k", "value": 2})
     assert answer.status_code == 400
     option = path.partition("?")[2].partition("=")[0]
     assert answer.json()["message"].startswith(f"`{option}` is no option of this request: ")
-    assert await port.get("k") is stored
+    assert await fake.get("k") is stored
 
 
 async def test_unknown_parameters_are_ignored(client: httpx.AsyncClient) -> None:
@@ -93,9 +93,9 @@ async def test_unknown_parameters_are_ignored(client: httpx.AsyncClient) -> None
 
 @pytest.mark.parametrize("path", ["peers", "history", "state", "export", "health", "data/k"])
 async def test_a_read_ignores_cache_busters(
-    client: httpx.AsyncClient, port: FakePort, path: str
+    client: httpx.AsyncClient, fake: FakeNode, path: str
 ) -> None:
-    port.hold(Entry("k", NOW, b"1"))
+    fake.hold(Entry("k", NOW, b"1"))
     assert (await client.get(f"/gossip/{path}?{UNRELATED}&version=3&Expires=5")).is_success
 
 
@@ -115,14 +115,14 @@ async def test_non_data_endpoints_ignore_data_options(client: httpx.AsyncClient,
     ],
 )
 async def test_an_option_with_two_values_is_refused(
-    client: httpx.AsyncClient, port: FakePort, method: str, path: str, name: str
+    client: httpx.AsyncClient, fake: FakeNode, method: str, path: str, name: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
-    port.hold(stored)
+    fake.hold(stored)
     response = await client.request(method, f"/gossip/{path}?{name}=1&{name}={NOW}", json="2")
     assert response.status_code == 400
     assert method == "HEAD" or response.json()["message"].startswith(f"`{name}` is given twice")
-    assert await port.get("k") is stored
+    assert await fake.get("k") is stored
 
 
 @pytest.mark.parametrize("path", ["data?limit=1&limit=1", "data?_=1&_=2", "peers?tag=a&tag=b"])
@@ -167,17 +167,17 @@ async def test_probes_and_cors_preflights_accept_any_query_string(
     ],
 )
 async def test_misspelt_parameter_gets_400_suggesting_correct_name(
-    client: httpx.AsyncClient, port: FakePort, method: str, path: str, wrong: str, right: str
+    client: httpx.AsyncClient, fake: FakeNode, method: str, path: str, wrong: str, right: str
 ) -> None:
     stored = Entry("k", NOW, b"1")
-    port.hold(stored)
+    fake.hold(stored)
     body = {"key": "k", "value": 2}
     response = await client.request(method, f"/gossip/{path}?{wrong}=1", json=body)
     assert response.status_code == 400
     message = response.json()["message"]
     assert message.startswith(f"`{wrong}` is no option of this request: ")
     assert f"`{right}`" in message
-    assert await port.get("k") is stored
+    assert await fake.get("k") is stored
 
 
 @pytest.mark.parametrize("route", [each for each, view in VIEWS.items() if hasattr(view, "query")])
@@ -204,18 +204,18 @@ async def test_common_typos_of_every_query_parameter_get_a_did_you_mean_error(
     ],
 )
 async def test_misspelt_body_field_gets_400_suggesting_correct_name(
-    client: httpx.AsyncClient, port: FakePort, path: str, body: object, right: str
+    client: httpx.AsyncClient, fake: FakeNode, path: str, body: object, right: str
 ) -> None:
     response = await client.post(f"/gossip/{path}", json=body)
     assert response.status_code == 400
     assert f"did you mean `{right}`" in response.json()["message"]
-    assert await port.get("k") is None
+    assert await fake.get("k") is None
 
 
 async def test_state_endpoint_supports_prefix_after_and_limit(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(*(Entry(key, NOW, b"1") for key in ("a", "b1", "b3", "c")), Entry("b2", NOW, None))
+    fake.hold(*(Entry(key, NOW, b"1") for key in ("a", "b1", "b3", "c")), Entry("b2", NOW, None))
     answer = await client.get("/gossip/state?prefix=b&after=b1&limit=1")
     assert list(answer.json()["state"]["data"]) == ["b2"]
     answer = await client.get("/gossip/state?limit=x")
@@ -224,9 +224,9 @@ async def test_state_endpoint_supports_prefix_after_and_limit(
 
 @pytest.mark.parametrize(("prefix", "keys"), [(" ", [" a"]), ("a ", ["a b"]), ("\0", [])])
 async def test_prefix_keeps_whitespace_and_null_characters(
-    client: httpx.AsyncClient, port: FakePort, prefix: str, keys: list[str]
+    client: httpx.AsyncClient, fake: FakeNode, prefix: str, keys: list[str]
 ) -> None:
-    port.hold(*(Entry(key, NOW, b"1") for key in (" a", "a b", "ab")))
+    fake.hold(*(Entry(key, NOW, b"1") for key in (" a", "a b", "ab")))
     answer = await client.get("/gossip/data", params={"prefix": prefix})
     assert list(answer.json()["data"]) == keys
 
@@ -243,7 +243,7 @@ async def test_a_limit_is_a_positive_integer_in_plain_digits(
 @pytest.mark.parametrize("only_if", [True, (services.Absent(),)])
 @pytest.mark.parametrize("what", [{"value": 1}, {"delete": True}])
 async def test_batch_rejects_invalid_only_if_argument(
-    port: FakePort, only_if: Any, what: dict[str, Any]
+    fake: FakeNode, only_if: Any, what: dict[str, Any]
 ) -> None:
     with pytest.raises(services.EntryFault, match="`only_if` must be"):
         await services.abatch([services.Write("k", only_if=only_if, **what)])

@@ -21,7 +21,7 @@ from gossip.core.replica.entries import Entry
 from gossip.utils.asgi import Message
 from tests.api.conftest import Configure
 from tests.support.asgi import ask, scope, stays_connected
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.waiting import eventually
 
 SCOPES = {
@@ -126,7 +126,7 @@ def views(patterns: list[URLPattern | URLResolver]) -> Iterator[Any]:
         yield from views(each.url_patterns) if isinstance(each, URLResolver) else [each.callback]
 
 
-async def test_access_table_covers_every_method_of_every_route(port: FakePort) -> None:
+async def test_access_table_covers_every_method_of_every_route(fake: FakeNode) -> None:
     paths = {resolve(where).func: where for _, where, _, _ in REQUESTS}
     # Skip the routes under /v1/, which tests/consul/test_access.py covers in the same way.
     ours = {
@@ -146,7 +146,7 @@ async def test_access_table_covers_every_method_of_every_route(port: FakePort) -
 @pytest.mark.parametrize("token", sorted(ANYBODY))
 async def test_each_token_can_make_only_requests_allowed_by_scope(
     configure: Configure,
-    port: FakePort,
+    fake: FakeNode,
     tokens: dict[str, Any],
     kind: type[ASGIHandler],
     token: str,
@@ -154,20 +154,20 @@ async def test_each_token_can_make_only_requests_allowed_by_scope(
     configure(**tokens)
     handler = kind()
     for method, where, body, allowed in REQUESTS:
-        port.hold(Entry("shop/k", 5, b"1"))
+        fake.hold(Entry("shop/k", 5, b"1"))
         for each in (method, "HEAD") if method == "GET" else (method,):
-            before = await port.held()
+            before = await fake.held()
             found = await status(handler, each, where, body, token)
             if token in allowed:
                 assert found < 400 or found in {404, 426}, (each, where, body)
             else:
                 assert found == (401 if token in UNKNOWN else 403), (each, where, body)
-                assert await port.held() == before
+                assert await fake.held() == before
 
 
 @pytest.mark.parametrize("kind", [ApiHandler, ASGIHandler])
 async def test_remote_clients_reach_only_health_probes_if_http_access_is_local(
-    configure: Configure, port: FakePort, tokens: dict[str, Any], kind: type[ASGIHandler]
+    configure: Configure, fake: FakeNode, tokens: dict[str, Any], kind: type[ASGIHandler]
 ) -> None:
     configure(**tokens, local_http=True)
     for method, where, body, _ in REQUESTS:
@@ -179,7 +179,7 @@ async def test_remote_clients_reach_only_health_probes_if_http_access_is_local(
 @pytest.mark.parametrize("setting", ["read_tokens", "tokens_file"])
 @pytest.mark.parametrize("closed", [True, False])
 async def test_writes_need_a_token_once_read_tokens_or_a_tokens_file_are_configured(
-    configure: Configure, port: FakePort, tokens: dict[str, Any], setting: str, *, closed: bool
+    configure: Configure, fake: FakeNode, tokens: dict[str, Any], setting: str, *, closed: bool
 ) -> None:
     tokens["tokens_file"].write_text("")
     configure(**{setting: tokens[setting]}, reads_need_token=closed)
@@ -189,7 +189,7 @@ async def test_writes_need_a_token_once_read_tokens_or_a_tokens_file_are_configu
 
 
 async def test_unauthorized_request_is_rejected_before_body_arrives(
-    configure: Configure, port: FakePort, tokens: dict[str, Any]
+    configure: Configure, fake: FakeNode, tokens: dict[str, Any]
 ) -> None:
     configure(**tokens)
     for token, expected in (("wrong", 401), ("read", 403)):
@@ -215,7 +215,7 @@ async def bare(_request: HttpRequest) -> HttpResponse:
 urlpatterns = [unnamed_path("silent", Silent), path("bare", bare)]
 
 
-async def test_route_without_declared_access_level_rejects_requests(port: FakePort) -> None:
+async def test_route_without_declared_access_level_rejects_requests(fake: FakeNode) -> None:
     with override_settings(ROOT_URLCONF=__name__):
         assert (await ask(ApiHandler(), scope("GET", b"/silent"))).status == 405
         assert (await ask(ApiHandler(), scope("GET", b"/bare"))).status == 403
@@ -223,7 +223,7 @@ async def test_route_without_declared_access_level_rejects_requests(port: FakePo
 
 @pytest.mark.parametrize("token", ["api", "write"])
 async def test_a_token_that_is_revoked_while_the_body_arrives_writes_nothing(
-    configure: Configure, port: FakePort, tokens: dict[str, Any], token: str
+    configure: Configure, fake: FakeNode, tokens: dict[str, Any], token: str
 ) -> None:
     client = configure(**(tokens if token == "write" else {"api_tokens": frozenset({"api"})}))
 
@@ -238,4 +238,4 @@ async def test_a_token_that_is_revoked_while_the_body_arrives_writes_nothing(
     headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
     response = await client.post("/gossip/data", content=body(), headers=headers)
     assert response.status_code == 401
-    assert await port.get("shop/k") is None
+    assert await fake.get("shop/k") is None

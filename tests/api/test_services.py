@@ -12,7 +12,7 @@ import pytest
 from gossip import services
 from gossip.core.errors import EntryFault, WriteRefused, WriteUnanswered
 from gossip.core.replica.entries import Entry
-from gossip.runtime.ports import STEP
+from gossip.runtime.interfaces import STEP
 from gossip.services import (
     ChangeKind,
     ForgetRefused,
@@ -22,7 +22,7 @@ from gossip.services import (
     UnknownMember,
     dispatch,
 )
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 from tests.support.runtime_fakes import until
 
 
@@ -36,16 +36,16 @@ def nested(depth: int) -> list[Any]:
 # Reading
 
 
-async def test_get_returns_an_entry_only_if_it_has_a_value(port: FakePort) -> None:
+async def test_get_returns_an_entry_only_if_it_has_a_value(fake: FakeNode) -> None:
     entry = Entry("k", 5, b"null")
-    port.hold(entry, Entry("gone", 5, None))
+    fake.hold(entry, Entry("gone", 5, None))
     assert await services.aget("k") == await asyncio.to_thread(services.get, "k") == entry
     assert await services.aget("gone") is None
     assert await services.aget("never") is None
 
 
-async def test_expired_key_is_treated_as_missing_by_get_list_and_delete(port: FakePort) -> None:
-    port.hold(Entry("past", 5, b"1", 1), Entry("future", 5, b"1", 2**53 - 1))
+async def test_expired_key_is_treated_as_missing_by_get_list_and_delete(fake: FakeNode) -> None:
+    fake.hold(Entry("past", 5, b"1", 1), Entry("future", 5, b"1", 2**53 - 1))
     assert await services.aget("past") is None
     assert await services.aget("future") is not None
     assert [entry.key async for entry in services.aentries()] == ["future"]
@@ -54,10 +54,10 @@ async def test_expired_key_is_treated_as_missing_by_get_list_and_delete(port: Fa
 
 
 @pytest.mark.parametrize("ttl", [0, -1, math.nan, math.inf, services.LONGEST_TTL + 1])
-async def test_a_ttl_out_of_bounds_is_refused(port: FakePort, ttl: float) -> None:
+async def test_a_ttl_out_of_bounds_is_refused(fake: FakeNode, ttl: float) -> None:
     with pytest.raises(EntryFault, match="ttl"):
         await services.aset("k", 1, ttl=ttl)
-    assert await port.held() == []
+    assert await fake.held() == []
 
 
 @pytest.mark.parametrize(
@@ -70,9 +70,9 @@ async def test_a_ttl_out_of_bounds_is_refused(port: FakePort, ttl: float) -> Non
     ],
 )
 async def test_entries_are_ordered_and_without_tombstones(
-    port: FakePort, asked: dict[str, Any], keys: list[str]
+    fake: FakeNode, asked: dict[str, Any], keys: list[str]
 ) -> None:
-    port.hold(*(Entry(key, 1, b"1") for key in ["b", "a", "ba", "c"]), Entry("bb", 1, None))
+    fake.hold(*(Entry(key, 1, b"1") for key in ["b", "a", "ba", "c"]), Entry("bb", 1, None))
     assert [entry.key async for entry in services.aentries(**asked)] == keys
 
     def in_a_thread() -> list[str]:
@@ -85,8 +85,8 @@ async def test_entries_are_ordered_and_without_tombstones(
     assert await asyncio.to_thread(asyncio.run, in_another_loop()) == keys
 
 
-async def test_slices_function_yields_entries_in_chunks_of_limited_size(port: FakePort) -> None:
-    port.hold(*(Entry(f"k{number:04}", 1, b"1") for number in range(2 * STEP + 1)))
+async def test_slices_function_yields_entries_in_chunks_of_limited_size(fake: FakeNode) -> None:
+    fake.hold(*(Entry(f"k{number:04}", 1, b"1") for number in range(2 * STEP + 1)))
     sizes = [STEP, STEP, 1]
     assert [len(entries) async for entries in services.aslices()] == sizes
     assert await asyncio.to_thread(lambda: [len(step) for step in services.slices()]) == sizes
@@ -96,29 +96,29 @@ async def test_slices_function_yields_entries_in_chunks_of_limited_size(port: Fa
     assert [len(entries) async for entries in limited] == [STEP, 2]
 
 
-async def test_a_listing_shows_the_state_at_the_time_of_the_call(port: FakePort) -> None:
+async def test_a_listing_shows_the_state_at_the_time_of_the_call(fake: FakeNode) -> None:
     steps = services.aslices(tombstones=True)
-    port.hold(Entry("k", 1, None))
+    fake.hold(Entry("k", 1, None))
     assert [step async for step in steps] == []
     assert [step async for step in services.aslices(tombstones=True)] == [[Entry("k", 1, None)]]
 
 
-async def test_listing_in_thread_is_snapshot_from_time_of_call(port: FakePort) -> None:
-    port.hold(Entry("a", 1, b"1"))
+async def test_listing_in_thread_is_snapshot_from_time_of_call(fake: FakeNode) -> None:
+    fake.hold(Entry("a", 1, b"1"))
     steps = await asyncio.to_thread(services.slices)
-    port.hold(Entry("b", 1, b"1"))
+    fake.hold(Entry("b", 1, b"1"))
     assert await asyncio.to_thread(list, steps) == [[Entry("a", 1, b"1")]]
 
 
-async def test_members_can_be_listed_by_status(port: FakePort) -> None:
-    port.know("0xb", "suspected")
-    port.know("0xa")
+async def test_members_can_be_listed_by_status(fake: FakeNode) -> None:
+    fake.know("0xb", "suspected")
+    fake.know("0xa")
     assert [view.record.node_id for view in await services.amembers()] == ["0xa", "0xb"]
     assert [view.record.node_id for view in await services.amembers("suspected")] == ["0xb"]
 
 
-async def test_reads_give_same_results_from_any_thread_or_event_loop(port: FakePort) -> None:
-    port.know("0xa")
+async def test_reads_give_same_results_from_any_thread_or_event_loop(fake: FakeNode) -> None:
+    fake.know("0xa")
     both: list[tuple[Callable[[], Coroutine[Any, Any, object]], Callable[[], object]]] = [
         (services.amembers, services.members),
         (services.aoverview, services.overview),
@@ -132,8 +132,8 @@ async def test_reads_give_same_results_from_any_thread_or_event_loop(port: FakeP
         assert await asyncio.to_thread(asyncio.run, coroutine()) == result
 
 
-async def test_blocking_calls_in_the_nodes_own_event_loop_are_refused(port: FakePort) -> None:
-    port.hold(Entry("k", 1, b"1"))
+async def test_blocking_calls_in_the_nodes_own_event_loop_are_refused(fake: FakeNode) -> None:
+    fake.hold(Entry("k", 1, b"1"))
     calls: dict[str, Callable[[], object]] = {
         "aset": lambda: services.set("k", 1),
         "adelete": lambda: services.delete("k"),
@@ -163,8 +163,8 @@ def test_calls_without_running_node_raise_error_that_suggests_rungossip_command(
     assert services.ready().ready is False
 
 
-async def test_every_read_fails_while_the_node_is_unavailable(port: FakePort) -> None:
-    port.unavailable = Unavailable("the view does not answer")
+async def test_every_read_fails_while_the_node_is_unavailable(fake: FakeNode) -> None:
+    fake.unavailable = Unavailable("the view does not answer")
     for read in (services.amembers, services.aoverview, services.ahealth):
         with pytest.raises(Unavailable, match="the view does not answer"):
             await read()
@@ -175,7 +175,7 @@ async def test_every_read_fails_while_the_node_is_unavailable(port: FakePort) ->
 
 
 async def test_reading_from_another_thread_times_out(
-    port: FakePort, monkeypatch: pytest.MonkeyPatch
+    fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dispatch, "TIMEOUT", 0.01)
     outcomes: list[BaseException] = []
@@ -198,28 +198,28 @@ async def test_reading_from_another_thread_times_out(
 # Writing
 
 
-async def test_a_thread_can_set_a_key(port: FakePort) -> None:
+async def test_a_thread_can_set_a_key(fake: FakeNode) -> None:
     entry = await asyncio.to_thread(services.set, "k", {"a": [1, 2.0, None, True, "é"]})
     assert entry.version == NOW
-    assert await port.get("k") == entry
+    assert await fake.get("k") == entry
     assert entry.value == '{"a":[1,2,null,true,"é"]}'.encode()
 
 
-async def test_a_thread_can_delete_a_key(port: FakePort) -> None:
-    port.hold(Entry("k", 5, b"1"))
+async def test_a_thread_can_delete_a_key(fake: FakeNode) -> None:
+    fake.hold(Entry("k", 5, b"1"))
     tombstone = await asyncio.to_thread(services.delete, "k")
     assert tombstone.deleted
 
 
-async def test_a_coroutine_in_the_nodes_event_loop_can_write(port: FakePort) -> None:
+async def test_a_coroutine_in_the_nodes_event_loop_can_write(fake: FakeNode) -> None:
     entry = await services.aset("k", msgspec.Raw(b' {"a" : 1.0} '))
     assert entry.value == b'{"a":1}'
     assert (await services.adelete("k")).deleted
 
 
-async def test_a_coroutine_in_another_event_loop_can_write(port: FakePort) -> None:
+async def test_a_coroutine_in_another_event_loop_can_write(fake: FakeNode) -> None:
     entry = await asyncio.to_thread(asyncio.run, services.aset("k", 1))
-    assert await port.get("k") == entry
+    assert await fake.get("k") == entry
 
 
 @pytest.mark.parametrize(
@@ -242,13 +242,13 @@ async def test_a_coroutine_in_another_event_loop_can_write(port: FakePort) -> No
         nested(33),
     ],
 )
-async def test_a_value_that_json_cannot_express_is_refused(port: FakePort, value: object) -> None:
+async def test_a_value_that_json_cannot_express_is_refused(fake: FakeNode, value: object) -> None:
     with pytest.raises(EntryFault):
         await services.aset("k", value)
-    assert await port.get("k") is None
+    assert await fake.get("k") is None
 
 
-async def test_a_value_that_contains_itself_is_refused(port: FakePort) -> None:
+async def test_a_value_that_contains_itself_is_refused(fake: FakeNode) -> None:
     endless: list[Any] = []
     endless.append(endless)
     with pytest.raises(EntryFault) as fault:
@@ -256,19 +256,19 @@ async def test_a_value_that_contains_itself_is_refused(port: FakePort) -> None:
     assert fault.value.reason == "depth"
 
 
-async def test_value_nested_32_levels_deep_is_accepted(port: FakePort) -> None:
+async def test_value_nested_32_levels_deep_is_accepted(fake: FakeNode) -> None:
     assert (await services.aset("k", nested(32))).value == b"[" * 32 + b"]" * 32
 
 
 @pytest.mark.parametrize("key", ["", "a" * 513, "é" * 257, "\ud800"])
-async def test_an_invalid_key_is_refused(port: FakePort, key: str) -> None:
+async def test_an_invalid_key_is_refused(fake: FakeNode, key: str) -> None:
     with pytest.raises(EntryFault) as fault:
         await services.aset(key, 1)
     assert fault.value.reason == "key"
 
 
-async def test_deleting_a_missing_key_raises_a_key_error(port: FakePort) -> None:
-    port.hold(Entry("gone", 5, None))
+async def test_deleting_a_missing_key_raises_a_key_error(fake: FakeNode) -> None:
+    fake.hold(Entry("gone", 5, None))
     for key in ("gone", "never"):
         with pytest.raises(KeyError) as unknown:
             await services.adelete(key)
@@ -277,25 +277,25 @@ async def test_deleting_a_missing_key_raises_a_key_error(port: FakePort) -> None
 
 
 async def test_unconditional_delete_of_missing_key_writes_tombstone_if_key_is_valid(
-    port: FakePort,
+    fake: FakeNode,
 ) -> None:
     for key, version in ("plain", None), ("conditional", 7), ("", None), ("x" * 513, None):
         with pytest.raises(UnknownKey):
             await services.adelete(key, if_version=version)
-    assert [(entry.key, entry.deleted) for entry in await port.held()] == [("plain", True)]
+    assert [(entry.key, entry.deleted) for entry in await fake.held()] == [("plain", True)]
 
 
 @pytest.mark.parametrize(("reason", "error"), [("owner", UnknownKey), ("journal", WriteRefused)])
 async def test_deleting_missing_key_owned_by_another_node_raises_unknown_key_error(
-    port: FakePort, reason: str, error: type[Exception]
+    fake: FakeNode, reason: str, error: type[Exception]
 ) -> None:
-    port.refusal = WriteRefused(reason)
+    fake.refusal = WriteRefused(reason)
     with pytest.raises(error):
         await services.adelete("k")
 
 
-async def test_write_refusal_is_raised_by_set_and_aset(port: FakePort) -> None:
-    port.refusal = WriteRefused("clock", "off by an hour")
+async def test_write_refusal_is_raised_by_set_and_aset(fake: FakeNode) -> None:
+    fake.refusal = WriteRefused("clock", "off by an hour")
     with pytest.raises(WriteRefused, match="off by an hour"):
         await services.aset("k", 1)
     with pytest.raises(WriteRefused, match="off by an hour"):
@@ -303,10 +303,10 @@ async def test_write_refusal_is_raised_by_set_and_aset(port: FakePort) -> None:
 
 
 async def test_write_timeout_raises_error_saying_write_may_still_happen(
-    port: FakePort, monkeypatch: pytest.MonkeyPatch
+    fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dispatch, "TIMEOUT", 0.01)
-    port.gate.clear()
+    fake.gate.clear()
     with pytest.raises(WriteUnanswered, match="may still happen"):
         await services.aset("k", 1)
     with pytest.raises(WriteUnanswered):
@@ -315,9 +315,9 @@ async def test_write_timeout_raises_error_saying_write_may_still_happen(
         await asyncio.to_thread(asyncio.run, services.aset("k", 1))
 
 
-async def test_a_member_can_be_forgotten_unless_it_is_connected(port: FakePort) -> None:
-    port.know("0xa", "inactive")
-    port.know("0xb", "active")
+async def test_a_member_can_be_forgotten_unless_it_is_connected(fake: FakeNode) -> None:
+    fake.know("0xa", "inactive")
+    fake.know("0xb", "active")
     await services.aforget("0xa")
     assert [view.record.node_id for view in await services.amembers()] == ["0xb"]
     with pytest.raises(UnknownMember, match="0xa"):
@@ -326,7 +326,7 @@ async def test_a_member_can_be_forgotten_unless_it_is_connected(port: FakePort) 
         await services.aforget("0xb")
 
 
-async def test_deprecated_aside_functions_find_no_deferred_updates(port: FakePort) -> None:
+async def test_deprecated_aside_functions_find_no_deferred_updates(fake: FakeNode) -> None:
     assert await services.aaside() == await asyncio.to_thread(services.aside) == []
     with pytest.raises(UnknownKey):
         await services.adrop_aside("k")
@@ -337,9 +337,9 @@ async def test_deprecated_aside_functions_find_no_deferred_updates(port: FakePor
 # Watching
 
 
-async def test_a_watch_receives_the_changes_below_its_prefix(port: FakePort) -> None:
+async def test_a_watch_receives_the_changes_below_its_prefix(fake: FakeNode) -> None:
     async with services.watch(prefix="a") as changes:
-        port.hold(Entry("b", 1, b"1"), Entry("ab", 1, b"2"))
+        fake.hold(Entry("b", 1, b"1"), Entry("ab", 1, b"2"))
         change = await anext(changes)
         assert (change.kind, change.subject) == (ChangeKind.DATA_SET, "ab")
         assert change.entry == Entry("ab", 1, b"2")
@@ -347,27 +347,27 @@ async def test_a_watch_receives_the_changes_below_its_prefix(port: FakePort) -> 
     assert services.watch_counts().watching == 0
 
 
-async def test_watch_can_filter_by_change_kind_and_resume_after_change_id(port: FakePort) -> None:
+async def test_watch_can_filter_by_change_kind_and_resume_after_change_id(fake: FakeNode) -> None:
     async with services.watch(kinds={ChangeKind.DATA_DELETED}) as changes:
-        port.hold(Entry("a", 1, b"1"), Entry("a", 2, None))
+        fake.hold(Entry("a", 1, b"1"), Entry("a", 2, None))
         last = await anext(changes)
         assert last.kind is ChangeKind.DATA_DELETED
-    port.hold(Entry("b", 1, b"1"))
+    fake.hold(Entry("b", 1, b"1"))
     async with services.watch(after=last.id) as changes:
         assert changes.resumed
         assert (await anext(changes)).subject == "b"
 
 
-async def test_a_watch_works_in_another_event_loop(port: FakePort) -> None:
+async def test_a_watch_works_in_another_event_loop(fake: FakeNode) -> None:
     async def watch() -> list[str]:
         async with services.watch() as changes:
             return [(await anext(changes)).subject for _ in range(2)]
 
     watching = asyncio.create_task(asyncio.to_thread(asyncio.run, watch()))
-    await until(lambda: port.feed.watched)
-    port.hold(Entry("a", 1, b"1"), Entry("b", 1, b"1"))
+    await until(lambda: fake.feed.watched)
+    fake.hold(Entry("a", 1, b"1"), Entry("b", 1, b"1"))
     assert await watching == ["a", "b"]
-    await until(lambda: port.watch_counts.watching == 0)
+    await until(lambda: fake.watch_counts.watching == 0)
 
 
 async def test_watch_raises_if_no_node_is_running() -> None:

@@ -7,7 +7,7 @@ from gossip.api import events, messages
 from gossip.core.replica.entries import Entry
 from gossip.services import ChangeKind
 from tests.api.conftest import Configure
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 LISTINGS = ("/gossip/data", "/gossip/state", "/gossip/export")
 OTHERS = ("/gossip/data/k", "/gossip/data/none", "/gossip/peers", "/p2p/peers", "/gossip/health")
@@ -20,10 +20,10 @@ async def marks(client: httpx.AsyncClient, *paths: str) -> set[str | None]:
 
 @pytest.mark.parametrize("word", [None, "minority"])
 async def test_key_and_member_responses_have_stale_header_if_node_is_stale(
-    client: httpx.AsyncClient, port: FakePort, word: str | None
+    client: httpx.AsyncClient, fake: FakeNode, word: str | None
 ) -> None:
-    port.hold(Entry("k", 1, b"1"))
-    port.stale = word
+    fake.hold(Entry("k", 1, b"1"))
+    fake.stale = word
     assert await marks(client, *LISTINGS, *OTHERS) == {word}
     answers = [
         await client.get("/gossip/data/k", headers={"If-None-Match": "*"}),
@@ -37,32 +37,32 @@ async def test_key_and_member_responses_have_stale_header_if_node_is_stale(
 
 
 async def test_node_with_incomplete_data_adds_stale_header_only_to_listings(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     """The header's value is `partial`, unless the node is also stale for another reason."""
-    port.partial = True
+    fake.partial = True
     assert await marks(client, *LISTINGS) == {"partial"}
     assert await marks(client, *OTHERS) == {None}
     written = await client.post("/gossip/data", json={"key": "k", "value": 1})
     assert "Gossip-Stale" not in written.headers
-    port.stale = "behind"
+    fake.stale = "behind"
     assert await marks(client, *LISTINGS) == {"behind"}
 
 
 async def test_unauthorized_response_has_no_stale_header(
-    configure: Configure, port: FakePort
+    configure: Configure, fake: FakeNode
 ) -> None:
-    port.stale = "minority"
+    fake.stale = "minority"
     client = configure(reads_need_token=True, read_tokens=frozenset({"t" * 32}))
     assert await marks(client, "/gossip/data/k") == {None}
 
 
 @pytest.mark.parametrize("kind", ["events", "messages"])
-async def test_stream_heartbeat_says_why_node_is_currently_stale(port: FakePort, kind: str) -> None:
+async def test_stream_heartbeat_says_why_node_is_currently_stale(fake: FakeNode, kind: str) -> None:
     changes = events.stream(frozenset(ChangeKind), "", None, 0.0)
     stream = changes if kind == "events" else messages.stream("", 0.0)
     await anext(stream)
     beats = []
-    for port.stale in (None, "minority", None):
+    for fake.stale in (None, "minority", None):
         beats.append(await anext(stream))
     assert beats == [b":\n\n", b": minority\n\n", b":\n\n"]

@@ -4,15 +4,15 @@ import httpx
 
 from gossip.api.handler import ApiHandler
 from gossip.core.replica.entries import Entry
-from gossip.runtime.ports import STEP
+from gossip.runtime.interfaces import STEP
 from tests.support.asgi import ask, scope
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 
 async def test_the_state_lists_entries_and_tombstones_with_their_versions(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(Entry("b", 7, b'{"x":1}', timestamp=6), Entry("a", 9, None))
+    fake.hold(Entry("b", 7, b'{"x":1}', timestamp=6), Entry("a", 9, None))
     answer = await client.get("/gossip/state")
     assert answer.text == (
         '{"success":true,"state":{"nodeId":"0xme","version":2,'
@@ -23,9 +23,9 @@ async def test_the_state_lists_entries_and_tombstones_with_their_versions(
 
 
 async def test_an_expired_key_is_listed_without_its_value(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(Entry("past", 7, b"1", 1), Entry("future", 7, b"1", 2**53 - 1))
+    fake.hold(Entry("past", 7, b"1", 1), Entry("future", 7, b"1", 2**53 - 1))
     data = (await client.get("/gossip/state")).json()["state"]["data"]
     assert data["past"] == {"version": 7, "timestamp": 7, "expiresAt": 1}
     assert data["future"] == {
@@ -37,9 +37,9 @@ async def test_an_expired_key_is_listed_without_its_value(
 
 
 async def test_last_updated_of_empty_node_is_start_time(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_overview(started=1_000)
+    fake.set_overview(started=1_000)
     answer = await client.get("/gossip/state/")
     assert answer.json()["state"] == {
         "nodeId": "0xme",
@@ -51,19 +51,19 @@ async def test_last_updated_of_empty_node_is_start_time(
 
 
 async def test_state_response_spanning_several_chunks_is_complete(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(*(Entry(f"k{number}", 1, b"1") for number in range(3 * STEP + 1)))
+    fake.hold(*(Entry(f"k{number}", 1, b"1") for number in range(3 * STEP + 1)))
     state = (await client.get("/gossip/state")).json()["state"]
     assert state["dataCount"] == len(state["data"]) == 3 * STEP + 1
 
 
-async def test_the_data_count_matches_the_listing_despite_concurrent_writes(port: FakePort) -> None:
-    port.hold(*(Entry(f"k{number:04}", 1, b"1" * 200) for number in range(2 * STEP)))
+async def test_the_data_count_matches_the_listing_despite_concurrent_writes(fake: FakeNode) -> None:
+    fake.hold(*(Entry(f"k{number:04}", 1, b"1" * 200) for number in range(2 * STEP)))
     written = iter(range(1_000_000))
 
     def write() -> None:
-        port.hold(Entry(f"k{next(written):04}+", 1, b"1"))
+        fake.hold(Entry(f"k{next(written):04}+", 1, b"1"))
 
     answer = await ask(ApiHandler(), scope("GET", b"/gossip/state"), meanwhile=write)
     state = answer.json()["state"]

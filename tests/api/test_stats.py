@@ -8,16 +8,16 @@ from django.conf import settings
 
 from gossip.core.stats import COUNTERS, Stats
 from gossip.utils.texts import camel_case
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 
 async def test_stats_begin_with_the_seven_fields_that_legacy_nodes_also_return(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for number, status in enumerate(["active", "active", "suspected", "inactive"]):
-        port.know(f"0x{number}", status)
+        fake.know(f"0x{number}", status)
     counted = Stats(messages_sent=5, messages_received=6, gossip_rounds=7, last_gossip_time=NOW)
-    port.set_overview(stats=counted)
+    fake.set_overview(stats=counted)
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert list(stats.items())[:7] == [
         ("totalPeers", 4),
@@ -36,28 +36,28 @@ async def test_the_stats_have_no_gossip_time_before_the_first_round(
     assert (await client.get("/gossip/stats/")).json()["stats"]["lastGossipTime"] is None
 
 
-async def test_the_stats_include_every_counter(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_the_stats_include_every_counter(client: httpx.AsyncClient, fake: FakeNode) -> None:
     numbers = {name: number for number, name in enumerate(COUNTERS, 1000)}
-    port.set_overview(stats=msgspec.convert(numbers, Stats))
+    fake.set_overview(stats=msgspec.convert(numbers, Stats))
     reported = (await client.get("/gossip/stats")).json()["stats"]
     for name, number in numbers.items():
         assert reported[camel_case(name)] == number
 
 
 async def test_the_stats_count_refusals_by_reason(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_overview(stats=Stats(refused=Counter({"version": 2, "json": 1})), links=3)
+    fake.set_overview(stats=Stats(refused=Counter({"version": 2, "json": 1})), links=3)
     stats = (await client.get("/gossip/stats")).json()["stats"]
     assert stats["refused"] == {"json": 1, "version": 2}
     assert stats["links"] == 3
 
 
 async def test_the_deprecated_stats_have_four_fields(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("0xa")
-    port.set_overview(links=2)
+    fake.know("0xa")
+    fake.set_overview(links=2)
     answer = await client.get("/p2p/stats/")
     number = settings.GOSSIP.port
     assert answer.json() == {

@@ -7,7 +7,7 @@ import pytest
 
 from gossip.services import WriteRefused
 from tests.api.conftest import Configure
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 
 async def found(client: httpx.AsyncClient, query: str) -> list[str]:
@@ -41,25 +41,25 @@ async def test_an_invalid_tag_is_refused(
 
 @pytest.mark.parametrize(("reason", "status"), [("tags", 413), ("setting", 409)])
 async def test_permanent_tag_errors_have_no_retry_after(
-    client: httpx.AsyncClient, port: FakePort, reason: str, status: int
+    client: httpx.AsyncClient, fake: FakeNode, reason: str, status: int
 ) -> None:
-    port.refusal = WriteRefused(reason)
+    fake.refusal = WriteRefused(reason)
     answer = await client.put("/gossip/tags/role", json="signer")
     assert (answer.status_code, answer.headers.get("Retry-After")) == (status, None)
 
 
-async def test_changing_tags_requires_write_token(configure: Configure, port: FakePort) -> None:
+async def test_changing_tags_requires_write_token(configure: Configure, fake: FakeNode) -> None:
     client = configure(api_tokens=frozenset({"writer"}))
     assert (await client.put("/gossip/tags/role", json="signer")).status_code == 401
     assert (await client.delete("/gossip/tags/role")).status_code == 401
 
 
 async def test_tag_filter_returns_members_with_all_given_tags(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("0xa", tags={"role": "signer", "url": "http://a/?b=c"})
-    port.know("0xb", tags={"role": "cache"})
-    port.know("0xc", "suspected", tags={"role": "signer"})
+    fake.know("0xa", tags={"role": "signer", "url": "http://a/?b=c"})
+    fake.know("0xb", tags={"role": "cache"})
+    fake.know("0xc", "suspected", tags={"role": "signer"})
     assert await found(client, "tag=role") == ["0xa", "0xb"]
     assert await found(client, "tag=url=http://a/?b=c&tag=role") == ["0xa"]
     await client.put("/gossip/tags/role", json="signer")

@@ -22,7 +22,7 @@ from tests.api.test_events import Browser, heard
 from tests.api.test_events_current_keys import following
 from tests.api.test_routes import table
 from tests.support.asgi import scope
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.multi_process_node import ScaledNode
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
@@ -41,8 +41,8 @@ def file(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def shop(configure: Configure, port: FakePort, file: Path) -> httpx.AsyncClient:
-    port.hold(*(Entry(key, 5, b"1") for key in KEYS))
+def shop(configure: Configure, fake: FakeNode, file: Path) -> httpx.AsyncClient:
+    fake.hold(*(Entry(key, 5, b"1") for key in KEYS))
     client = configure(tokens_file=file, reads_need_token=True)
     client.headers["Authorization"] = "Bearer shop"
     return client
@@ -154,11 +154,11 @@ async def test_scope_error_includes_token_name_and_missing_right(shop: httpx.Asy
 
 
 async def test_streams_omit_keys_and_topics_outside_scope(
-    shop: httpx.AsyncClient, port: FakePort
+    shop: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     async with streaming(b"/gossip/events") as watcher, streaming(b"/gossip/messages") as listener:
         for key, topic in (("a/1", "secret"), ("b/1", "sign/1")):
-            await port.write(key, b"2")
+            await fake.write(key, b"2")
             await services.asend(topic, 1)
         assert [event.data["key"] for event in await heard(watcher, 1)] == ["b/1"]
         assert [event.data["topic"] for event in await heard(listener, 1)] == ["sign/1"]
@@ -167,13 +167,13 @@ async def test_streams_omit_keys_and_topics_outside_scope(
 @pytest.mark.parametrize("path", [b"/gossip/events", b"/gossip/messages"])
 @pytest.mark.parametrize("left", ["", table("shop", 'read = ["b/"]')], ids=["removed", "narrowed"])
 async def test_changing_token_ends_only_streams_of_that_token(
-    port: FakePort, change: Callable[[str], None], path: bytes, left: str
+    fake: FakeNode, change: Callable[[str], None], path: bytes, left: str
 ) -> None:
     async with streaming(path) as ours, streaming(b"/gossip/events", "other") as others:
         await asyncio.to_thread(change, left + OTHER)
         await until(lambda: ours.ended)
         assert ours.events[-1].data["reason"] == "refused"
-        await port.write("k", b"1")
+        await fake.write("k", b"1")
         assert [event.kind for event in await heard(others, 1)] == ["data_set"]
 
 
@@ -211,7 +211,7 @@ def test_invalid_tokens_file_error_includes_line_number(file: Path, text: str, l
 
 
 async def test_write_gets_503_if_tokens_file_is_missing(
-    configure: Configure, port: FakePort, tmp_path: Path
+    configure: Configure, fake: FakeNode, tmp_path: Path
 ) -> None:
     client = configure(tokens_file=tmp_path / "missing")
     assert (await client.put("/gossip/data/k", json=1)).status_code == 503
@@ -255,23 +255,23 @@ def test_node_and_web_process_reload_changed_tokens_file(tmp_path: Path, file: P
 
 
 async def test_health_and_readiness_hide_key_names_from_scoped_token(
-    shop: httpx.AsyncClient, port: FakePort, node
+    shop: httpx.AsyncClient, fake: FakeNode, node
 ) -> None:
     reasons = "damaged: 'a/1': the stored rows failed their check", "withheld: 'c/1': old"
-    port.set_overview(reasons=reasons)
-    port.ready, node.reasons = False, reasons
+    fake.set_overview(reasons=reasons)
+    fake.ready, node.reasons = False, reasons
     assert (await shop.get("/gossip/health")).json()["health"]["reasons"] == ["damaged", "withheld"]
     assert "a/1" not in (await shop.get("/readyz")).text
 
 
 async def test_event_stream_lists_only_existing_entries_within_token_scope(
-    shop: httpx.AsyncClient, port: FakePort
+    shop: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     tokens = tokens_file(settings.GOSSIP)
     assert tokens is not None
     follower = following(rights=tokens.find(b"shop"))
     while "d/1" not in follower.values:
         await follower.step()
-    port.hold(*(Entry(key, 6, b"2") for key in ("a/1", "b/1", "c/1")))
+    fake.hold(*(Entry(key, 6, b"2") for key in ("a/1", "b/1", "c/1")))
     await follower.finish()
     assert follower.values == {"b/1": 2, "b/2": 1, "d/1": 1, "f/1": 1}

@@ -107,16 +107,16 @@ def test_entries_rejects_negative_limit(node: None) -> None:
 @pytest.mark.parametrize(
     "request_of",
     [
-        lambda port, text: port.write(text, b"1"),
-        lambda port, text: port.batch([KeyWrite(text, b"1")]),
-        lambda port, text: port.tag(text, "value", None),
-        lambda port, text: port.send([Outgoing(text, b"1", "", "")]),
+        lambda node, text: node.write(text, b"1"),
+        lambda node, text: node.batch([KeyWrite(text, b"1")]),
+        lambda node, text: node.tag(text, "value", None),
+        lambda node, text: node.send([Outgoing(text, b"1", "", "")]),
     ],
     ids=["write", "batch", "tag", "send"],
 )
 def test_unencodable_request_is_rejected_before_reaching_driver(node, request_of):
     with pytest.raises(TypeError, match="SafeString"):
-        dispatch.wait("", lambda: request_of(dispatch.serving_port(), SafeString("a")))
+        dispatch.wait("", lambda: request_of(dispatch.running_node(), SafeString("a")))
     assert (list(services.entries()), services.tags(), node.sent) == ([], {}, [])
     assert services.set("a", 1).data == 1
 

@@ -34,7 +34,7 @@ def node() -> Iterator[None]:
 def make(request: pytest.FixtureRequest, node: None, monkeypatch: pytest.MonkeyPatch) -> Any:
     """A function that creates a cache from the given `CACHES` options."""
     monkeypatch.setattr(SyncToAsync, "__call__", lambda *_, **__: pytest.fail("a thread was used"))
-    loop = registry.running().port.loop
+    loop = registry.running().interface.loop
 
     def run(work: Any) -> Any:
         if request.param == "loop of the node":

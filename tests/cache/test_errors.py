@@ -12,7 +12,7 @@ from gossip import services
 from gossip.cache import GossipCache, writes
 from gossip.runtime import registry
 from gossip.testing.engine import MemoryEngine
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.runtime_fakes import MemoryJournal, until
 
 cache = GossipCache("", {"KEY_PREFIX": "p"})
@@ -35,10 +35,10 @@ def both(name: str) -> list[Callable[[], Awaitable[Any]]]:
 
 
 @pytest.fixture
-async def port() -> AsyncIterator[FakePort]:
-    node: Any = SimpleNamespace(port=FakePort())
+async def fake() -> AsyncIterator[FakeNode]:
+    node: Any = SimpleNamespace(interface=FakeNode())
     registry.register(node)
-    yield node.port
+    yield node.interface
     registry.unregister(node)
 
 
@@ -64,19 +64,19 @@ async def test_every_cache_method_raises_if_no_node_is_running(name: str) -> Non
 
 @pytest.mark.parametrize("name", READING)
 async def test_missing_key_raises_unavailable_while_node_is_catching_up(
-    port: FakePort, name: str
+    fake: FakeNode, name: str
 ) -> None:
-    port.fall_behind()
+    fake.fall_behind()
     for call in both(name):
         with pytest.raises(services.Unavailable):
             await call()
-    port.catch_up()
-    assert await port.held() == []
+    fake.catch_up()
+    assert await fake.held() == []
 
 
 @pytest.mark.parametrize("name", ["set", "set_many", "add", "get_or_set"])
-async def test_rejected_write_raises_write_refused(port: FakePort, name: str) -> None:
-    port.refusal = services.WriteRefused("quota")
+async def test_rejected_write_raises_write_refused(fake: FakeNode, name: str) -> None:
+    fake.refusal = services.WriteRefused("quota")
     for call in both(name):
         with pytest.raises(services.WriteRefused, match="quota"):
             await call()
@@ -101,11 +101,11 @@ async def test_sync_writes_in_node_event_loop_raise_runtime_error(
 
 
 async def test_incr_gives_up_after_max_conflicting_attempts(
-    port: FakePort, monkeypatch: pytest.MonkeyPatch
+    fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(writes, "ATTEMPTS", 3)
     await cache.aset("k", 1)
-    port.refusal = services.WriteRefused("condition")
+    fake.refusal = services.WriteRefused("condition")
     with pytest.raises(services.WriteRefused, match="failed 3 times, because other writes"):
         await cache.aincr("k")
 
@@ -157,9 +157,9 @@ async def test_every_write_method_fails_if_required_number_of_replicas_is_unavai
     assert await services.aget("p/k") == before
 
 
-async def test_incr_is_not_retried_if_replication_of_write_is_unconfirmed(port: FakePort) -> None:
+async def test_incr_is_not_retried_if_replication_of_write_is_unconfirmed(fake: FakeNode) -> None:
     await cache.aset("k", 1)
-    port.refusal = services.WriteUnconfirmed(1)
+    fake.refusal = services.WriteUnconfirmed(1)
     with pytest.raises(services.WriteUnconfirmed):
         await cache.aincr("k")
 

@@ -16,7 +16,7 @@ from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime import registry
 from gossip.runtime.driver import Driver
-from gossip.runtime.in_process import InProcessPort
+from gossip.runtime.in_process import InProcessNode
 from gossip.testing.resettable import ResettableNode
 from tests.support.runtime_fakes import MemoryJournal, ScriptedNode, no_fetcher
 
@@ -24,7 +24,7 @@ from tests.support.runtime_fakes import MemoryJournal, ScriptedNode, no_fetcher
 @contextmanager
 def busy_loop() -> Iterator[None]:
     began, done = threading.Event(), threading.Event()
-    registry.running().port.loop.call_soon_threadsafe(lambda: (began.set(), done.wait()))
+    registry.running().interface.loop.call_soon_threadsafe(lambda: (began.set(), done.wait()))
     began.wait()
     try:
         yield
@@ -66,15 +66,15 @@ async def test_peek_reports_missing_key_as_uncertain_while_node_handles_event() 
     node = Empty()
     nobody: Any = None
     driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
-    port = InProcessPort(node, driver, nobody)
+    interface = InProcessNode(node, driver, nobody)
     during = []
-    node.script = lambda _: during.append(port.peek("k")) or []
+    node.script = lambda _: during.append(interface.peek("k")) or []
     driver.start(Started(incarnation=1))
     assert during == [(False, None)]
-    assert port.peek("k") == (True, None)
+    assert interface.peek("k") == (True, None)
     node.script = lambda _: []
     node.while_read = lambda: driver.start(Started(incarnation=2))
-    assert port.peek("k") == (False, None)
+    assert interface.peek("k") == (False, None)
 
 
 async def test_peek_reports_missing_key_as_uncertain_before_node_starts() -> None:
@@ -83,10 +83,10 @@ async def test_peek_reports_missing_key_as_uncertain_before_node_starts() -> Non
     node = Node(config, Random(1))
     nobody: Any = None
     driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
-    port = InProcessPort(node, driver, nobody)
-    before = port.peek("k")
+    interface = InProcessNode(node, driver, nobody)
+    before = interface.peek("k")
     driver.start(Started(incarnation=1, damaged=("k",)))
-    after = port.peek("k")
+    after = interface.peek("k")
     await driver.close()
     assert (before, after) == ((False, None), (False, None))
 
@@ -97,9 +97,9 @@ async def test_peek_reports_value_as_uncertain_while_commit_is_being_applied() -
     node.get = lambda key: Entry(key, 1, b"1")
     nobody: Any = None
     driver = Driver(node, dialer=nobody, fetcher=no_fetcher, journal=MemoryJournal())
-    port = InProcessPort(node, driver, nobody)
+    interface = InProcessNode(node, driver, nobody)
     certain = []
-    node.script = lambda _: certain.append(port.peek("k")[0]) or []
+    node.script = lambda _: certain.append(interface.peek("k")[0]) or []
     for event in (Committed(()), StopRequested()):
         driver.enqueue(event)
     await driver.run()

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.api.conftest import client, configure, node, port
+from tests.api.conftest import client, configure, fake, node
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_port
 
-__all__ = ["client", "configure", "node", "port"]
+__all__ = ["client", "configure", "fake", "node"]
 
 
 @pytest.fixture(scope="module")

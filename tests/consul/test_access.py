@@ -15,7 +15,7 @@ from gossip.core.replica.entries import Entry
 from tests.api.conftest import Configure
 from tests.api.test_routes import ANY_TOKEN, ANYBODY, MAY_LIST, UNKNOWN, UNSCOPED, tokens
 from tests.support.asgi import ask, scope
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 __all__ = ["tokens"]
 
@@ -46,25 +46,25 @@ def test_access_table_covers_every_consul_route() -> None:
 @pytest.mark.parametrize("header", ["X-Consul-Token: ", "Authorization: Bearer "])
 @pytest.mark.parametrize("token", sorted(ANYBODY))
 async def test_each_token_can_make_only_requests_allowed_by_scope(
-    configure: Configure, port: FakePort, tokens: dict[str, Any], header: str, token: str
+    configure: Configure, fake: FakeNode, tokens: dict[str, Any], header: str, token: str
 ) -> None:
     client = configure(**tokens)
     name, _, value = (header + token).partition(": ")
     for method, where, allowed in REQUESTS:
-        port.hold(KEY)
+        fake.hold(KEY)
         status = (await client.request(method, f"/v1/{where}", headers={name: value})).status_code
         if token in allowed:
             assert status in {200, 404, 501}, (method, where)
         else:
             assert status == (401 if token in UNKNOWN else 403), (method, where)
-            assert await port.held() == [KEY]
+            assert await fake.held() == [KEY]
 
 
 async def test_concurrent_listings_with_different_tokens_do_not_share_results(
-    configure: Configure, port: FakePort, tokens: dict[str, Any]
+    configure: Configure, fake: FakeNode, tokens: dict[str, Any]
 ) -> None:
     client = configure(**tokens)
-    port.hold(KEY, Entry("secret", 5, b"1"))
+    fake.hold(KEY, Entry("secret", 5, b"1"))
     where = "/v1/kv/?keys&index=7"
     asked = (client.get(where, headers={"X-Consul-Token": t}) for t in ("api", "read", "other"))
     found = [response.json() for response in await asyncio.gather(*asked)]
@@ -73,9 +73,9 @@ async def test_concurrent_listings_with_different_tokens_do_not_share_results(
 
 @pytest.mark.parametrize(("method", "where"), WRITES)
 async def test_cross_origin_and_remote_writes_are_refused(
-    configure: Configure, port: FakePort, method: str, where: str
+    configure: Configure, fake: FakeNode, method: str, where: str
 ) -> None:
-    port.hold(KEY)
+    fake.hold(KEY)
     client, url = configure(), f"/v1/{where}"
     foreign = {"Origin": "https://other.example"}
     assert (await client.request(method, url, headers=foreign)).status_code == 403
@@ -91,7 +91,7 @@ async def test_cross_origin_and_remote_writes_are_refused(
     with_token = configure(api_tokens=frozenset({"api"}))
     headers = foreign | {"X-Consul-Token": "api"}
     assert (await with_token.request(method, url, headers=headers)).status_code == 403
-    assert await port.held() == [KEY]
+    assert await fake.held() == [KEY]
 
 
 async def test_raw_value_is_served_as_plain_text_with_nosniff(client: httpx.AsyncClient) -> None:
@@ -128,32 +128,32 @@ async def test_raw_value_is_served_as_plain_text_with_nosniff(client: httpx.Asyn
     ids=lambda each: str(each)[:40],
 )
 async def test_unsupported_or_invalid_request_gets_one_line_error_and_changes_nothing(
-    client: httpx.AsyncClient, port: FakePort, line: str, more: dict[str, Any], status: int
+    client: httpx.AsyncClient, fake: FakeNode, line: str, more: dict[str, Any], status: int
 ) -> None:
-    port.hold(KEY)
+    fake.hold(KEY)
     method, where = line.split()
     response = await client.request(method, f"/v1/{where}", **more)
     assert response.status_code == status
     assert "\n" not in response.json()["message"]
-    assert await port.held() == [KEY]
+    assert await fake.held() == [KEY]
 
 
 async def test_cas_fails_for_the_version_of_a_key_that_has_expired(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(Entry("k", 5, b"1", expires_at=NOW - 1))
+    fake.hold(Entry("k", 5, b"1", expires_at=NOW - 1))
     assert (await client.put("/v1/kv/k?cas=5")).json() is False
 
 
-async def test_a_site_can_include_the_routes(port: FakePort) -> None:
-    port.hold(KEY)
+async def test_a_site_can_include_the_routes(fake: FakeNode) -> None:
+    fake.hold(KEY)
     with override_settings(ROOT_URLCONF=__name__):
         request = scope("GET", b"/cluster/v1/kv/shop%2Fk", query=b"raw&index=7")
         assert (await ask(ASGIHandler(), request)).body == b"1"
 
 
-async def test_blocking_query_under_wsgi_gets_501(port: FakePort) -> None:
-    port.hold(KEY)
+async def test_blocking_query_under_wsgi_gets_501(fake: FakeNode) -> None:
+    fake.hold(KEY)
 
     def statuses() -> list[int]:
         queries = ("", "index=0", "index=7")
@@ -164,11 +164,11 @@ async def test_blocking_query_under_wsgi_gets_501(port: FakePort) -> None:
 
 
 async def test_chunked_put_under_wsgi_gets_501_instead_of_storing_empty_value(
-    port: FakePort,
+    fake: FakeNode,
 ) -> None:
-    port.hold(KEY)
+    fake.hold(KEY)
     chunked = {"Transfer-Encoding": "chunked"}
     with override_settings(ROOT_URLCONF=__name__):
         response = await asyncio.to_thread(Client().put, "/cluster/v1/kv/shop/k", headers=chunked)
     assert response.status_code == 501
-    assert await port.held() == [KEY]
+    assert await fake.held() == [KEY]

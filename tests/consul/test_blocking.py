@@ -16,12 +16,12 @@ from gossip.conf.tokens import tokens_file
 from gossip.consul import blocking
 from gossip.core.replica.entries import Entry
 from gossip.runtime import watchers
-from gossip.runtime.ports import STEP
+from gossip.runtime.interfaces import STEP
 from tests.api.conftest import Configure
 from tests.api.test_routes import tokens
 from tests.consul.test_access import READS
 from tests.support.asgi import scope
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 from tests.support.runtime_fakes import until
 
 __all__ = ["tokens"]
@@ -30,85 +30,85 @@ INDEX = "X-Consul-Index"
 
 
 async def waiting(
-    client: httpx.AsyncClient, port: FakePort, where: str, count: int = 1
+    client: httpx.AsyncClient, fake: FakeNode, where: str, count: int = 1
 ) -> "list[asyncio.Task[httpx.Response]]":
     """Start `count` blocking queries, and return their tasks once all of them are waiting."""
     index = (await client.get(where)).headers[INDEX]
     tasks = [asyncio.create_task(client.get(f"{where}&index={index}")) for _ in range(count)]
-    await until(lambda: port.watch_counts.watching == count)
+    await until(lambda: fake.watch_counts.watching == count)
     done, _ = await asyncio.wait(tasks, timeout=3 * blocking.PAUSE)
     assert not done
     return tasks
 
 
 async def test_blocking_query_keeps_waiting_if_change_does_not_affect_response(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(Entry("a/1", 5, b"1"))
-    [task] = await waiting(client, port, "/v1/kv/a/?keys")
-    port.hold(Entry("a/1", 6, b"2"), Entry("b", 6, b"2"), Entry("a/gone", 6, None))
+    fake.hold(Entry("a/1", 5, b"1"))
+    [task] = await waiting(client, fake, "/v1/kv/a/?keys")
+    fake.hold(Entry("a/1", 6, b"2"), Entry("b", 6, b"2"), Entry("a/gone", 6, None))
     assert not (await asyncio.wait([task], timeout=3 * blocking.PAUSE))[0]
-    port.hold(Entry("a/2", 1, b"1"))
+    fake.hold(Entry("a/2", 1, b"1"))
     assert (await task).json() == ["a/1", "a/2"]
 
 
-def count_steps(port: FakePort, monkeypatch: pytest.MonkeyPatch) -> list[int]:
+def count_steps(fake: FakeNode, monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """Patch the fake node to record the size of each listing chunk, and return that list."""
-    lengths, entries = list[int](), port.entries
+    lengths, entries = list[int](), fake.entries
 
     async def counted(*given: str, live: bool) -> AsyncIterator[list[Entry]]:
         async for step in entries(*given, live=live):
             lengths.append(len(step))
             yield step
 
-    monkeypatch.setattr(port, "entries", counted)
+    monkeypatch.setattr(fake, "entries", counted)
     return lengths
 
 
 @pytest.mark.parametrize("options", ["keys", "keys&separator=/"])
 async def test_blocking_query_for_key_names_is_not_rerun_when_only_values_change(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch, options: str
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch, options: str
 ) -> None:
-    port.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e"\n')))
-    [task] = await waiting(client, port, f"/v1/kv/?{options}")
-    steps = count_steps(port, monkeypatch)
-    port.hold(*(Entry(key, 6, b"2") for key in ("a/1", "bc", 'd\n"e"\n')))
+    fake.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e"\n')))
+    [task] = await waiting(client, fake, f"/v1/kv/?{options}")
+    steps = count_steps(fake, monkeypatch)
+    fake.hold(*(Entry(key, 6, b"2") for key in ("a/1", "bc", 'd\n"e"\n')))
     await asyncio.wait([task], timeout=3 * blocking.PAUSE)
     assert not steps
-    port.hold(Entry("a/1", 7, None))
+    fake.hold(Entry("a/1", 7, None))
     assert len((await task).json()) == 2
 
 
 @pytest.mark.parametrize("new", ["a", "b", "c", "e", '"bc', "bc/", "z/1"])
 async def test_blocking_query_for_key_names_wakes_for_new_key_resembling_existing_one(
-    client: httpx.AsyncClient, port: FakePort, new: str
+    client: httpx.AsyncClient, fake: FakeNode, new: str
 ) -> None:
-    port.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e')))
-    [task] = await waiting(client, port, "/v1/kv/?keys&separator=/")
-    port.hold(Entry(new, 6, b"1"))
+    fake.hold(*(Entry(key, 5, b"1") for key in ("a/1", "bc", 'd\n"e')))
+    [task] = await waiting(client, fake, "/v1/kv/?keys&separator=/")
+    fake.hold(Entry(new, 6, b"1"))
     assert len((await asyncio.wait_for(task, 10)).json()) == 4
 
 
 async def test_value_change_reruns_blocking_query_for_key_names_if_listing_is_large(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    port.hold(*(Entry(f"{n:0200}", 5, b"1") for n in range(100)))
-    [task] = await waiting(client, port, "/v1/kv/?keys")
-    steps = count_steps(port, monkeypatch)
-    port.hold(Entry("0" * 200, 6, b"2"))
+    fake.hold(*(Entry(f"{n:0200}", 5, b"1") for n in range(100)))
+    [task] = await waiting(client, fake, "/v1/kv/?keys")
+    steps = count_steps(fake, monkeypatch)
+    fake.hold(Entry("0" * 200, 6, b"2"))
     await until(lambda: steps)
-    port.hold(Entry("new", 6, b"2"))
+    fake.hold(Entry("new", 6, b"2"))
     assert len((await task).json()) == 101
 
 
 async def test_listing_with_separator_skips_reading_folder_contents(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     last = "\U0010ffff"
     sizes = {"a/": 10 * STEP, "b/": 3, "c/": 10 * STEP, f"d/{last}": 2 * STEP + 1}
     keys = [f"{folder}{n}" for folder, size in sizes.items() for n in range(size)]
-    port.hold(*(Entry(key, 5, b"1") for key in (*keys, "a", "a0", "c0", "e")))
-    steps = count_steps(port, monkeypatch)
+    fake.hold(*(Entry(key, 5, b"1") for key in (*keys, "a", "a0", "c0", "e")))
+    steps = count_steps(fake, monkeypatch)
     names = (await client.get("/v1/kv/?keys&separator=/")).json()
     assert names == ["a", "a/", "a0", "b/", "c/", "c0", "d/", "e"]
     assert len(steps) <= 7
@@ -116,14 +116,14 @@ async def test_listing_with_separator_skips_reading_folder_contents(
 
 @pytest.mark.parametrize("options", ["", "raw"])
 async def test_index_of_single_key_equals_key_version(
-    client: httpx.AsyncClient, port: FakePort, options: str
+    client: httpx.AsyncClient, fake: FakeNode, options: str
 ) -> None:
     where = f"/v1/kv/k?{options}"
-    [task] = await waiting(client, port, where)
+    [task] = await waiting(client, fake, where)
     for version in (NOW, NOW + 2):
-        port.hold(Entry("k", version, b"1"))
+        fake.hold(Entry("k", version, b"1"))
         assert (await task).headers[INDEX] == str(version)
-        [task] = await waiting(client, port, where)
+        [task] = await waiting(client, fake, where)
     task.cancel()
     assert (await client.put(f"/v1/kv/k?cas={version}")).json() is True
 
@@ -132,37 +132,37 @@ async def test_index_of_single_key_equals_key_version(
     "change", [Entry("k", NOW, b"2"), Entry("k", NOW + 2, None)], ids=["tie", "delete"]
 )
 async def test_index_increases_after_delete_or_new_value_with_same_version(
-    client: httpx.AsyncClient, port: FakePort, change: Entry
+    client: httpx.AsyncClient, fake: FakeNode, change: Entry
 ) -> None:
-    port.hold(Entry("k", NOW, b"1"))
-    [task] = await waiting(client, port, "/v1/kv/k?raw")
-    port.hold(change)
+    fake.hold(Entry("k", NOW, b"1"))
+    [task] = await waiting(client, fake, "/v1/kv/k?raw")
+    fake.hold(change)
     index = (changed := await task).headers[INDEX]
     assert (changed.content, int(index) > NOW) == (change.value or b"", True)
     assert (await client.get(f"/v1/kv/k?raw&index={index}&wait=1ms")).headers[INDEX] == index
-    port.hold(Entry("k", NOW + 4, b"3"))
+    fake.hold(Entry("k", NOW + 4, b"3"))
     later = await client.get(f"/v1/kv/k?raw&index={index}")
     assert (later.content, int(later.headers[INDEX]) > int(index)) == (b"3", True)
 
 
 async def test_blocking_query_detects_new_value_with_same_version_right_after_start(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(blocking, "PAUSE", 0.3)
-    port.hold(Entry("k", NOW, b"1"))
+    fake.hold(Entry("k", NOW, b"1"))
     task = asyncio.create_task(client.get(f"/v1/kv/k?raw&index={NOW}&wait=1s"))
-    await until(lambda: port.watch_counts.watching == 1)
+    await until(lambda: fake.watch_counts.watching == 1)
     await asyncio.wait([task], timeout=0.05)
-    port.hold(Entry("k", NOW, b"2"))
+    fake.hold(Entry("k", NOW, b"2"))
     assert int((await task).headers[INDEX]) > NOW
 
 
 @pytest.mark.parametrize("count", [1, 1_000])
 async def test_response_index_is_not_lower_than_index_sent_by_client(
-    client: httpx.AsyncClient, port: FakePort, count: int
+    client: httpx.AsyncClient, fake: FakeNode, count: int
 ) -> None:
     """The client's index may come from an older release, or from before a restore from backup."""
-    port.hold(Entry("k", NOW, b"1"))
+    fake.hold(Entry("k", NOW, b"1"))
     hashed = int.from_bytes(sha256(b"1").digest()) % 2**32
 
     async def index_after(index: int) -> int:
@@ -173,10 +173,10 @@ async def test_response_index_is_not_lower_than_index_sent_by_client(
 
 
 async def test_creating_key_with_empty_value_wakes_blocking_query(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    [task] = await waiting(client, port, "/v1/kv/k?raw")
-    port.hold(Entry("k", 5, b'""'))
+    [task] = await waiting(client, fake, "/v1/kv/k?raw")
+    fake.hold(Entry("k", 5, b'""'))
     assert (await task).status_code == 200
 
 
@@ -190,10 +190,10 @@ async def test_query_with_unknown_index_returns_after_short_pause_to_prevent_bus
     assert 0 < int(response.headers[INDEX]) < 2**53
 
 
-async def test_index_increases_with_every_change(client: httpx.AsyncClient, port: FakePort) -> None:
+async def test_index_increases_with_every_change(client: httpx.AsyncClient, fake: FakeNode) -> None:
     index = int((await client.get("/v1/kv/k")).headers[INDEX])
     for version, value in enumerate([b"1", b"2", None] * 3, 1):
-        port.hold(Entry("k", version, value))
+        fake.hold(Entry("k", version, value))
         response = await client.get(f"/v1/kv/k?raw&index={index}")
         assert response.content == (value or b"")
         before, index = index, int(response.headers[INDEX])
@@ -209,37 +209,37 @@ async def test_maximum_index_wraps_around_to_valid_index(client: httpx.AsyncClie
 
 
 async def test_timed_out_query_returns_same_index_and_frees_resources(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.hold(Entry("k", 5, b"1"))
+    fake.hold(Entry("k", 5, b"1"))
     before = await client.get("/v1/kv/k")
     began = time.monotonic()
     after = await client.get(f"/v1/kv/k?index={before.headers[INDEX]}&wait=0.1s100ms")
     assert time.monotonic() - began > 0.2
     assert (after.headers[INDEX], after.content) == (before.headers[INDEX], before.content)
-    assert (blocking.Result.held, port.watch_counts.watching) == (0, 0)
+    assert (blocking.Result.held, fake.watch_counts.watching) == (0, 0)
 
 
 async def test_identical_waiting_queries_share_listing_and_hold_no_response_body(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    port.hold(Entry("a/1", 5, b"1"))
-    tasks = await waiting(client, port, "/v1/kv/a/?recurse", 50)
+    fake.hold(Entry("a/1", 5, b"1"))
+    tasks = await waiting(client, fake, "/v1/kv/a/?recurse", 50)
     await until(lambda: blocking.Result.held == 0)
-    listings, entries = [], port.entries
+    listings, entries = [], fake.entries
     monkeypatch.setattr(
-        port, "entries", lambda *given, live: listings.append(given) or entries(*given, live=live)
+        fake, "entries", lambda *given, live: listings.append(given) or entries(*given, live=live)
     )
-    port.hold(Entry("a/2", 5, b"1"))
+    fake.hold(Entry("a/2", 5, b"1"))
     assert {len(response.json()) for response in await asyncio.gather(*tasks)} == {2}
     # Allow one extra listing, because on a busy machine the queries' first read may start late.
     assert len(listings) <= 2
 
 
 async def test_query_after_write_does_not_share_read_started_before_write(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    entries, began, go_on = port.entries, asyncio.Event(), asyncio.Event()
+    entries, began, go_on = fake.entries, asyncio.Event(), asyncio.Event()
 
     async def slowly(*given: str, live: bool) -> AsyncIterator[list[Entry]]:
         steps = entries(*given, live=live)
@@ -248,10 +248,10 @@ async def test_query_after_write_does_not_share_read_started_before_write(
         async for step in steps:
             yield step
 
-    monkeypatch.setattr(port, "entries", slowly)
+    monkeypatch.setattr(fake, "entries", slowly)
     early = asyncio.create_task(client.get("/v1/kv/?keys"))
     await began.wait()
-    port.hold(Entry("k", 5, b"1"))
+    fake.hold(Entry("k", 5, b"1"))
     late = asyncio.create_task(client.get("/v1/kv/?keys"))
     await asyncio.wait([late], timeout=0.1)
     go_on.set()
@@ -259,40 +259,40 @@ async def test_query_after_write_does_not_share_read_started_before_write(
 
 
 async def test_blocking_queries_count_towards_watcher_limit(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watchers, "WATCHERS", 2)
-    tasks = await waiting(client, port, "/v1/catalog/services?stale", 2)
+    tasks = await waiting(client, fake, "/v1/catalog/services?stale", 2)
     assert (await client.get("/v1/kv/k?index=1")).status_code == 503
     assert (await client.get("/v1/kv/k")).status_code == 404
-    port.feed.close()
+    fake.feed.close()
     assert [(await task).status_code for task in tasks] == [503, 503]
 
 
 async def test_blocking_query_returns_full_result_after_watch_queue_overflow(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    [task] = await waiting(client, port, "/v1/kv/?keys")
-    port.hold(*(Entry(str(n), 5, b'"%b"' % (b"x" * 100_000)) for n in range(50)))
+    [task] = await waiting(client, fake, "/v1/kv/?keys")
+    fake.hold(*(Entry(str(n), 5, b'"%b"' % (b"x" * 100_000)) for n in range(50)))
     assert len((await task).json()) == 50
 
 
 async def test_blocking_query_gets_503_when_token_is_revoked(
-    configure: Configure, port: FakePort, tokens: dict[str, Any]
+    configure: Configure, fake: FakeNode, tokens: dict[str, Any]
 ) -> None:
     client = configure(**tokens)
     client.headers["X-Consul-Token"] = "read"
-    [task] = await waiting(client, port, "/v1/kv/shop/?recurse")
+    [task] = await waiting(client, fake, "/v1/kv/shop/?recurse")
     tokens_file(settings.GOSSIP).find(b"read").revoke()
-    port.hold(Entry("shop/k", 5, b"1"))
+    fake.hold(Entry("shop/k", 5, b"1"))
     assert (await task).status_code == 503
 
 
 @pytest.mark.parametrize("word", ["provisional", "behind", "worker", "minority"])
 async def test_stale_node_returns_503_but_node_in_minority_partition_keeps_serving(
-    client: httpx.AsyncClient, port: FakePort, word: str
+    client: httpx.AsyncClient, fake: FakeNode, word: str
 ) -> None:
-    port.stale = word
+    fake.stale = word
     lines = [("GET", f"/v1/{where}") for where in (*READS, "kv/?keys", "kv/k", "kv/k?index=7")]
     for method, where in (*lines, ("DELETE", "/v1/kv/k"), ("DELETE", "/v1/kv/k?recurse")):
         response = await client.request(method, where)
@@ -301,31 +301,31 @@ async def test_stale_node_returns_503_but_node_in_minority_partition_keeps_servi
 
 @pytest.mark.parametrize("where", ["/v1/kv/k", "/v1/kv/k?recurse"])
 async def test_delete_fails_with_503_while_new_node_waits_for_bootstrap_peers(
-    client: httpx.AsyncClient, port: FakePort, where: str
+    client: httpx.AsyncClient, fake: FakeNode, where: str
 ) -> None:
-    port.hold(Entry("k", 5, b"1"))
-    port.stale = "provisional"
+    fake.hold(Entry("k", 5, b"1"))
+    fake.stale = "provisional"
     assert (await client.delete(where)).status_code == 503
-    port.stale = None
+    fake.stale = None
     assert (await client.get("/v1/kv/k?raw")).content == b"1"
 
 
 async def test_listing_gets_503_during_initial_sync_or_with_damaged_keys(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.fall_behind()
+    fake.fall_behind()
     for where in ("kv/k", "kv/?recurse", "kv/?keys&index=7"):
         assert (await client.get(f"/v1/{where}")).status_code == 503
-    port.catch_up()
-    port.set_overview(damaged=1)
+    fake.catch_up()
+    fake.set_overview(damaged=1)
     assert (await client.get("/v1/kv/?recurse")).status_code == 503
 
 
 async def test_response_to_stalled_client_counts_towards_memory_limit_until_disconnect(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(blocking, "HELD", 1_000_000)
-    port.hold(*(Entry(f"a/{n}", 5, b'"%b"' % (b"x" * 100_000)) for n in range(5)))
+    fake.hold(*(Entry(f"a/{n}", 5, b'"%b"' % (b"x" * 100_000)) for n in range(5)))
     incoming: asyncio.Queue[Any] = asyncio.Queue()
     incoming.put_nowait({"type": "http.request"})
     stalls = asyncio.Event()
@@ -349,12 +349,12 @@ async def test_response_to_stalled_client_counts_towards_memory_limit_until_disc
 @pytest.mark.parametrize(("spare", "status"), [(32_767, 503), (32_768, 200)])
 async def test_response_counts_towards_memory_limit_as_size_plus_32_kib(
     client: httpx.AsyncClient,
-    port: FakePort,
+    fake: FakeNode,
     monkeypatch: pytest.MonkeyPatch,
     spare: int,
     status: int,
 ) -> None:
-    port.hold(Entry("a", 5, b'"%b"' % (b"x" * 100_000)))
+    fake.hold(Entry("a", 5, b'"%b"' % (b"x" * 100_000)))
     size = len((await client.get("/v1/kv/?recurse")).content)
     await until(lambda: blocking.Result.held == 0)
     monkeypatch.setattr(blocking, "HELD", size + spare)
@@ -362,7 +362,7 @@ async def test_response_counts_towards_memory_limit_as_size_plus_32_kib(
 
 
 async def test_key_listings_in_progress_exceed_memory_estimate_by_less_than_50_percent(
-    client: httpx.AsyncClient, port: FakePort, monkeypatch: pytest.MonkeyPatch
+    client: httpx.AsyncClient, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     step, paused = [Entry(f"{n:03}", 5, b'"%b"' % (b"x" * 200)) for n in range(STEP)], list[str]()
     go_on = asyncio.Event()
@@ -373,7 +373,7 @@ async def test_key_listings_in_progress_exceed_memory_estimate_by_less_than_50_p
         await go_on.wait()
 
     await client.get("/v1/kv/?recurse")
-    monkeypatch.setattr(port, "entries", entries)
+    monkeypatch.setattr(fake, "entries", entries)
     tracemalloc.start()
     try:
         crowd = asyncio.gather(*(client.get(f"/v1/kv/{n}?recurse") for n in range(20)))

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from gossip.core.stats import MemberFilter, MemberView
 from gossip.testing.engine import diff_members
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 from tests.support.runtime_fakes import until
 
 
@@ -25,19 +25,19 @@ from tests.support.runtime_fakes import until
     ],
 )
 async def test_tag_becomes_service_instance_only_if_value_is_address(
-    client: httpx.AsyncClient, port: FakePort, value: str, expected: list[tuple[str, int]]
+    client: httpx.AsyncClient, fake: FakeNode, value: str, expected: list[tuple[str, int]]
 ) -> None:
-    port.know("0xa", tags={"shop": value})
+    fake.know("0xa", tags={"shop": value})
     found = (await client.get("/v1/catalog/service/shop")).json()
     assert [(each["ServiceAddress"], each["ServicePort"]) for each in found] == expected
 
 
 async def test_active_member_is_passing_suspected_is_critical_and_others_are_omitted(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for status in ("active", "suspected", "inactive", "lost"):
         tags = {"shop": f"{status}:80", "shop.tags": f"{status}, v:1,", "other.tags": "a:1"}
-        port.know(f"0x{status}", status, name="shared", tags=tags)
+        fake.know(f"0x{status}", status, name="shared", tags=tags)
 
     async def found(query: str) -> dict[str, str]:
         entries = (await client.get(f"/v1/health/service/shop?{query}")).json()
@@ -69,10 +69,10 @@ async def test_active_member_is_passing_suspected_is_critical_and_others_are_omi
 )
 @pytest.mark.parametrize("stale", [None, "minority"])
 async def test_service_tags_are_parsed_and_malformed_list_makes_instance_critical(
-    client: httpx.AsyncClient, port: FakePort, text: str, tags: list[str] | None, stale: str | None
+    client: httpx.AsyncClient, fake: FakeNode, text: str, tags: list[str] | None, stale: str | None
 ) -> None:
-    port.stale = stale
-    port.know("0xa", "lost" if stale else "active", tags={"shop": "a:80", "shop.tags": text})
+    fake.stale = stale
+    fake.know("0xa", "lost" if stale else "active", tags={"shop": "a:80", "shop.tags": text})
     passing = (await client.get("/v1/health/service/shop?passing")).json()
     assert [each["Service"]["Tags"] for each in passing] == ([] if tags is None else [tags])
     if tags is None and not stale:
@@ -82,20 +82,20 @@ async def test_service_tags_are_parsed_and_malformed_list_makes_instance_critica
 
 @pytest.mark.parametrize("where", ["catalog", "health"])
 async def test_a_query_by_tag_ignores_case(
-    client: httpx.AsyncClient, port: FakePort, where: str
+    client: httpx.AsyncClient, fake: FakeNode, where: str
 ) -> None:
-    port.know("0xa", tags={"shop": "a:80", "shop.tags": "Blue,ü"})
+    fake.know("0xa", tags={"shop": "a:80", "shop.tags": "Blue,ü"})
     assert '["Blue","ü"]' in (await client.get(f"/v1/{where}/service/shop?tag=bLUE&tag=Ü")).text
     assert (await client.get(f"/v1/{where}/service/shop?tag=blu")).json() == []
 
 
 @pytest.mark.parametrize("status", ["suspected", "lost"])
 async def test_node_in_minority_partition_lists_unreachable_instances_as_last_resort(
-    client: httpx.AsyncClient, port: FakePort, status: str
+    client: httpx.AsyncClient, fake: FakeNode, status: str
 ) -> None:
     def know(name: str, status: str, silent_since: int | None, *offered: str) -> None:
-        port.know(f"0x{name}", status, tags=dict.fromkeys(offered, f"{name}:80"))
-        port.views[-1] = replace(port.views[-1], silent_since=silent_since)
+        fake.know(f"0x{name}", status, tags=dict.fromkeys(offered, f"{name}:80"))
+        fake.views[-1] = replace(fake.views[-1], silent_since=silent_since)
 
     async def passing() -> dict[str, list[str]]:
         found = {}
@@ -110,31 +110,31 @@ async def test_node_in_minority_partition_lists_unreachable_instances_as_last_re
     know("dead", "lost", NOW - 3_600_000, "blog", "wiki")
     know("left", "inactive", None, "blog", "news")
     assert await passing() == {"shop": ["near"]}
-    port.stale = "minority"
+    fake.stale = "minority"
     assert await passing() == {"shop": ["near"], "blog": ["far1", "far2"]}
 
 
 class Cluster:
     """Changes the fake node's members, with events, and records which services are queried."""
 
-    def __init__(self, client: httpx.AsyncClient, port: FakePort) -> None:
-        self._client, self._port = client, port
+    def __init__(self, client: httpx.AsyncClient, fake: FakeNode) -> None:
+        self._client, self._port = client, fake
         self.read: list[str] = []
-        find = port.find_members
+        find = fake.find_members
 
         async def noting(wanted: MemberFilter) -> list[MemberView]:
             self.read += (name for name, _ in wanted.tags)
             return await find(wanted)
 
-        port.find_members = noting
+        fake.find_members = noting
 
     def put(self, node_id: str, status: str = "active", **tags: str) -> None:
-        port = self._port
-        before = {view.node_id: view for view in port.views}
-        port.views = [view for view in port.views if view.node_id != node_id]
-        port.know(node_id, status, tags=tags)
-        for notice in diff_members(before, {view.node_id: view for view in port.views}):
-            port.feed.member(notice)
+        fake = self._port
+        before = {view.node_id: view for view in fake.views}
+        fake.views = [view for view in fake.views if view.node_id != node_id]
+        fake.know(node_id, status, tags=tags)
+        for notice in diff_members(before, {view.node_id: view for view in fake.views}):
+            fake.feed.member(notice)
 
     async def wait_for(self, name: str) -> "asyncio.Task[httpx.Response]":
         """Start a blocking query for a service, and return its task after the first read."""
@@ -164,13 +164,13 @@ async def hosts(query: "asyncio.Task[httpx.Response]") -> list[str]:
 )
 async def test_member_change_reruns_only_queries_for_services_of_that_member(
     client: httpx.AsyncClient,
-    port: FakePort,
+    fake: FakeNode,
     node_id: str,
     status: str,
     tags: dict[str, str],
     expected: list[str],
 ) -> None:
-    cluster = Cluster(client, port)
+    cluster = Cluster(client, fake)
     cluster.put("a", shop="a:80")
     cluster.put("b", blog="b:80")
     blog, shop = await cluster.wait_for("blog"), await cluster.wait_for("shop")
@@ -182,13 +182,13 @@ async def test_member_change_reruns_only_queries_for_services_of_that_member(
 
 
 async def test_service_query_wakes_when_node_loses_contact_with_majority_of_cluster(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    cluster = Cluster(client, port)
+    cluster = Cluster(client, fake)
     cluster.put("broken", shop="broken:80", **{"shop.tags": "["})
     cluster.put("a", "suspected", shop="a:80")
     cluster.put("b")
     shop = await cluster.wait_for("shop")
-    port.stale = "minority"
+    fake.stale = "minority"
     cluster.put("b", "suspected")
     assert await hosts(shop) == ["a"]

@@ -4,15 +4,15 @@ import pytest
 
 from gossip import services
 from gossip.core.replica.entries import Entry
-from gossip.runtime.ports import STEP
-from tests.dashboard.test_folders import CountingPort
+from gossip.runtime.interfaces import STEP
+from tests.dashboard.test_folders import CountingNode
 
 
 @pytest.fixture
 def read(port, monkeypatch):
     port.hold(*(Entry(f"jobs/{number}", 1, None) for number in range(5 * STEP)))
     port.hold(Entry("jobs/z", 1, b"1"))
-    return CountingPort(port, monkeypatch)
+    return CountingNode(port, monkeypatch)
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ import pytest
 
 from gossip.core.replica.entries import Entry
 from tests.consul.test_access import READS
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 IGNORED = (
     "pretty&pretty&near=_agent&merge-central-config&stale&max_stale=5s&leader&consistent&cached"
@@ -16,10 +16,10 @@ NARROWING = ("filter=a", "filter=&filter=a", "node-meta=a:b", "ns=a", "peer=a", 
 
 @pytest.mark.parametrize("where", sorted({*READS, "kv/k", "kv/?recurse", "kv/?keys"}))
 async def test_read_ignores_harmless_options_and_rejects_filters(
-    client: httpx.AsyncClient, port: FakePort, where: str
+    client: httpx.AsyncClient, fake: FakeNode, where: str
 ) -> None:
-    port.hold(Entry("k", 5, b"1"))
-    port.know("0xa", tags={"a": "a:80"})
+    fake.hold(Entry("k", 5, b"1"))
+    fake.know("0xa", tags={"a": "a:80"})
     url = f"/v1/{where}{'&' if '?' in where else '?'}"
     plain, adorned = await client.get(url), await client.get(url + IGNORED)
     assert (adorned.status_code, adorned.content) == (200, plain.content)
@@ -48,7 +48,7 @@ async def test_service_registration_gets_501_suggesting_tags(
     assert "Use tags" in response.json()["message"]
 
 
-async def test_put_and_delete_accept_wait_that_go_library_adds(client, port):
+async def test_put_and_delete_accept_wait_that_go_library_adds(client, fake):
     written = await client.put("/v1/kv/k?wait=60000ms", content=b"v")
     assert (written.status_code, written.json()) == (200, True)
     assert (await client.get("/v1/kv/k?raw")).content == b"v"
@@ -58,7 +58,7 @@ async def test_put_and_delete_accept_wait_that_go_library_adds(client, port):
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
-async def test_write_with_malformed_wait_gets_400_and_changes_nothing(client, port, method):
-    port.hold(entry := Entry("k", 5, b"1"))
+async def test_write_with_malformed_wait_gets_400_and_changes_nothing(client, fake, method):
+    fake.hold(entry := Entry("k", 5, b"1"))
     assert (await client.request(method, "/v1/kv/k?wait=5")).status_code == 400
-    assert await port.held() == [entry]
+    assert await fake.held() == [entry]

@@ -1,4 +1,4 @@
-"""Contract tests for `gossip.runtime.ports.Journal`.
+"""Contract tests for `gossip.runtime.interfaces.Journal`.
 
 To test another implementation, add it to the `store` fixture.
 """
@@ -20,7 +20,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.history import MAX_RECORDS, Record
-from gossip.runtime.ports import Committed, EpochOver, Failed, Journal
+from gossip.runtime.interfaces import Committed, EpochOver, Failed, Journal
 from gossip.stores.backlog import RECORDS
 from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import Epoch, begin_epoch, load_entries, load_history, load_peers

@@ -9,8 +9,8 @@ from django.http import QueryDict
 from gossip.core.replica.entries import Entry
 from gossip.dashboard import folders, queries
 from gossip.dashboard.queries import ROWS, PageParams
-from gossip.runtime.ports import STEP
-from tests.support.fake_node import NOW, FakePort
+from gossip.runtime.interfaces import STEP
+from tests.support.fake_node import NOW, FakeNode
 
 
 async def all_pages(query: PageParams) -> list[str]:
@@ -26,14 +26,14 @@ async def all_pages(query: PageParams) -> list[str]:
 @pytest.mark.parametrize("flat", [False, True])
 @pytest.mark.parametrize("prefix", ["", "a", "a/", "/", "a//"])
 async def test_pagination_lists_each_folder_and_key_exactly_once(
-    port: FakePort, prefix: str, flat: bool
+    fake: FakeNode, prefix: str, flat: bool
 ) -> None:
     rng = random.Random(1)
     keys = sorted({"".join(rng.choices("aa//.0é😀", k=rng.randint(1, 5))) for _ in range(1_500)})
     live = keys[::2]
-    port.hold(*(Entry(key, 1, b"1") for key in live))
-    port.hold(*(Entry(key, 1, None) for key in keys[1::4]))
-    port.hold(*(Entry(key, 1, b"1", NOW - 1) for key in keys[3::4]))
+    fake.hold(*(Entry(key, 1, b"1") for key in live))
+    fake.hold(*(Entry(key, 1, None) for key in keys[1::4]))
+    fake.hold(*(Entry(key, 1, b"1", NOW - 1) for key in keys[3::4]))
     expected = set()
     for key in (key for key in live if key.startswith(prefix)):
         name, slash, _ = key[len(prefix) :].partition("/")
@@ -41,12 +41,12 @@ async def test_pagination_lists_each_folder_and_key_exactly_once(
     assert sorted(await all_pages(PageParams("keys", prefix, flat=flat))) == sorted(expected)
 
 
-class CountingPort:
+class CountingNode:
     """Counts the entries that are read from the fake node."""
 
-    def __init__(self, port: FakePort, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.count, self._entries = 0, port.entries
-        monkeypatch.setattr(port, "entries", self.entries)
+    def __init__(self, fake: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.count, self._entries = 0, fake.entries
+        monkeypatch.setattr(fake, "entries", self.entries)
 
     async def entries(
         self, prefix: str = "", after: str = "", **hints: bool
@@ -58,36 +58,36 @@ class CountingPort:
 
 @pytest.mark.parametrize("name", ["k", "\U0010ffff\U0010ffff"])
 async def test_listing_skips_contents_of_large_folder(
-    port: FakePort, monkeypatch: pytest.MonkeyPatch, name: str
+    fake: FakeNode, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
-    port.hold(*(Entry(f"{it}/{name}{n}", 1, b"1") for it in "ab" for n in range(10 * STEP)))
-    port.hold(Entry("c", 1, b"1"))
-    read = CountingPort(port, monkeypatch)
+    fake.hold(*(Entry(f"{it}/{name}{n}", 1, b"1") for it in "ab" for n in range(10 * STEP)))
+    fake.hold(Entry("c", 1, b"1"))
+    read = CountingNode(fake, monkeypatch)
     assert await all_pages(PageParams("keys")) == ["a/", "b/", "c"]
     assert read.count == 2 * STEP + 1
 
 
 async def test_page_does_not_read_tombstones(
-    port: FakePort, monkeypatch: pytest.MonkeyPatch
+    fake: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    port.hold(*(Entry(f"a/{n}", 1, None) for n in range(10 * STEP)), Entry("a/z", 1, b"1"))
-    read = CountingPort(port, monkeypatch)
+    fake.hold(*(Entry(f"a/{n}", 1, None) for n in range(10 * STEP)), Entry("a/z", 1, b"1"))
+    read = CountingNode(fake, monkeypatch)
     assert await all_pages(PageParams("keys", "a/")) == ["a/z"]
     assert read.count == 1
 
 
 async def test_scan_stops_after_too_many_expired_keys_and_resumes_on_next_page(
-    port: FakePort,
+    fake: FakeNode,
 ) -> None:
-    port.hold(*(Entry(f"a/{n}", 1, b"1", NOW - 1) for n in range(folders.MAX_SCANNED + 1)))
-    port.hold(Entry("a/z", 1, b"1"))
+    fake.hold(*(Entry(f"a/{n}", 1, b"1", NOW - 1) for n in range(folders.MAX_SCANNED + 1)))
+    fake.hold(Entry("a/z", 1, b"1"))
     first = await folders.page(PageParams("keys"), NOW)
     assert (first.folders, first.cut_short) == ((), True)
     assert await all_pages(PageParams("keys")) == ["a/"]
 
 
-async def test_folder_links_and_breadcrumbs_work_with_special_characters(port: FakePort) -> None:
-    port.hold(Entry("\n\\u0041&#/b/k", 1, b"1"))
+async def test_folder_links_and_breadcrumbs_work_with_special_characters(fake: FakeNode) -> None:
+    fake.hold(Entry("\n\\u0041&#/b/k", 1, b"1"))
     query = PageParams("keys")
     for _ in range(2):
         (folder,) = (await folders.page(query, NOW)).folders

@@ -3,7 +3,7 @@ from django.http import QueryDict
 
 from gossip.dashboard import queries
 from gossip.dashboard.queries import ROWS, TEXT, PageParams
-from tests.support.fake_node import NOW, FakePort
+from tests.support.fake_node import NOW, FakeNode
 
 
 def test_query_string_round_trips_through_parse_and_link() -> None:
@@ -58,11 +58,11 @@ def test_overlong_parameters_are_truncated() -> None:
     assert (len(query.prefix), len(query.after), len(query.member)) == (queries.PREFIX, TEXT, TEXT)
 
 
-async def test_members_are_filtered_by_status_and_search_and_paginated(port: FakePort) -> None:
+async def test_members_are_filtered_by_status_and_search_and_paginated(fake: FakeNode) -> None:
     for number in range(2 * ROWS + 1):
         status = "suspected" if number == 7 else "active"
-        port.know(f"0xA{number:03}", status, api_endpoint=f"http://host-{number}.example")
-    everybody = await port.members()
+        fake.know(f"0xA{number:03}", status, api_endpoint=f"http://host-{number}.example")
+    everybody = await fake.members()
 
     def ids(query: PageParams) -> list[str]:
         return [row.node_id for row in queries.members(query, everybody, NOW).rows]
@@ -76,10 +76,10 @@ async def test_members_are_filtered_by_status_and_search_and_paginated(port: Fak
     assert (nobody.first, nobody.last, nobody.found) == (0, 0, 0)
 
 
-async def test_lost_and_suspected_members_sort_first_by_default(port: FakePort) -> None:
+async def test_lost_and_suspected_members_sort_first_by_default(fake: FakeNode) -> None:
     for name, status in {"b": "active", "a": "active", "d": "lost", "c": "suspected"}.items():
-        port.know(name, status, last_seen=NOW - ord(name))
-    everybody = await port.members()
+        fake.know(name, status, last_seen=NOW - ord(name))
+    everybody = await fake.members()
 
     def ids(sort: str) -> str:
         rows = queries.members(PageParams(sort=sort), everybody, NOW).rows

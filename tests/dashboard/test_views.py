@@ -18,9 +18,9 @@ from gossip.dashboard.queries import VIEWS
 from gossip.dashboard.texts import REASONS, REFUSED, STALE
 from gossip.dashboard.views import PIPS
 from gossip.runtime.history import SAMPLE, Sample
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.interfaces import Unavailable
 from gossip.utils.explanations import OTHER, STATUSES
-from tests.support.fake_node import ME, NOW, FakePort
+from tests.support.fake_node import ME, NOW, FakeNode
 
 PROJECT = Path(apps.__file__).parents[1]
 HOSTILE = "\"><script>alert('1')</script>&amp;<img src=x onerror=alert(1)>"
@@ -48,10 +48,10 @@ async def headline(client: httpx.AsyncClient) -> str:
 
 
 async def test_status_page_shows_problems_members_and_counters(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("0xa", "active", last_seen=NOW - 3_000)
-    port.set_overview(
+    fake.know("0xa", "active", last_seen=NOW - 3_000)
+    fake.set_overview(
         started=NOW - 3_700_000,
         reasons=("journal: disk full", "never heard of"),
         stats=Stats(messages_sent=12_345, refused=Counter({"json": 2, "new": 3})),
@@ -103,34 +103,34 @@ SILENT = NOW - 60_000  # 06:02 UTC
     ],
 )
 async def test_headline_reports_most_serious_problem(
-    client: httpx.AsyncClient, port: FakePort, members: str, reasons: tuple[str, ...], said: str
+    client: httpx.AsyncClient, fake: FakeNode, members: str, reasons: tuple[str, ...], said: str
 ) -> None:
     for number, status in enumerate(members.split()):
-        port.know(f"0x{number}", status, name=f"n{number}")
+        fake.know(f"0x{number}", status, name=f"n{number}")
         if status in {"suspected", "lost"}:
-            port.views[-1] = msgspec.structs.replace(port.views[-1], silent_since=SILENT)
-    port.set_overview(reasons=reasons)
+            fake.views[-1] = msgspec.structs.replace(fake.views[-1], silent_since=SILENT)
+    fake.set_overview(reasons=reasons)
     assert await headline(client) == said
 
 
 async def test_overview_mentions_lost_member_only_once(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("0xa", "lost", name="node2")
-    port.views[-1] = msgspec.structs.replace(port.views[-1], silent_since=SILENT)
-    port.set_overview(reasons=("lost: node2 since 06:02",))
+    fake.know("0xa", "lost", name="node2")
+    fake.views[-1] = msgspec.structs.replace(fake.views[-1], silent_since=SILENT)
+    fake.set_overview(reasons=("lost: node2 since 06:02",))
     notices = (await page(client)).partition("<main")[2].partition('id="tiles"')[0]
     assert notices.count("node2") == 1
     # When a more serious problem becomes the headline, the lost member is still reported.
-    port.set_overview(reasons=("lost: node2 since 06:02", "journal: full"))
+    fake.set_overview(reasons=("lost: node2 since 06:02", "journal: full"))
     assert "lost: node2" in await page(client)
 
 
 @pytest.mark.parametrize("view", ["overview", "keys"])
 async def test_each_health_problem_appears_only_once_on_page(
-    client: httpx.AsyncClient, port: FakePort, view: str
+    client: httpx.AsyncClient, fake: FakeNode, view: str
 ) -> None:
-    port.set_overview(reasons=("journal: disk full", "quota: 90%"))
+    fake.set_overview(reasons=("journal: disk full", "quota: 90%"))
     text = plain((await page(client, f"?view={view}")).partition("<main")[2])
     for said in (
         "This node cannot write to its database",
@@ -147,9 +147,9 @@ async def test_commands_in_advice_are_shown_as_code(client: httpx.AsyncClient) -
     assert "`" not in text
 
 
-async def test_members_view_includes_local_node(client: httpx.AsyncClient, port: FakePort) -> None:
-    port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
-    port.know("0xa", "suspected")
+async def test_members_view_includes_local_node(client: httpx.AsyncClient, fake: FakeNode) -> None:
+    fake.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"own": "yes"}))
+    fake.know("0xa", "suspected")
     text = plain(await page(client, "?view=members"))
     assert "Members 1 active, 1 suspected" in text
     assert re.search(r"me \S+ own=yes active just now .* this node 1–2 of 2", text)
@@ -159,7 +159,7 @@ async def test_members_view_includes_local_node(client: httpx.AsyncClient, port:
 
 
 async def test_history_view_describes_each_kind_of_event(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for kind, subject, name, detail in (
         ("started", "0.2.0", "", "the time before, it ended without a stop"),
@@ -171,7 +171,7 @@ async def test_history_view_describes_each_kind_of_event(
         ("writes_refused", "journal", "", "1234"),
         ("of a later version", "0xb", "", ""),
     ):
-        port.past.add(NOW, kind, subject, name, detail)
+        fake.past.add(NOW, kind, subject, name, detail)
     text = re.sub(r"<[^>]*>", "", await page(client, "?view=history"))
     for said in (
         "This node started with gossipnode 0.2.0",
@@ -187,11 +187,11 @@ async def test_history_view_describes_each_kind_of_event(
 
 
 async def test_history_view_shows_last_min_and_max_of_chart_series(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for writes, commit in ((1.5, None), (1_234.5, 2.5)):
         sample = Sample(writes=writes, frames=0, commit=commit, lag=1, members=2, keys=3)
-        port.past.add(NOW, SAMPLE, detail=msgspec.json.encode(sample).decode())
+        fake.past.add(NOW, SAMPLE, detail=msgspec.json.encode(sample).decode())
     row = (await page(client, "?view=history")).split('data-series="writes"')[1].split("</tr>")[0]
     assert re.findall(r"number\">([^<]*)<", row) == ["1,234.5", "1.5", "1,234.5"]
 
@@ -213,16 +213,16 @@ def test_every_status_and_reason_is_explained_exactly_once() -> None:
 
 @pytest.mark.parametrize("view", VIEWS)
 async def test_text_from_peers_and_clients_is_escaped(
-    client: httpx.AsyncClient, port: FakePort, view: str
+    client: httpx.AsyncClient, fake: FakeNode, view: str
 ) -> None:
     said = dict.fromkeys(("name", "region", "version", "software"), HOSTILE)
     tags = {"note": HOSTILE, HOSTILE: ""}
-    port.know(HOSTILE, "suspected", api_endpoint=f"javascript:{HOSTILE}", tags=tags, **said)
-    port.past.add(NOW, "peer_joined", HOSTILE, HOSTILE, HOSTILE)
-    port.hold(
+    fake.know(HOSTILE, "suspected", api_endpoint=f"javascript:{HOSTILE}", tags=tags, **said)
+    fake.past.add(NOW, "peer_joined", HOSTILE, HOSTILE, HOSTILE)
+    fake.hold(
         Entry(HOSTILE, 1, msgspec.json.encode(HOSTILE)), Entry(f"{HOSTILE}/{HOSTILE}/k", 1, b"1")
     )
-    port.set_overview(
+    fake.set_overview(
         me=msgspec.structs.replace(ME, node_id=HOSTILE, region=HOSTILE),
         reasons=(HOSTILE,),
         stats=Stats(refused=Counter({HOSTILE: 1})),
@@ -236,10 +236,10 @@ async def test_text_from_peers_and_clients_is_escaped(
 
 
 async def test_thousand_separator_setting_does_not_affect_ttl_in_edit_url(
-    client: httpx.AsyncClient, port: FakePort, settings: Settings
+    client: httpx.AsyncClient, fake: FakeNode, settings: Settings
 ) -> None:
     settings.USE_THOUSAND_SEPARATOR = True
-    port.hold(Entry("k", 1, b"1", NOW + 10**12))
+    fake.hold(Entry("k", 1, b"1", NOW + 10**12))
     assert 'data-href="gossip/data/k?ttl=1000000000"' in await page(client, "?view=keys")
 
 
@@ -269,11 +269,11 @@ async def test_content_security_policy_allows_only_same_origin_scripts_and_style
 
 
 async def test_pagination_links_preserve_other_query_parameters(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for number in range(60):
-        port.know(f"0x{number:02}")
-    port.hold(*(Entry(f"k&{number:02}", 1, b"1") for number in range(60)))
+        fake.know(f"0x{number:02}")
+    fake.hold(*(Entry(f"k&{number:02}", 1, b"1") for number in range(60)))
     text = await page(client, "?page=2&status=active")
     assert "26–50 of 61" in text
     assert 'href="?view=members&amp;status=active"' in text
@@ -285,10 +285,10 @@ async def test_pagination_links_preserve_other_query_parameters(
 
 
 async def test_overview_limits_number_of_member_dots_in_large_cluster(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for number in range(PIPS + 80):
-        port.know(f"0x{number:03}")
+        fake.know(f"0x{number:03}")
     text = await page(client)
     assert text.count('<i data-status="active"></i>') == PIPS
     assert ">+80<" in text
@@ -306,19 +306,19 @@ async def test_views_show_empty_state_messages_without_members_or_data(
 
 
 async def test_overview_shows_data_size_and_quota(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_overview(state_bytes=768 * 2**20, max_state_bytes=2**31, quota_used=0.375)
+    fake.set_overview(state_bytes=768 * 2**20, max_state_bytes=2**31, quota_used=0.375)
     assert "1.2 GiB free 768.0 MiB of 2.0 GiB (37&nbsp;%)" in plain(await page(client))
 
 
 @pytest.mark.parametrize("reasons", [("catching-up: 1 of 9 entries",), ()])
 async def test_page_renders_without_key_listing_while_node_catches_up(
-    client: httpx.AsyncClient, port: FakePort, reasons: tuple[str, ...]
+    client: httpx.AsyncClient, fake: FakeNode, reasons: tuple[str, ...]
 ) -> None:
-    port.know("0xa", name="node2")
-    port.fall_behind()
-    port.set_overview(reasons=reasons)
+    fake.know("0xa", name="node2")
+    fake.fall_behind()
+    fake.set_overview(reasons=reasons)
     text = await all_views(client)
     assert "The keys cannot be listed now: this node is catching up." in text
     assert "node2" in text
@@ -326,10 +326,10 @@ async def test_page_renders_without_key_listing_while_node_catches_up(
 
 
 async def test_keys_page_explains_missing_list_if_cluster_refuses_to_admit_node(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.fall_behind()
-    port.set_overview(reasons=("refused: a cluster is there, but this node cannot join it: …",))
+    fake.fall_behind()
+    fake.set_overview(reasons=("refused: a cluster is there, but this node cannot join it: …",))
     text = await all_views(client)
     assert "The keys cannot be listed now: this node cannot join its cluster." in text
     assert "this node is catching up" not in text
@@ -337,10 +337,10 @@ async def test_keys_page_explains_missing_list_if_cluster_refuses_to_admit_node(
 
 @pytest.mark.parametrize("lack", [{"complete": False}, {"damaged": 1}])
 async def test_keys_page_warns_of_missing_keys_if_data_is_incomplete_or_corrupt(
-    client: httpx.AsyncClient, port: FakePort, lack: dict[str, object]
+    client: httpx.AsyncClient, fake: FakeNode, lack: dict[str, object]
 ) -> None:
     assert "Keys may be missing" not in await page(client, "?view=keys")
-    port.set_overview(**lack)
+    fake.set_overview(**lack)
     text = await page(client, "?view=keys")
     assert "Keys may be missing" in text
     assert "There are no keys" not in text
@@ -365,9 +365,9 @@ async def test_status_page_returns_503_if_no_node_is_running(
 
 
 async def test_status_page_returns_503_while_node_is_unavailable(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.unavailable = Unavailable("the view does not answer")
+    fake.unavailable = Unavailable("the view does not answer")
     answer = await client.get("/")
     assert (answer.status_code, answer.headers["Retry-After"]) == (503, "1")
     assert "the view does not answer" in answer.text
@@ -383,11 +383,11 @@ async def test_favicon_redirects_to_static_icon(client: httpx.AsyncClient) -> No
 
 
 async def test_tags_are_escaped_and_members_can_be_searched_by_tag(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.know("0xa", tags={"role": "signer", "note": f"{HOSTILE}\u202e"})
-    port.know("0xb", tags={"role": "idle"})
-    port.set_overview(me=msgspec.structs.replace(ME, tags={"own": "yes"}))
+    fake.know("0xa", tags={"role": "signer", "note": f"{HOSTILE}\u202e"})
+    fake.know("0xb", tags={"role": "idle"})
+    fake.set_overview(me=msgspec.structs.replace(ME, tags={"own": "yes"}))
     text = await page(client, "?member=Role%3Dsigner")
     assert re.findall(r'class="member" data-name="(\w+)"', text) == ["0xa"]
     assert "<code>role=signer</code>" in text
@@ -398,27 +398,27 @@ async def test_tags_are_escaped_and_members_can_be_searched_by_tag(
 
 @pytest.mark.parametrize("view", VIEWS)
 async def test_every_view_shows_node_name_and_health_warnings(
-    client: httpx.AsyncClient, port: FakePort, view: str
+    client: httpx.AsyncClient, fake: FakeNode, view: str
 ) -> None:
-    port.set_overview(me=msgspec.structs.replace(ME, name="node1"))
+    fake.set_overview(me=msgspec.structs.replace(ME, name="node1"))
     text = await page(client, f"?view={view}")
     assert '<span id="node-name">node1</span>' in text
     title = "Entries" if view == "keys" else view.title()
     assert re.findall(r'aria-current="page">(\w+)', text) == [title]
     assert view == "overview" or f"<title>{title} · " in text
     assert "Gossip-Stale" not in text
-    port.stale = "minority"
-    port.set_overview(reasons=("journal: full",))
+    fake.stale = "minority"
+    fake.set_overview(reasons=("journal: full",))
     text = plain((await page(client, f"?view={view}")).partition("<main")[2])
     assert f"{STALE['minority']} HTTP responses include the header Gossip-Stale: minority" in text
     assert "This node cannot write to its database" in text
 
 
 async def test_members_and_entries_views_show_only_relevant_health_reasons(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_overview(reasons=("slow: node2", "damaged: k"), damaged=1)
-    port.partial = True
+    fake.set_overview(reasons=("slow: node2", "damaged: k"), damaged=1)
+    fake.partial = True
     members, keys = await page(client, "?view=members"), await page(client, "?view=keys")
     assert ("slow: node2" in members, "damaged: k" in members) == (True, False)
     assert ("slow: node2" in keys, "damaged: k" in keys) == (False, True)
@@ -427,12 +427,12 @@ async def test_members_and_entries_views_show_only_relevant_health_reasons(
 
 
 async def test_overview_counts_members_and_encrypted_connections(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
     for status, link in (("active", "keys"), ("active", "none"), ("suspected", None)):
-        port.know(f"0x{len(port.views)}", status)
-        port.views[-1] = msgspec.structs.replace(port.views[-1], encryption=link)
-    port.set_overview(reasons=("provisional: node2 is silent",))
+        fake.know(f"0x{len(fake.views)}", status)
+        fake.views[-1] = msgspec.structs.replace(fake.views[-1], encryption=link)
+    fake.set_overview(reasons=("provisional: node2 is silent",))
     text = plain(await page(client))
     for said in ("2 active, 1 suspected", "Encrypted connections 1 of 2", "Entries 0 provisional"):
         assert said in text, said
@@ -456,7 +456,7 @@ async def test_overview_counts_members_and_encrypted_connections(
 )
 async def test_overview_shows_settings_without_revealing_tokens(
     configure: Callable[..., httpx.AsyncClient],
-    port: FakePort,
+    fake: FakeNode,
     changes: dict[str, object],
     said: str,
 ) -> None:
@@ -467,7 +467,7 @@ async def test_overview_shows_settings_without_revealing_tokens(
 
 @pytest.mark.parametrize("view", VIEWS)
 async def test_every_view_requires_token_if_reads_are_restricted(
-    configure: Callable[..., httpx.AsyncClient], port: FakePort, view: str
+    configure: Callable[..., httpx.AsyncClient], fake: FakeNode, view: str
 ) -> None:
     client = configure(reads_need_token=True, api_tokens=frozenset({"a-secret"}))
     assert (await client.get(f"/?view={view}")).status_code == 401
@@ -475,12 +475,12 @@ async def test_every_view_requires_token_if_reads_are_restricted(
 
 
 async def test_services_view_groups_members_by_tag(
-    client: httpx.AsyncClient, port: FakePort
+    client: httpx.AsyncClient, fake: FakeNode
 ) -> None:
-    port.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"role": "signer"}))
+    fake.set_overview(me=msgspec.structs.replace(ME, name="me", tags={"role": "signer"}))
     for number, status in enumerate(["active"] * 7 + ["suspected", "inactive"]):
         tags = {"role": "signer", "api": f"h:{number}"}
-        port.know(f"0x{number}", status, name=f"n{number}", tags=tags)
+        fake.know(f"0x{number}", status, name=f"n{number}", tags=tags)
     text = plain(await page(client, "?view=services"))
     assert "api 7 active, 1 suspected h:7 n7 (suspected) h:0 n0" in text
     assert "h:4 n4 2 more values" in text
@@ -489,7 +489,7 @@ async def test_services_view_groups_members_by_tag(
 
 
 async def test_templates_log_no_missing_variable_tracebacks_at_debug_level(
-    client: httpx.AsyncClient, port: FakePort, caplog: pytest.LogCaptureFixture
+    client: httpx.AsyncClient, fake: FakeNode, caplog: pytest.LogCaptureFixture
 ) -> None:
     # At DEBUG level, Django logs a traceback for each undefined variable that a template uses.
     logger = logging.getLogger("django.template")
@@ -498,30 +498,30 @@ async def test_templates_log_no_missing_variable_tracebacks_at_debug_level(
     try:
         await all_views(client)
         for number in range(30):
-            port.know(f"0x{number}", ("active", "lost")[number % 2], tags={"a": str(number % 7)})
-            port.hold(Entry(f"k{number}", 1, b"1", NOW * 2), Entry(f"f/{number}", 1, b"1"))
-            port.past.add(NOW, "trouble", "slow", "", "slow: a")
+            fake.know(f"0x{number}", ("active", "lost")[number % 2], tags={"a": str(number % 7)})
+            fake.hold(Entry(f"k{number}", 1, b"1", NOW * 2), Entry(f"f/{number}", 1, b"1"))
+            fake.past.add(NOW, "trouble", "slow", "", "slow: a")
         sample = Sample(writes=1, frames=0, commit=None, lag=1, members=2, keys=3)
-        port.past.add(NOW, SAMPLE, detail=msgspec.json.encode(sample).decode())
-        port.set_overview(
+        fake.past.add(NOW, SAMPLE, detail=msgspec.json.encode(sample).decode())
+        fake.set_overview(
             reasons=("slow: a", "quota: b", "new"), stats=Stats(refused=Counter(json=1))
         )
-        port.stale = "minority"
+        fake.stale = "minority"
         await all_views(client)
-        port.fall_behind()
+        fake.fall_behind()
         await all_views(client)
         await page(client, "help")
-        port.unavailable = Unavailable("no response")
+        fake.unavailable = Unavailable("no response")
         assert (await client.get("/")).status_code == 503
     finally:
         logger.removeHandler(caplog.handler)
     assert [record.getMessage() for record in caplog.records if record.exc_info] == []
 
 
-async def test_link_of_tag_lists_only_members_with_that_tag(client, port):
-    port.know("0xa", tags={"role": "web"})
-    port.know("0xb", tags={"db_role": "primary"})
-    port.know("0xc", tags={"url": "http://a/?role=admin"})
+async def test_link_of_tag_lists_only_members_with_that_tag(client, fake):
+    fake.know("0xa", tags={"role": "web"})
+    fake.know("0xb", tags={"db_role": "primary"})
+    fake.know("0xc", tags={"url": "http://a/?role=admin"})
 
     async def found(query):
         return re.findall(r'class="member" data-name="(0x[abc])"', await page(client, query))

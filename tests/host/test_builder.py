@@ -5,7 +5,7 @@ import pytest
 from gossip.core.config import Config
 from gossip.core.replica.entries import Entry
 from gossip.host.builder import DatabaseState
-from gossip.runtime.ports import EpochOver
+from gossip.runtime.interfaces import EpochOver
 from gossip.stores.backlog import Backlog
 from gossip.stores.loading import begin_epoch
 from gossip.stores.transactions import Transactions

@@ -25,7 +25,7 @@ from gossip.host.runner import NodeFailed, Runner
 from gossip.models import NodeRow
 from gossip.runtime import registry
 from gossip.runtime.engine import Engine
-from gossip.runtime.ports import EpochOver, NodePort
+from gossip.runtime.interfaces import EpochOver, NodeInterface
 from gossip.runtime.registry import running
 from gossip.stores.loading import begin_epoch
 from gossip.stores.lock import EngineLock
@@ -84,10 +84,10 @@ async def start(settings: NodeSettings) -> None:
         pass
 
 
-def port() -> NodePort:
+def interface() -> NodeInterface:
     found = running()
     assert found is not None
-    return found.port
+    return found.interface
 
 
 def lock_is_free(settings: NodeSettings) -> bool:
@@ -102,12 +102,12 @@ def lock_is_free(settings: NodeSettings) -> bool:
 
 async def test_restarted_node_keeps_identity_and_data(settings: NodeSettings) -> None:
     async with started(settings):
-        written = (await port().write("k", b'{"a":1}')).result
-        first = (await port().overview()).me
+        written = (await interface().write("k", b'{"a":1}')).result
+        first = (await interface().overview()).me
     assert running() is None
     async with started(settings):
-        second = (await port().overview()).me
-        assert await port().get("k") == written
+        second = (await interface().overview()).me
+        assert await interface().get("k") == written
     assert second.node_id == first.node_id
     assert second.incarnation > first.incarnation
     assert lock_is_free(settings)
@@ -122,16 +122,16 @@ async def test_takeover_stops_old_node_without_losing_acknowledged_writes(
     settings: NodeSettings,
 ) -> None:
     async with started(settings) as task:
-        written = (await port().write("k", b"1")).result
+        written = (await interface().write("k", b"1")).result
         life = await asyncio.to_thread(take_over)
         with pytest.raises(
             WriteRefused, match=f"the epoch is {life.epoch}, ours was {life.epoch - 1}"
         ):
-            await port().write("k", b"2")
+            await interface().write("k", b"2")
         with pytest.raises(EpochOver):
             await asyncio.wait_for(task, 10)
     async with started(settings):
-        assert await port().get("k") == written
+        assert await interface().get("k") == written
 
 
 async def test_embedded_node_restarts_after_failure(
@@ -151,9 +151,9 @@ async def test_embedded_node_restarts_after_failure(
             first = running()
             await asyncio.to_thread(take_over)
             with pytest.raises(WriteRefused):
-                await port().write("k", b"1")
+                await interface().write("k", b"1")
             await until(lambda: running() not in (None, first))
-            await port().write("k", b"2")
+            await interface().write("k", b"2")
     assert (
         "gossip.sqlite3" in next(each for each in logs if each["event"] == "node_failed")["detail"]
     )
@@ -172,7 +172,7 @@ async def test_second_node_in_same_data_directory_is_refused(settings: NodeSetti
     async with started(settings):
         with pytest.raises(ConfigurationError, match="GOSSIP_DATA_DIR"):
             await start(settings)
-        await port().write("k", b"1")
+        await interface().write("k", b"1")
 
 
 async def test_failed_startup_releases_lock(settings: NodeSettings, tmp_path: Path) -> None:

@@ -18,9 +18,9 @@ from gossip.signals import (
     send_messages,
 )
 from gossip.testing import MemoryNode, memory_node
-from tests.api.conftest import FakeNode
+from tests.api.conftest import FakeHandle
 from tests.stores.databases import until
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 
 @pytest.fixture
@@ -99,17 +99,17 @@ async def test_expired_key_is_signalled_as_deleted_before_its_tombstone_arrives(
 
 
 @pytest.fixture
-async def newcomer() -> AsyncIterator[FakePort]:
+async def newcomer() -> AsyncIterator[FakeNode]:
     """A fake node that is still catching up."""
-    node = FakeNode(FakePort())
-    node.port.fall_behind()
+    node = FakeHandle(FakeNode())
+    node.interface.fall_behind()
     registry.register(node)
-    yield node.port
+    yield node.interface
     registry.unregister(node)
 
 
 async def test_new_node_signals_fetched_entries_and_members_once_after_catching_up(
-    newcomer: FakePort, received: list[tuple[Any, ...]]
+    newcomer: FakeNode, received: list[tuple[Any, ...]]
 ) -> None:
     sending = asyncio.create_task(send_changes())
     await until(lambda: newcomer.refused_as_behind > 1)
@@ -127,9 +127,9 @@ async def test_receivers_get_existing_entries_and_members_if_node_starts_late(
     received: list[tuple[Any, ...]],
 ) -> None:
     failed = asyncio.Event()
-    node = FakeNode(FakePort())
-    node.port.know("b")
-    node.port.hold(services.Entry("earlier", 1, b"1"))
+    node = FakeHandle(FakeNode())
+    node.interface.know("b")
+    node.interface.hold(services.Entry("earlier", 1, b"1"))
     sending = asyncio.create_task(send_changes(failed.set))
     await failed.wait()
     registry.register(node)

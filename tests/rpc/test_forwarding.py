@@ -12,15 +12,15 @@ from gossip.rpc import client as upstream
 from gossip.rpc import forwarding, protocol
 from gossip.rpc.client import RpcClient
 from gossip.rpc.forwarding import ForwardingHub
-from gossip.rpc.protocol import RemotePort
+from gossip.rpc.protocol import WorkerInterface
 from gossip.rpc.server import Address, RpcServer
-from gossip.runtime.ports import OpenLink, Unavailable
+from gossip.runtime.interfaces import OpenLink, Unavailable
 from tests.support.fake_hub import Link, Listening
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.ports import free_port
 from tests.support.runtime_fakes import until
 
-WRITE = RemotePort.write, "k", b"1", None, None, None
+WRITE = WorkerInterface.write, "k", b"1", None, None, None
 
 
 class Wire:
@@ -45,8 +45,8 @@ class World:
 
     def __init__(self) -> None:
         self.node = Listening()
-        self.port = FakePort()
-        self.rpc_server = RpcServer(self.node, self.port, "secret")
+        self.fake = FakeNode()
+        self.rpc_server = RpcServer(self.node, self.fake, "secret")
         self.place: Address | None = None
         self.client = RpcClient(self._find)
         self.hub = ForwardingHub(self.client)
@@ -203,8 +203,8 @@ async def test_last_frames_reach_peer_when_worker_and_forwarder_stop_together(
 
 
 async def test_rpc_call_returns_result_or_raises_error_from_worker(world: World) -> None:
-    assert (await world.client.call(*WRITE)).result == await world.port.get("k")
-    world.port.refusal = WriteRefused("clock", "it is off")
+    assert (await world.client.call(*WRITE)).result == await world.fake.get("k")
+    world.fake.refusal = WriteRefused("clock", "it is off")
     with pytest.raises(WriteRefused, match="it is off") as refused:
         await world.client.call(*WRITE)
     assert refused.value.reason == "clock"
@@ -213,31 +213,31 @@ async def test_rpc_call_returns_result_or_raises_error_from_worker(world: World)
 async def test_write_raises_write_unanswered_if_worker_stops_before_responding(
     world: World,
 ) -> None:
-    world.port.gate.clear()
+    world.fake.gate.clear()
     calling = asyncio.create_task(world.client.call(*WRITE))
-    await until(lambda: world.port.waiting)
+    await until(lambda: world.fake.waiting)
     world.place = None
     await world.rpc_server.close()
     with pytest.raises(WriteUnanswered):
         await calling
     with pytest.raises(Unavailable):
         await world.client.call(*WRITE)
-    world.port.gate.set()
+    world.fake.gate.set()
 
 
 async def test_closing_client_waits_for_response_to_pending_write(world: World) -> None:
-    world.port.gate.clear()
+    world.fake.gate.clear()
     calling = asyncio.create_task(world.client.call(*WRITE))
-    await until(lambda: world.port.waiting)
+    await until(lambda: world.fake.waiting)
     closing = asyncio.create_task(world.client.close())
     await asyncio.sleep(0)
-    world.port.gate.set()
-    assert (await calling).result == await world.port.get("k")
+    world.fake.gate.set()
+    assert (await calling).result == await world.fake.get("k")
     await closing
 
 
 async def test_unencodable_call_does_not_affect_other_calls(world: World) -> None:
-    wrong = RemotePort.write, "\ud800", b"1", None, None, None
+    wrong = WorkerInterface.write, "\ud800", b"1", None, None, None
     asked = (world.client.call(*call) for call in (WRITE, wrong, WRITE))
     first, second, third = await asyncio.gather(*asked, return_exceptions=True)
     assert isinstance(second, UnicodeEncodeError)
@@ -288,7 +288,7 @@ async def test_local_event_loop_stall_is_not_logged_as_worker_outage(
 
 async def test_rpc_server_uses_requested_port_or_falls_back_to_free_port(world: World) -> None:
     port = free_port()
-    first, second = (RpcServer(world.node, world.port, "secret") for _ in range(2))
+    first, second = (RpcServer(world.node, world.fake, "secret") for _ in range(2))
     try:
         assert await first.open("127.0.0.1", port) == port
         assert await second.open("127.0.0.1", port) != port
@@ -328,11 +328,11 @@ async def test_client_switches_to_newer_worker_and_never_back_to_replaced_one(
     former, world.place = world.place, await other.open(epoch=2)
     await until(lambda: wire.codes == [1012])
     await world.client.call(*WRITE)
-    assert await other.port.get("k") is not None
+    assert await other.fake.get("k") is not None
     # After a fail-over, Redis may name the former worker again.
     world.place = former
     await asyncio.sleep(0.05)
-    world.port.refusal = WriteRefused("stopping")
+    world.fake.refusal = WriteRefused("stopping")
     await world.client.call(*WRITE)
     await other.close()
 

@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+from tests.contracts.test_port import same_machine, socket_path
 
 from gossip.core.events import KeyWrite
 from gossip.rpc import protocol
 from gossip.rpc.remote import KEPT_STREAMS
-from gossip.runtime.ports import STEP
-from tests.contracts.test_port import same_machine, socket_path
+from gossip.runtime.interfaces import STEP
 from tests.support.runtime_fakes import until
 
 __all__ = ["socket_path"]
@@ -21,8 +21,8 @@ async def test_concurrent_listings_return_all_keys_despite_limit_on_open_rpc_str
 ) -> None:
     keys = [f"{number:04}" for number in range(2 * STEP)]
     async with same_machine(socket_path) as made:
-        await made.port.batch([KeyWrite(key, b"1") for key in keys])
-        stream, opened = made.port.client.stream, set[object]()
+        await made.interface.batch([KeyWrite(key, b"1") for key in keys])
+        stream, opened = made.interface.client.stream, set[object]()
 
         async def counted(*arguments: object, **hints: bool) -> AsyncIterator[object]:
             opened.add(mark := object())
@@ -32,8 +32,8 @@ async def test_concurrent_listings_return_all_keys_despite_limit_on_open_rpc_str
             finally:
                 opened.remove(mark)
 
-        made.port.client.stream = counted
-        listings = [made.port.entries() for _ in range(2 * KEPT_STREAMS)]
+        made.interface.client.stream = counted
+        listings = [made.interface.entries() for _ in range(2 * KEPT_STREAMS)]
         firsts = await asyncio.gather(*map(anext, listings))
         assert len(opened) == KEPT_STREAMS
         for first, listing in zip(firsts, listings, strict=True):
@@ -47,15 +47,15 @@ async def test_worker_sends_tombstones_only_if_listing_needs_them(
     socket_path: str, socket_deleted: bool
 ) -> None:
     async with same_machine(socket_path) as made:
-        await made.port.batch([KeyWrite(key, b"1") for key in "abc"])
-        await made.port.batch([KeyWrite.delete("b")])
+        await made.interface.batch([KeyWrite(key, b"1") for key in "abc"])
+        await made.interface.batch([KeyWrite.delete("b")])
         if socket_deleted:
             await asyncio.to_thread(Path(socket_path).unlink)
         for live, expected in ((True, "ac"), (False, "abc")):
-            steps = made.port.entries(live=live)
+            steps = made.interface.entries(live=live)
             assert "".join([entry.key async for step in steps for entry in step]) == expected
 
 
 def test_worker_ignores_hint_from_later_release() -> None:
-    request = protocol.call(1, protocol.RemotePort.entries, ("a", ""), live=True, unknown=True)
+    request = protocol.call(1, protocol.WorkerInterface.entries, ("a", ""), live=True, unknown=True)
     assert protocol.hints_of(protocol.decode_request(protocol.encode(request))) == {"live": True}

@@ -19,18 +19,18 @@ from gossip.core.stats import MemberFilter, Stats
 from gossip.rpc import client as upstream
 from gossip.rpc import remote
 from gossip.rpc.database_reads import StoredEntries
-from gossip.rpc.protocol import RemotePort
+from gossip.rpc.protocol import WorkerInterface
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer, local_address, serve_locally
 from gossip.rpc.snapshot import parse, take
-from gossip.runtime.ports import STEP, Unavailable
+from gossip.runtime.interfaces import STEP, Unavailable
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, WatchEnded
 from gossip.stores.rows import upsert_entries
 from gossip.stores.sync_status import write_sync_status
 from tests.stores.databases import database_at
 from tests.support.fake_hub import Listening
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.runtime_fakes import until
 
 STORED = [Entry(f"k{number:04}", 1, b"0") for number in range(STEP + 2)]
@@ -43,7 +43,7 @@ class World:
     """
 
     def __init__(self, alias: str, path: Path) -> None:
-        self.node = FakePort()
+        self.node = FakeNode()
         self.path = path
         self.remote = RemoteNode(self._find, alias)
         self._serving = serve_locally(RpcServer(Listening(), self.node), path)
@@ -177,13 +177,13 @@ async def test_readiness_keeps_its_wording_while_health_lists_problem_once(world
 async def test_cached_overview_and_members_are_served_after_worker_stops(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
+    monkeypatch.setitem(upstream.CACHED_METHODS, WorkerInterface.members, 0.0)
     stats = Stats(duplicates=3, refused=Counter({"size": 2}))
     world.node.set_overview(stats=stats, reasons=("journal: disk full",))
     world.node.know("0xpeer")
     world.node.set_vitals(ready=False)
     await until(lambda: world.remote.reasons == ("journal: disk full",))
-    await until(lambda: world.remote.client.last(RemotePort.members))
+    await until(lambda: world.remote.client.last(WorkerInterface.members))
     assert not world.remote.ready
     await world.stop()
     (reason,) = world.remote.reasons
@@ -328,14 +328,14 @@ async def test_idle_or_closed_database_reader_closes_its_connection(
 async def test_member_search_works_even_if_worker_is_stopped_or_runs_older_release(
     world: World, monkeypatch: pytest.MonkeyPatch, worker: str
 ) -> None:
-    monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
+    monkeypatch.setitem(upstream.CACHED_METHODS, WorkerInterface.members, 0.0)
     world.node.know("0xa", tags={"role": "db"})
     world.node.know("0xb", tags={"role": "web"})
     if worker == "away":
-        await until(lambda: world.remote.client.last(RemotePort.members))
+        await until(lambda: world.remote.client.last(WorkerInterface.members))
         await world.stop()
     elif worker != "present":
-        monkeypatch.delattr(FakePort, "find_members")
+        monkeypatch.delattr(FakeNode, "find_members")
     found = await world.remote.find_members(MemberFilter(tags=(("role", "web"),)))
     assert [view.node_id for view in found] == ["0xb"]
     assert world.remote.stale == ("worker" if worker == "away" else None)
@@ -345,17 +345,17 @@ async def test_member_list_of_large_cluster_is_refetched_only_after_change(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def kept() -> list[str]:
-        return [view.record.region for view in client.last(RemotePort.members)[:1]]
+        return [view.record.region for view in client.last(WorkerInterface.members)[:1]]
 
     client = world.remote.client
-    monkeypatch.setitem(upstream.CACHED_METHODS, RemotePort.members, 0.0)
+    monkeypatch.setitem(upstream.CACHED_METHODS, WorkerInterface.members, 0.0)
     for number in range(1_000):
         world.node.know(f"0x{number}", region="old")
     await until(lambda: kept() == ["old"])
     world.node.views.pop()
     world.node.know("0x", region="new")
     changed = monotonic()
-    await until(lambda: client.kept_at(RemotePort.vitals) > changed + upstream.CHECK_INTERVAL)
+    await until(lambda: client.kept_at(WorkerInterface.vitals) > changed + upstream.CHECK_INTERVAL)
     assert kept() == ["old"]
     world.node.set_overview(members_root="another")
     await until(lambda: kept() == ["new"])

@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 from gossip.rpc.server import SOCKET, RpcServer, serve_locally
 from gossip.utils.unix_sockets import connected_socket
 from tests.support.fake_hub import Listening
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 
 
 async def test_failure_to_create_unix_socket_is_logged_but_not_fatal(
@@ -17,7 +17,7 @@ async def test_failure_to_create_unix_socket_is_logged_but_not_fatal(
 ) -> None:
     (tmp_path / SOCKET).mkdir()
     with capture_logs() as logs:
-        async with serve_locally(RpcServer(Listening(), FakePort()), tmp_path):
+        async with serve_locally(RpcServer(Listening(), FakeNode()), tmp_path):
             pass
     assert [each["event"] for each in logs] == ["no_socket"]
 
@@ -25,9 +25,9 @@ async def test_failure_to_create_unix_socket_is_logged_but_not_fatal(
 async def test_replaced_worker_does_not_remove_socket_of_new_worker(
     tmp_path: Path,
 ) -> None:
-    former = serve_locally(RpcServer(Listening(), FakePort()), tmp_path)
+    former = serve_locally(RpcServer(Listening(), FakeNode()), tmp_path)
     await former.__aenter__()
-    async with serve_locally(RpcServer(Listening(), FakePort()), tmp_path):
+    async with serve_locally(RpcServer(Listening(), FakeNode()), tmp_path):
         await former.__aexit__(None, None, None)
         assert (tmp_path / SOCKET).is_socket()
     assert not (tmp_path / SOCKET).exists()
@@ -52,7 +52,7 @@ async def test_socket_refuses_connections_until_it_is_private(
         chmod(path, mode)
 
     monkeypatch.setattr(Path, "chmod", connect_and_chmod)
-    async with serve_locally(RpcServer(Listening(), FakePort()), tmp_path):
+    async with serve_locally(RpcServer(Listening(), FakeNode()), tmp_path):
         assert checked == [tmp_path / SOCKET]
         assert (tmp_path / SOCKET).stat().st_mode & 0o777 == 0o600
 
@@ -67,6 +67,6 @@ async def test_socket_is_served_after_failed_chmod_only_if_it_is_private(
     os.umask(umask)
     monkeypatch.setattr(Path, "chmod", refuse)
     with capture_logs() as logs:
-        async with serve_locally(RpcServer(Listening(), FakePort()), tmp_path):
+        async with serve_locally(RpcServer(Listening(), FakeNode()), tmp_path):
             assert (tmp_path / SOCKET).exists() == is_served
     assert [each["event"] for each in logs] == ([] if is_served else ["no_socket"])

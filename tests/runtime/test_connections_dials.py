@@ -5,7 +5,7 @@ from structlog.testing import capture_logs
 from gossip.core.effects import Dial
 from gossip.core.events import DialFailed
 from gossip.runtime.connections import DialRunner
-from gossip.runtime.ports import Dialer, DialRefused, Hub, OpenLink, Wire
+from gossip.runtime.interfaces import Dialer, DialRefused, Hub, OpenLink, Wire
 from gossip.runtime.tasks import cancel
 from tests.support.runtime_fakes import MemoryWire, until
 

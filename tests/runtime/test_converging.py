@@ -11,7 +11,7 @@ from gossip.core.events import KeyWrite, Started
 from gossip.core.node import Node
 from gossip.core.replica.entries import Entry
 from gossip.runtime.driver import Driver
-from gossip.runtime.ports import DialRefused, Hub, OpenLink
+from gossip.runtime.interfaces import DialRefused, Hub, OpenLink
 from tests.support.runtime_fakes import MemoryJournal, no_fetcher, until
 
 

@@ -50,7 +50,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.runtime.connections import HIGH_WATER
 from gossip.runtime.driver import SLICE_EVENTS, Driver
-from gossip.runtime.ports import DialRefused, Hub, TakenOver
+from gossip.runtime.interfaces import DialRefused, Hub, TakenOver
 from gossip.runtime.watch import ChangeFilter, ChangeKind, Watch
 from tests.support.runtime_fakes import (
     MemoryJournal,

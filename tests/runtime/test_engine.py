@@ -26,7 +26,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.engine import Engine, EngineComponents, Loaded
 from gossip.runtime.history import Record
-from gossip.runtime.ports import EpochOver, Hub
+from gossip.runtime.interfaces import EpochOver, Hub
 from gossip.runtime.registry import running
 from tests.support.runtime_fakes import (
     MemoryJournal,
@@ -118,15 +118,15 @@ async def test_journal_error_makes_node_unready_and_appears_in_health(
 ) -> None:
     await world.start()
     world.journal.error = error
-    assert world.engine.port.ready == (error is None)
-    assert (await world.engine.port.overview()).reasons == reasons
+    assert world.engine.interface.ready == (error is None)
+    assert (await world.engine.interface.overview()).reasons == reasons
 
 
 async def test_duplicate_health_reason_is_listed_once(world: World) -> None:
     await world.start()
     world.engine.add_reason("unprotected server")
     world.engine.add_reason("unprotected server")
-    assert (await world.engine.port.overview()).reasons == ("unprotected server",)
+    assert (await world.engine.interface.overview()).reasons == ("unprotected server",)
 
 
 @pytest.mark.parametrize(
@@ -177,12 +177,12 @@ async def test_shutdown_finishes_writes_then_leaves_then_closes_connections_and_
     await world.start()
     world.engine.hub.opened(Wire())
     world.journal.held = True
-    write = asyncio.create_task(world.engine.port.write("k", b"1"))
+    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
     write.add_done_callback(lambda _: ended.append("write"))
     await until(lambda: world.journal.waiting)
     finishing = asyncio.create_task(world.engine.finish())
     await asyncio.sleep(0)
-    assert not world.engine.port.ready
+    assert not world.engine.interface.ready
     world.journal.release()
     await finishing
     assert ended == ["write", "leave", "link", "journal"]
@@ -204,7 +204,7 @@ async def test_stopping_engine_repeatedly_is_safe_at_every_startup_stage() -> No
 async def test_engine_shutdown_continues_in_background_if_caller_is_cancelled(world: World) -> None:
     await world.start()
     world.journal.held = True
-    write = asyncio.create_task(world.engine.port.write("k", b"1"))
+    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
     await until(lambda: world.journal.waiting)
     impatient = asyncio.create_task(world.engine.finish())
     await asyncio.sleep(0)
@@ -233,7 +233,7 @@ async def test_node_crash_is_logged_and_releases_resources() -> None:
     await world.start()
     wire = MemoryWire()
     link = world.engine.hub.opened(wire)
-    write = asyncio.create_task(world.engine.port.write("k", b"1"))
+    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
     await until(lambda: any(isinstance(event, WriteRequested) for event in world.node.events))
     with capture_logs() as logs:
         link.received("boom")
@@ -267,7 +267,7 @@ async def test_engine_stops_without_leaving_cluster_if_another_process_takes_ove
     wire = MemoryWire()
     world.engine.hub.opened(wire)
     world.journal.held = True
-    write = asyncio.create_task(world.engine.port.write("k", b"1"))
+    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
     await until(lambda: world.journal.waiting)
     over = EpochOver(1, 2)
     with capture_logs() as logs:
@@ -291,7 +291,7 @@ async def test_takeover_during_shutdown_skips_leaving_cluster() -> None:
     world = World()
     await world.start()
     world.journal.held = True
-    write = asyncio.create_task(world.engine.port.write("k", b"1"))
+    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
     await until(lambda: world.journal.waiting)
     finishing = asyncio.create_task(world.engine.finish())
     await asyncio.sleep(0)
@@ -305,7 +305,7 @@ async def test_no_frames_are_handled_after_takeover(world: World) -> None:
     await world.start()
     link = world.engine.hub.opened(MemoryWire())
     world.journal.held = True
-    write = asyncio.create_task(world.engine.port.write("k", b"1"))
+    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
     await until(lambda: world.journal.waiting)
     world.journal.fail(EpochOver(1, 2))
     with pytest.raises(EpochOver):
@@ -350,7 +350,7 @@ async def test_stopping_without_leaving_cluster_still_completes_pending_writes(
     await start_shared(world)
     world.engine.hub.opened(wire)
     world.journal.held = True
-    write = asyncio.create_task(world.engine.port.write("k", b"1"))
+    write = asyncio.create_task(world.engine.interface.write("k", b"1"))
     await until(lambda: world.journal.waiting)
     finishing = asyncio.create_task(world.engine.finish(leave=False))
     await asyncio.sleep(0)

@@ -5,7 +5,7 @@ from structlog.testing import capture_logs
 from gossip.core.effects import Fetch
 from gossip.core.events import Fetched
 from gossip.runtime.fetches import PARALLEL, FetchRunner
-from gossip.runtime.ports import Fetcher, FetchRefused
+from gossip.runtime.interfaces import Fetcher, FetchRefused
 from gossip.runtime.tasks import Tasks
 from tests.support.runtime_fakes import until
 

@@ -2,21 +2,22 @@
 
 import asyncio
 
+from tests.contracts.test_port import in_process
+
 from gossip.core.events import KeyWrite
 from gossip.runtime.in_process import STEPS_AT_ONCE
-from gossip.runtime.ports import STEP
-from tests.contracts.test_port import in_process
+from gossip.runtime.interfaces import STEP
 
 CROWD = 10 * STEPS_AT_ONCE
 
 
 async def test_concurrent_listings_read_limited_number_of_chunks_per_event_loop_iteration() -> None:
     async with in_process() as made:
-        await made.port.batch([KeyWrite(str(number), b"1") for number in range(2 * STEP)])
+        await made.interface.batch([KeyWrite(str(number), b"1") for number in range(2 * STEP)])
         steps: list[int] = []
 
         async def read() -> None:
-            async for step in made.port.entries():
+            async for step in made.interface.entries():
                 steps.append(len(step))  # noqa: PERF401  (another task watches the list grow)
 
         crowd = asyncio.gather(*(read() for _ in range(CROWD)))
@@ -29,22 +30,22 @@ async def test_concurrent_listings_read_limited_number_of_chunks_per_event_loop_
 
 async def test_stalled_or_cancelled_listings_do_not_block_new_listings() -> None:
     async with in_process() as made, asyncio.timeout(10):
-        await made.port.write("k", b"1")
-        listings = [made.port.entries() for _ in range(CROWD)]
+        await made.interface.write("k", b"1")
+        listings = [made.interface.entries() for _ in range(CROWD)]
         firsts = [asyncio.ensure_future(anext(listing)) for listing in listings]
         await asyncio.sleep(0)
         for leaving in firsts[::2]:
             leaving.cancel()
         await asyncio.wait(firsts)
-        assert len([step async for step in made.port.entries()]) == 1
+        assert len([step async for step in made.interface.entries()]) == 1
 
 
 async def test_throttled_listing_excludes_writes_committed_while_it_waits() -> None:
     async with in_process() as made:
-        await made.port.write("b", b"1")
-        firsts = [asyncio.ensure_future(anext(made.port.entries())) for _ in range(20 * CROWD)]
+        await made.interface.write("b", b"1")
+        firsts = [asyncio.ensure_future(anext(made.interface.entries())) for _ in range(20 * CROWD)]
         await asyncio.sleep(0)
-        await made.port.batch([KeyWrite("a", b"2"), KeyWrite("b", b"2")])
+        await made.interface.batch([KeyWrite("a", b"2"), KeyWrite("b", b"2")])
         assert not firsts[-1].done()
         steps = await asyncio.gather(*firsts)
         assert {entry.value for step in steps for entry in step} == {b"1"}

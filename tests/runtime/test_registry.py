@@ -3,12 +3,12 @@
 import pytest
 
 from gossip.runtime import registry
-from tests.api.conftest import FakeNode
-from tests.support.fake_node import FakePort
+from tests.api.conftest import FakeHandle
+from tests.support.fake_node import FakeNode
 
 
 async def test_only_one_node_can_be_registered_at_once() -> None:
-    first, second = FakeNode(FakePort()), FakeNode(FakePort())
+    first, second = FakeHandle(FakeNode()), FakeHandle(FakeNode())
     assert registry.running() is None
     registry.register(first)
     with pytest.raises(RuntimeError, match="runs a node already"):
@@ -23,7 +23,7 @@ async def test_draining_process_keeps_draining_after_its_node_is_replaced(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(registry, "_draining", False)
-    first, second = FakeNode(FakePort()), FakeNode(FakePort())
+    first, second = FakeHandle(FakeNode()), FakeHandle(FakeNode())
     registry.register(first)
     assert not registry.draining()
     await registry.drain(0)

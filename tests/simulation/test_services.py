@@ -22,7 +22,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.phases import Phase
 from gossip.runtime import driver, in_process, registry
 from gossip.runtime.backpressure import Writers
-from gossip.runtime.ports import Unsure
+from gossip.runtime.interfaces import Unsure
 from gossip.services import Write
 from gossip.services.data import Listing, aget_partial, aslices_of
 from gossip.sim import process
@@ -97,8 +97,8 @@ async def call_real(call, node: StubNode, monkeypatch: pytest.MonkeyPatch):
         max_pending=10,
     )
     stub = SimpleNamespace(accepting=True, sequence=2, merging=False, writers=writers)
-    port = in_process.InProcessPort(node, stub, owner=None)
-    monkeypatch.setattr(registry, "running", lambda: SimpleNamespace(port=port))
+    interface = in_process.InProcessNode(node, stub, owner=None)
+    monkeypatch.setattr(registry, "running", lambda: SimpleNamespace(interface=interface))
     task = asyncio.ensure_future(call())
     # A call that doesn't wait for the node finishes within a few iterations of the event loop.
     for _ in range(20):

@@ -21,7 +21,7 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import DamagedRow
 from gossip.rpc.database_reads import StoredEntries
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.interfaces import Unavailable
 from gossip.stores import archive
 from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_damaged, load_entries, restore_entries

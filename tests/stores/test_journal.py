@@ -15,7 +15,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.runtime.history import Record
-from gossip.runtime.ports import EpochOver
+from gossip.runtime.interfaces import EpochOver
 from gossip.stores import journal as module
 from gossip.stores import transactions
 from gossip.stores.journal import DatabaseJournal

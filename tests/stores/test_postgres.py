@@ -18,7 +18,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.events import RequestId
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
-from gossip.runtime.ports import EpochOver
+from gossip.runtime.interfaces import EpochOver
 from gossip.stores.journal import DatabaseJournal
 from gossip.stores.loading import begin_epoch, load_entries, load_peers
 from gossip.stores.migrating import prepare_database

@@ -1,6 +1,6 @@
 """A fake hub, the object that transports report new connections to. It only records them."""
 
-from gossip.runtime.ports import OpenLink, Wire
+from gossip.runtime.interfaces import OpenLink, Wire
 
 
 class Link:

@@ -19,8 +19,8 @@ from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
 from gossip.runtime.instruments import Vitals
+from gossip.runtime.interfaces import STEP, Unavailable, Unsure
 from gossip.runtime.listeners import Listener, Listeners, Topics
-from gossip.runtime.ports import STEP, Unavailable, Unsure
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 from gossip.testing.resettable import with_member_counts
@@ -40,8 +40,8 @@ ME = PeerRecord(
 )
 
 
-class FakePort:
-    """Implements `gossip.runtime.ports.NodePort`. Create it in the event loop that owns it."""
+class FakeNode:
+    """Implements `NodeInterface`. Create it in the event loop that owns it."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -257,7 +257,7 @@ class FakePort:
     def listener_counts(self) -> WatchCounts:
         return self.listeners.counts
 
-    # Helpers for tests, which aren't part of `NodePort`
+    # Helpers for tests, which aren't part of `NodeInterface`
 
     async def held(self) -> list[Entry]:
         """Return all entries, sorted by key."""

@@ -28,17 +28,17 @@ def value(key):
 
 def kept(key):
     "Whether a read of this key would not ask the node."
-    return port.peek(key)[0]
+    return interface.peek(key)[0]
 
 def connect():
-    global port
-    port = registry.running() and registry.running().port
-    return port is not None
+    global interface
+    interface = registry.running() and registry.running().interface
+    return interface is not None
 
 def block():
     "Keep the thread of the connection from noticing anything, until `unblocked` is set."
     began = threading.Event()
-    port.loop.call_soon_threadsafe(lambda: (began.set(), unblocked.wait()))
+    interface.loop.call_soon_threadsafe(lambda: (began.set(), unblocked.wait()))
     began.wait()
 
 unblocked = threading.Event()

@@ -20,7 +20,7 @@ from gossip.core.members.record import PeerRecord
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberView, Overview, Stats
-from gossip.runtime import ports
+from gossip.runtime import interfaces
 from gossip.runtime.engine import Loaded
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Histogram, Vitals
@@ -38,7 +38,7 @@ async def until(condition: Callable[[], object]) -> None:
 
 async def no_fetcher(fetch: Fetch) -> bytes:
     """A fetcher whose every request is refused."""
-    raise ports.FetchRefused("nothing listens")
+    raise interfaces.FetchRefused("nothing listens")
 
 
 def overview(me: PeerRecord, **figures: Any) -> Overview:
@@ -158,8 +158,8 @@ class MemoryJournal:
     """A store that commits in the next iteration of the event loop, unless `held` is set."""
 
     def __init__(self) -> None:
-        self.committed: ports.Committed | None = None
-        self.failed: ports.Failed | None = None
+        self.committed: interfaces.Committed | None = None
+        self.failed: interfaces.Failed | None = None
         self.calls: list[object] = []
         self.records: list[Record] = []
         self.standings: list[SyncStatus] = []
@@ -174,7 +174,9 @@ class MemoryJournal:
         self.ended = asyncio.Event()
         self.bug: Exception | None = None
 
-    def __call__(self, committed: ports.Committed, failed: ports.Failed) -> "MemoryJournal":
+    def __call__(
+        self, committed: interfaces.Committed, failed: interfaces.Failed
+    ) -> "MemoryJournal":
         """Store the callbacks; the journal serves as its own factory."""
         self.committed, self.failed = committed, failed
         return self

@@ -13,7 +13,7 @@ from websockets.http11 import Request, Response
 
 from gossip.core.effects import Dial
 from gossip.core.members.admission_rules import Admission
-from gossip.runtime.ports import DialRefused
+from gossip.runtime.interfaces import DialRefused
 from gossip.runtime.websocket import MESSAGE_LIMIT, UNPROVEN_LIMIT
 from gossip.transport import client
 from gossip.transport.client import WebsocketDialer

@@ -13,7 +13,7 @@ from websockets.http11 import Request, Response
 
 from gossip.core.effects import Dial, Fetch
 from gossip.core.members.dial_failures import explain_failure
-from gossip.runtime.ports import DialRefused
+from gossip.runtime.interfaces import DialRefused
 from gossip.transport.client import WebsocketDialer
 from gossip.transport.fetcher import HttpFetcher
 from gossip.transport.resolver import Resolver

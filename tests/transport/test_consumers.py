@@ -35,8 +35,8 @@ def configure(settings: Any) -> Configure:
 @pytest.fixture
 async def hub() -> AsyncIterator[Listening]:
     """A fake hub, registered as this process's node, which records the connections it accepts."""
-    port = SimpleNamespace(loop=asyncio.get_running_loop())
-    node: Any = SimpleNamespace(hub=Listening(), port=port)
+    interface = SimpleNamespace(loop=asyncio.get_running_loop())
+    node: Any = SimpleNamespace(hub=Listening(), interface=interface)
     registry.register(node)
     yield node.hub
     registry.unregister(node)

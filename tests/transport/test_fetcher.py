@@ -10,7 +10,7 @@ import pytest
 
 from gossip.conf.parsers import HostRule
 from gossip.core.effects import Fetch
-from gossip.runtime.ports import FetchRefused
+from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import READ_SIZE, HttpFetcher
 from gossip.transport.resolver import Candidates, Resolver
 from tests.support.ports import free_port

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossip.core.effects import Fetch
-from gossip.runtime.ports import FetchRefused
+from gossip.runtime.interfaces import FetchRefused
 from gossip.transport.fetcher import HttpFetcher
 from tests.support.certificate import certified
 from tests.support.raw_http_server import http_peer, sized

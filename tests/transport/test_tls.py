@@ -17,7 +17,7 @@ from structlog.testing import capture_logs
 
 from gossip.core.effects import Fetch
 from gossip.core.errors import ConfigurationError
-from gossip.runtime.ports import DialRefused, FetchRefused
+from gossip.runtime.interfaces import DialRefused, FetchRefused
 from gossip.runtime.problems import process_problems
 from gossip.runtime.tasks import cancel
 from gossip.transport import tls as tls_module

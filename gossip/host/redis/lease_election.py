@@ -203,7 +203,7 @@ class LeaseElection:
         server = partial(
             RpcServer,
             engine.hub,
-            engine.port,
+            engine.interface,
             check=guard.check_call,
             lease_left=lambda: self._lease.term - self._lease.age,
             shared=engine,

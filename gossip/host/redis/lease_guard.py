@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from gossip.host.redis.client import RedisUnavailable
 from gossip.host.redis.lease import Lease
-from gossip.runtime.ports import TakenOver, Unavailable
+from gossip.runtime.interfaces import TakenOver, Unavailable
 from gossip.runtime.tasks import cancel
 from gossip.utils.log import Outage
 
@@ -34,7 +34,7 @@ After that time, the worker must confirm again that it still owns the node befor
 
 
 class LeaseGuard:
-    """Confirms that this worker still owns the node (see `gossip.runtime.ports.OwnershipGuard`).
+    """Confirms that this worker still owns the node (see `OwnershipGuard`).
 
     `outage` logs Redis failures. The election uses the same object, so it may already be tracking a
     failure. `epoch_holds` returns whether the database still has our epoch, and waits until the

@@ -90,14 +90,14 @@ async def _publish(
         if registry.running() is not engine or Problem.STOPPING in engine.reasons or in_doubt():
             continue
         began, used = monotonic(), thread_time()
-        fingerprint = _fingerprint(now := await engine.port.overview())
+        fingerprint = _fingerprint(now := await engine.interface.overview())
         if fingerprint == written and began + poll < due:
             pause = poll
             continue
         if listed is None or snapshot.members_outdated(listed.overview, now, began - listed.at):
-            members = snapshot.EncodedMembers(await engine.port.members())
+            members = snapshot.EncodedMembers(await engine.interface.members())
             listed = _Listed(members, now, began, thread_time() - used)
-        plain = await snapshot.take(engine.port, listed.members)
+        plain = await snapshot.take(engine.interface, listed.members)
         pause = min(max(poll, REST * listed.took), REFRESH)
         if await cache.write(plain):
             written, due = fingerprint, began + REFRESH

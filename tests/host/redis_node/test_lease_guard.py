@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 
 from gossip.host.redis.lease import Lease
 from gossip.host.redis.lease_guard import TRUSTED, LeaseGuard
-from gossip.runtime.ports import TakenOver
+from gossip.runtime.interfaces import TakenOver
 from gossip.utils.log import Outage
 from tests.support.redis_server import Valkey
 from tests.support.runtime_fakes import until

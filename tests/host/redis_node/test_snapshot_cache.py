@@ -18,7 +18,7 @@ from gossip.rpc.snapshot import EncodedMembers, parse, take
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.timers import instant
 from tests.host.redis_node.test_lease_election import nobody
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.runtime_fakes import EmptyPast, MemoryJournal, no_fetcher, until
 
 
@@ -74,7 +74,7 @@ class PollCounter:
 async def test_member_change_is_cached_without_waiting_for_gossip_round(engine: Engine) -> None:
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine):
         await until(lambda: caches["node"].get("view", {}).get("members"))
-        await engine.port.forget("other")
+        await engine.interface.forget("other")
         await until(lambda: caches["node"].get("view")["members"] == [])
 
 
@@ -84,7 +84,7 @@ async def test_unchanged_snapshot_is_rewritten_only_after_refresh_interval(
     async with snapshot_cache.publish_snapshots(settings.GOSSIP, engine, polls := PollCounter()):
         await polls.some()
         assert caches["node"].delete("view")
-        await engine.port.write("key", b"1")
+        await engine.interface.write("key", b"1")
         await polls.some()
         assert caches["node"].get("view") is None
     monkeypatch.setattr(snapshot_cache, "REFRESH", 0.01)
@@ -119,7 +119,7 @@ async def test_site_without_redis_publishes_no_snapshots(engine: Engine) -> None
 
 
 async def test_pre_encoded_members_survive_cache_serializer_round_trip() -> None:
-    port, redis = FakePort(), JsonSerializer()
+    port, redis = FakeNode(), JsonSerializer()
     port.know("a", tags={"role": "wéb"})
     plain = await take(port, EncodedMembers(port.views))
     assert parse(redis.loads(redis.dumps(plain))).members == port.views

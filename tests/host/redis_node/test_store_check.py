@@ -18,11 +18,11 @@ from gossip.host.redis.lease import Lease
 from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.server import Address, RpcServer, Store
 from gossip.runtime import registry
-from gossip.runtime.ports import Unavailable
+from gossip.runtime.interfaces import Unavailable
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
 from tests.support.fake_hub import Listening
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.runtime_fakes import until
 
 
@@ -39,7 +39,7 @@ def store(tmp_path):
 @asynccontextmanager
 async def published(redis, store):
     """Run a fake worker that has published `store` as the description of its database."""
-    worker = RpcServer(Listening(), FakePort())
+    worker = RpcServer(Listening(), FakeNode())
     address = Address(1, "127.0.0.1", await worker.open("127.0.0.1"), store=store)
     await redis.set("{gossip}:place", msgspec.msgpack.encode(address))
     try:

@@ -107,7 +107,7 @@ def test_node_restart_invalidates_cache_before_reader_notices_disconnect(
 ) -> None:
     reader("block()")
     getattr(node, end)()
-    assert reader("port.client.connected, kept('k')") == [True, False]
+    assert reader("interface.client.connected, kept('k')") == [True, False]
     node.bring_up()
     node.client.set("k", 2)
     assert reader("kept('k'), unblocked.set(), value('k')") == [False, None, 2]
@@ -207,10 +207,10 @@ def test_read_cache_memory_is_bounded(reader: Shell) -> None:
 MANY = """
 from gossip.cache import GossipCache
 import asyncio
-cache, asked, call = GossipCache("", {}), [], port.client.call
+cache, asked, call = GossipCache("", {}), [], interface.client.call
 cache.set_many({f"flag{number}": number for number in range(0, 40, 2)})
 cache.set_many({f"large{number}": "x" * 60_000 for number in range(40)})
-port.client.call = lambda method, *arguments: asked.append(method) or call(method, *arguments)
+interface.client.call = lambda method, *arguments: asked.append(method) or call(method, *arguments)
 def counted(read, name, end, begin=0):
     asked.clear()
     return len(read([f"{name}{number}" for number in range(begin, end)])), len(asked)
@@ -327,9 +327,11 @@ def test_reading_missing_key_raises_and_is_not_cached_until_node_has_synced(
             reader("None")
             node.start()
             eventually(lambda: "(provisional)" in str(reader("connect(), value('k')")))
-            assert reader("kept('k'), port.stale") == [False, "provisional"]
+            assert reader("kept('k'), interface.stale") == [False, "provisional"]
             peer.resume()
-            eventually(lambda: reader("value('k'), value('absent'), port.stale") == [1, None, None])
+            eventually(
+                lambda: reader("value('k'), value('absent'), interface.stale") == [1, None, None]
+            )
 
 
 DAMAGE = """

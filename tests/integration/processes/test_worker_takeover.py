@@ -42,7 +42,7 @@ class Processes:
     def tags_at(self, worker: Worker) -> dict[str, str]:
         """Wait for `worker` to take over, and return the first tags that aren't stale."""
         eventually(lambda: "event=node " in worker.output.read_text())
-        fresh = "port.client.connected and [services.tags(), port.stale]"
+        fresh = "interface.client.connected and [services.tags(), interface.stale]"
         return eventually(lambda: (it := self.shell(fresh)) and it[1] is None and it)[0]
 
 
@@ -112,7 +112,7 @@ def test_web_process_preserves_tags_across_restart_of_only_worker() -> None:
         worker.kill()
         worker.start()
         eventually(lambda: worker.epoch)
-        eventually(lambda: run("services.tags(), port.stale") == [{"role": "shop"}, None])
+        eventually(lambda: run("services.tags(), interface.stale") == [{"role": "shop"}, None])
 
 
 @pytest.mark.full
@@ -130,7 +130,7 @@ def test_standby_preserves_tags_when_replacing_frozen_worker() -> None:
         eventually(lambda: run("services.vitals().web_processes") == 1)
         active.pause()
         scaled.wait_for_active(active)
-        eventually(lambda: run("services.tags(), port.stale") == [{"role": "shop"}, None])
+        eventually(lambda: run("services.tags(), interface.stale") == [{"role": "shop"}, None])
 
 
 def test_streams_end_within_seconds_when_the_worker_is_frozen(

@@ -1,11 +1,10 @@
 """The interfaces between the parts of a running node.
 
-    transport ── Wire ──▶ driver ◀── Journal ── stores
-                            ▲
-    services ── NodePort ───┘
+    transport ─────── Wire ─────▶ driver ◀── Journal ── stores
+                                    ▲
+    services ──── NodeInterface ────┘
 
-In these names, a "port" is an interface, not a network port. The contract tests in
-`tests/contracts` check the implementations of `Journal` and `NodePort`.
+The contract tests in `tests/contracts` check the implementations of `Journal` and `NodeInterface`.
 """
 
 import asyncio
@@ -29,7 +28,7 @@ from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
 
 STEP: Final = 500
-"""The maximum number of entries in one chunk (a "step") that `NodePort.entries` yields."""
+"""The maximum number of entries in one chunk (a "step") that `NodeInterface.entries` yields."""
 
 
 class Wire(Protocol):
@@ -183,7 +182,7 @@ Committed = Callable[[tuple[RequestId, ...]], None]
 Failed = Callable[[tuple[RequestId, ...], str], None]
 
 NO_LOOP: Final = object()
-"""The value of `NodePort.loop` for read-only implementations that run in the caller's thread.
+"""The value of `NodeInterface.loop` for read-only implementations that run in the caller's thread.
 
 They need no event loop: `peek` always gives a definite answer, and `entries` never suspends.
 """
@@ -218,7 +217,7 @@ class Incomplete(Unsure):
     """
 
 
-class NodePort(Protocol):
+class NodeInterface(Protocol):
     """The interface through which `gossip.services` uses the node.
 
     Use the coroutines, the iterators and `watch` only in `loop`. `ready`, `stale_for` and the

@@ -1,4 +1,4 @@
-"""Contract tests for `NodePort`, which run against each of its implementations."""
+"""Contract tests for `NodeInterface`, which run against each of its implementations."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -30,28 +30,28 @@ from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer
 from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.engine import Engine, EngineComponents
+from gossip.runtime.interfaces import STEP, DialRefused, Hub, NodeInterface
 from gossip.runtime.listeners import Message, Topics
-from gossip.runtime.ports import STEP, DialRefused, Hub, NodePort
 from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
-from tests.support.fake_node import FakePort
+from tests.support.fake_node import FakeNode
 from tests.support.redis_server import Valkey
 from tests.support.runtime_fakes import EmptyPast, MemoryJournal, no_fetcher, until
 
 
 class Subject:
-    """The `NodePort` under test, with functions that pause and resume its commits."""
+    """The `NodeInterface` under test, with functions that pause and resume its commits."""
 
     def __init__(
         self,
-        port: NodePort,
+        interface: NodeInterface,
         hold: Callable[[], None],
         waiting: Callable[[], object],
         release: Callable[[], None],
         add_reason: Callable[[str], None],
         hub: Hub | None = None,
     ) -> None:
-        self.port = port
+        self.interface = interface
         self.hub = hub
         self.hold = hold
         """Pause commits, so that later writes block until `release` is called."""
@@ -60,7 +60,7 @@ class Subject:
         self.release = release
         """Commit the waiting writes."""
         self.add_reason = add_reason
-        """Add a health reason to the process behind the port."""
+        """Add a health reason to the process behind the interface."""
 
     @classmethod
     def on(cls, engine: Engine | MemoryEngine, journal: MemoryJournal) -> "Subject":
@@ -79,14 +79,14 @@ class Subject:
             else:
                 engine.reasons += (reason,)
 
-        return cls(engine.port, hold, lambda: journal.waiting, release, add_reason, engine.hub)
+        return cls(engine.interface, hold, lambda: journal.waiting, release, add_reason, engine.hub)
 
 
 @asynccontextmanager
 async def in_process(
     prepared: Callable[[Engine], Awaitable[None]] | None = None,
 ) -> AsyncIterator[Subject]:
-    """The port of a real node in the same process, with a store in memory."""
+    """The interface of a real node in the same process, with a store in memory."""
 
     async def nobody(dial: Dial, hub: Hub) -> None:
         raise DialRefused("nothing listens")
@@ -116,7 +116,7 @@ async def in_process(
 
 @asynccontextmanager
 async def in_a_test() -> AsyncIterator[Subject]:
-    """The port of the node that `gossip.testing` provides for the tests of other programs."""
+    """The interface of the node that `gossip.testing` provides for the tests of other programs."""
     journal = MemoryJournal()
     engine = MemoryEngine(journal)
     made = Subject.on(engine, journal)
@@ -127,7 +127,7 @@ async def in_a_test() -> AsyncIterator[Subject]:
 
 @asynccontextmanager
 async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
-    """The port of a web process, which finds the worker through Redis and calls it by RPC."""
+    """The interface of a web process, which finds the worker through Redis and calls it by RPC."""
 
     async def epoch_holds(epoch: int, alias: str) -> bool:
         return True
@@ -162,9 +162,9 @@ async def shared(server: Valkey, path: Path) -> AsyncIterator[Subject]:
 
 @asynccontextmanager
 async def same_machine(path: str) -> AsyncIterator[Subject]:
-    """The port of another process on the same machine, which reaches the node without Redis."""
+    """The interface of another process on this machine, which reaches the node without Redis."""
     async with in_process() as made:
-        rpc_server = RpcServer(made.hub, made.port)
+        rpc_server = RpcServer(made.hub, made.interface)
         await rpc_server.open_socket(path)
 
         async def find() -> Address:
@@ -181,12 +181,12 @@ async def same_machine(path: str) -> AsyncIterator[Subject]:
 
 @asynccontextmanager
 async def fake() -> AsyncIterator[Subject]:
-    port = FakePort()
+    node = FakeNode()
 
     def add_reason(reason: str) -> None:
-        port.set_overview(reasons=(reason,))
+        node.set_overview(reasons=(reason,))
 
-    yield Subject(port, port.gate.clear, lambda: port.waiting, port.gate.set, add_reason)
+    yield Subject(node, node.gate.clear, lambda: node.waiting, node.gate.set, add_reason)
 
 
 @pytest.fixture
@@ -215,65 +215,65 @@ async def subject(request: pytest.FixtureRequest) -> AsyncIterator[Subject]:
 
 
 @pytest.fixture
-def port(subject: Subject) -> NodePort:
-    return subject.port
+def node(subject: Subject) -> NodeInterface:
+    return subject.interface
 
 
-async def held(port: NodePort, prefix: str = "", after: str = "") -> list[Entry]:
-    return [entry async for step in port.entries(prefix, after) for entry in step]
+async def held(node: NodeInterface, prefix: str = "", after: str = "") -> list[Entry]:
+    return [entry async for step in node.entries(prefix, after) for entry in step]
 
 
-async def test_get_returns_none_for_unwritten_key(port: NodePort) -> None:
-    assert await port.get("k") is None
-    assert await held(port) == []
+async def test_get_returns_none_for_unwritten_key(node: NodeInterface) -> None:
+    assert await node.get("k") is None
+    assert await held(node) == []
 
 
-async def test_running_node_is_ready_and_not_stale(port: NodePort) -> None:
-    assert port.ready
-    assert port.stale_for < 1
-    assert port.loop is asyncio.get_running_loop()
+async def test_running_node_is_ready_and_not_stale(node: NodeInterface) -> None:
+    assert node.ready
+    assert node.stale_for < 1
+    assert node.loop is asyncio.get_running_loop()
 
 
 async def test_overview_includes_process_health_problems(subject: Subject) -> None:
-    assert (await subject.port.overview()).reasons == ()
+    assert (await subject.interface.overview()).reasons == ()
     subject.add_reason("an unprotected server")
-    assert (await subject.port.overview()).reasons == ("an unprotected server",)
+    assert (await subject.interface.overview()).reasons == ("an unprotected server",)
 
 
-async def test_read_after_write_returns_written_entry(port: NodePort) -> None:
-    entry = (await port.write("k", b'{"a":1}')).result
+async def test_read_after_write_returns_written_entry(node: NodeInterface) -> None:
+    entry = (await node.write("k", b'{"a":1}')).result
     assert entry.key == "k"
     assert entry.value == b'{"a":1}'
-    assert await port.get("k") == entry
-    assert await held(port) == [entry]
+    assert await node.get("k") == entry
+    assert await held(node) == [entry]
 
 
-async def test_repeated_writes_to_key_have_increasing_versions(port: NodePort) -> None:
-    versions = [(await port.write("k", b"1")).result.version for _ in range(3)]
+async def test_repeated_writes_to_key_have_increasing_versions(node: NodeInterface) -> None:
+    versions = [(await node.write("k", b"1")).result.version for _ in range(3)]
     assert versions == sorted(set(versions))
 
 
-async def test_delete_leaves_tombstone(port: NodePort) -> None:
-    await port.write("k", b"1")
-    tombstone = (await port.write("k", None)).result
+async def test_delete_leaves_tombstone(node: NodeInterface) -> None:
+    await node.write("k", b"1")
+    tombstone = (await node.write("k", None)).result
     assert tombstone.deleted
-    assert await port.get("k") == tombstone
-    assert await held(port) == [tombstone]
-    now = await port.overview()
+    assert await node.get("k") == tombstone
+    assert await held(node) == [tombstone]
+    now = await node.overview()
     assert (now.live, now.total) == (0, 1)
 
 
-async def test_entries_are_ordered_by_key(port: NodePort) -> None:
+async def test_entries_are_ordered_by_key(node: NodeInterface) -> None:
     for key in ("b", "ä", "a", "A", "ab"):
-        await port.write(key, b"1")
-    assert [entry.key for entry in await held(port)] == ["A", "a", "ab", "b", "ä"]
+        await node.write(key, b"1")
+    assert [entry.key for entry in await held(node)] == ["A", "a", "ab", "b", "ä"]
 
 
 async def test_listing_returns_keys_that_match_prefix_and_sort_after_given_key(
-    port: NodePort,
+    node: NodeInterface,
 ) -> None:
     for key in ("a", "a/1", "a/2", "ab", "b"):
-        await port.write(key, b"1")
+        await node.write(key, b"1")
     for prefix, after, found in (
         ("a", "", ["a", "a/1", "a/2", "ab"]),
         ("a/", "", ["a/1", "a/2"]),
@@ -284,105 +284,109 @@ async def test_listing_returns_keys_that_match_prefix_and_sort_after_given_key(
         ("", "a/15", ["a/2", "ab", "b"]),
         ("c", "", []),
     ):
-        assert [entry.key for entry in await held(port, prefix, after)] == found, (prefix, after)
+        assert [entry.key for entry in await held(node, prefix, after)] == found, (prefix, after)
 
 
-async def test_filtered_listing_is_complete_across_chunks(port: NodePort) -> None:
+async def test_filtered_listing_is_complete_across_chunks(node: NodeInterface) -> None:
     keys = [f"{letter}{number:03}" for letter in "abc" for number in range(400)]
-    await asyncio.gather(*(port.write(key, b"1") for key in keys))
+    await asyncio.gather(*(node.write(key, b"1") for key in keys))
     for prefix, after in product(("", "b", "b1", "b399"), ("", "a399", "b", "b0999", "b398", "c")):
         wanted = [key for key in keys if key.startswith(prefix) and key > after]
-        found = [entry.key for entry in await held(port, prefix, after)]
+        found = [entry.key for entry in await held(node, prefix, after)]
         assert found == wanted, (prefix, after)
 
 
 async def test_listing_returns_each_existing_key_once_despite_concurrent_writes(
-    port: NodePort,
+    node: NodeInterface,
 ) -> None:
     keys = [f"k{number:04}" for number in range(2 * STEP + 1)]
-    await asyncio.gather(*(port.write(key, b"1") for key in keys))
-    reading = port.entries(after="k0000")
+    await asyncio.gather(*(node.write(key, b"1") for key in keys))
+    reading = node.entries(after="k0000")
     seen = await anext(reading)
-    changed = (await port.write(keys[-1], b"2")).result
-    await asyncio.gather(*(port.write(f"{key}+", b"1") for key in keys))
+    changed = (await node.write(keys[-1], b"2")).result
+    await asyncio.gather(*(node.write(f"{key}+", b"1") for key in keys))
     async for step in reading:
         assert 0 < len(step) <= STEP
         seen += step
     assert [entry.key for entry in seen if not entry.key.endswith("+")] == keys[1:]
     assert seen == sorted(seen, key=lambda entry: entry.key)
-    assert changed in await held(port)
+    assert changed in await held(node)
 
 
 async def test_listing_uses_smaller_chunks_for_large_values() -> None:
     async with in_process() as subject:
         for number in range(5):
-            await subject.port.write(f"k{number}", b'"%b"' % (b"x" * 40_000))
-        assert [len(step) async for step in subject.port.entries()] == [2, 2, 1]
+            await subject.interface.write(f"k{number}", b'"%b"' % (b"x" * 40_000))
+        assert [len(step) async for step in subject.interface.entries()] == [2, 2, 1]
 
 
-async def test_listing_yields_to_event_loop_between_chunks(port: NodePort) -> None:
-    await asyncio.gather(*(port.write(f"k{number}", b"1") for number in range(2 * STEP)))
-    reading, turn = port.entries(), asyncio.Event()
+async def test_listing_yields_to_event_loop_between_chunks(node: NodeInterface) -> None:
+    await asyncio.gather(*(node.write(f"k{number}", b"1") for number in range(2 * STEP)))
+    reading, turn = node.entries(), asyncio.Event()
     await anext(reading)
-    port.loop.call_soon(turn.set)
+    node.loop.call_soon(turn.set)
     await anext(reading)
     assert turn.is_set()
 
 
-async def test_write_is_invisible_to_reads_until_durable(subject: Subject, port: NodePort) -> None:
-    old = (await port.write("k", b"1")).result
+async def test_write_is_invisible_to_reads_until_durable(
+    subject: Subject, node: NodeInterface
+) -> None:
+    old = (await node.write("k", b"1")).result
     subject.hold()
-    writing = asyncio.create_task(port.write("k", b"2"))
+    writing = asyncio.create_task(node.write("k", b"2"))
     await until(subject.waiting)
-    assert await port.get("k") == old
-    assert await held(port) == [old]
+    assert await node.get("k") == old
+    assert await held(node) == [old]
     subject.release()
     written = (await writing).result
-    assert await port.get("k") == written
+    assert await node.get("k") == written
 
 
 async def test_cancelled_write_does_not_affect_other_writes(
-    subject: Subject, port: NodePort
+    subject: Subject, node: NodeInterface
 ) -> None:
     subject.hold()
-    impatient = asyncio.create_task(port.write("k", b"1"))
+    impatient = asyncio.create_task(node.write("k", b"1"))
     await until(subject.waiting)
     impatient.cancel()
     await asyncio.wait((impatient,))
     subject.release()
-    assert await port.get("k2") is None
-    assert (await port.write("k2", b"2")).result.value == b"2"
+    assert await node.get("k2") is None
+    assert (await node.write("k2", b"2")).result.value == b"2"
 
 
-async def test_concurrent_writes_all_succeed(port: NodePort) -> None:
-    written = await asyncio.gather(*(port.write(f"k{number}", b"1") for number in range(200)))
+async def test_concurrent_writes_all_succeed(node: NodeInterface) -> None:
+    written = await asyncio.gather(*(node.write(f"k{number}", b"1") for number in range(200)))
     assert [each.result.key for each in written] == [f"k{number}" for number in range(200)]
-    assert len(await held(port)) == 200
+    assert len(await held(node)) == 200
 
 
-async def test_status_properties_can_be_read_from_another_thread(port: NodePort) -> None:
+async def test_status_properties_can_be_read_from_another_thread(node: NodeInterface) -> None:
     def poll() -> tuple[bool, bool, int]:
-        return port.ready, port.stale_for < 1, port.watch_counts.watching
+        return node.ready, node.stale_for < 1, node.watch_counts.watching
 
     assert await asyncio.to_thread(poll) == (True, True, 0)
 
 
-async def test_watcher_receives_writes_and_deletes_with_entries(port: NodePort) -> None:
-    watch = await port.watch(ChangeFilter(), None, port.loop)
-    written = [(await port.write("k", value)).result for value in (b"1", None)]
+async def test_watcher_receives_writes_and_deletes_with_entries(node: NodeInterface) -> None:
+    watch = await node.watch(ChangeFilter(), None, node.loop)
+    written = [(await node.write("k", value)).result for value in (b"1", None)]
     changes = [await anext(watch) for _ in range(2)]
     assert [change.entry for change in changes] == written
     assert [change.kind for change in changes] == [ChangeKind.DATA_SET, ChangeKind.DATA_DELETED]
-    assert await port.get("k") == written[1]
-    assert port.watch_counts.watching == 1
+    assert await node.get("k") == written[1]
+    assert node.watch_counts.watching == 1
     watch.close()
-    assert port.watch_counts.watching == 0
+    assert node.watch_counts.watching == 0
 
 
-async def test_watcher_receives_write_only_after_commit(subject: Subject, port: NodePort) -> None:
-    watch = await port.watch(ChangeFilter(), None, port.loop)
+async def test_watcher_receives_write_only_after_commit(
+    subject: Subject, node: NodeInterface
+) -> None:
+    watch = await node.watch(ChangeFilter(), None, node.loop)
     subject.hold()
-    writing = asyncio.create_task(port.write("k", b"1"))
+    writing = asyncio.create_task(node.write("k", b"1"))
     await until(subject.waiting)
     hearing = asyncio.create_task(watch.batch())
     await asyncio.sleep(0)
@@ -393,95 +397,95 @@ async def test_watcher_receives_write_only_after_commit(subject: Subject, port: 
     watch.close()
 
 
-async def test_list_of_departed_members_is_empty_on_new_node(port: NodePort) -> None:
-    assert await port.absent() == []
+async def test_list_of_departed_members_is_empty_on_new_node(node: NodeInterface) -> None:
+    assert await node.absent() == []
 
 
-async def test_batch_is_atomic_and_error_includes_failing_key(port: NodePort) -> None:
+async def test_batch_is_atomic_and_error_includes_failing_key(node: NodeInterface) -> None:
     nothing = KeyWrite("nothing", None, skip_absent=True)
     b, a = (
-        await port.batch([KeyWrite("b", b"1"), nothing, KeyWrite("a", b"2", Absent(), 60_000)])
+        await node.batch([KeyWrite("b", b"1"), nothing, KeyWrite("a", b"2", Absent(), 60_000)])
     ).result
     with pytest.raises(WriteRefused) as refusal:
-        await port.batch([KeyWrite("c", b"3"), KeyWrite("a", b"3", Absent())])
+        await node.batch([KeyWrite("c", b"3"), KeyWrite("a", b"3", Absent())])
     assert (refusal.value.reason, refusal.value.key) == ("condition", "a")
-    assert await held(port) == [a, b]
+    assert await held(node) == [a, b]
 
 
 async def test_batch_delete_of_missing_key_stores_tombstone_but_returns_no_entry(
-    port: NodePort,
+    node: NodeInterface,
 ) -> None:
-    assert (await port.batch([KeyWrite.delete("missing")])).result == []
-    assert [(entry.key, entry.deleted) for entry in await held(port)] == [("missing", True)]
+    assert (await node.batch([KeyWrite.delete("missing")])).result == []
+    assert [(entry.key, entry.deleted) for entry in await held(node)] == [("missing", True)]
 
 
-async def test_merge_stores_and_counts_only_newer_entries(port: NodePort) -> None:
-    ours, theirs = (await port.write("a", b"1")).result, Entry("b", 5, b"2", None, 5, "elsewhere")
-    assert (await port.merge([Entry("a", 5, b"2"), theirs])).result == 1
-    assert await held(port) == [ours, theirs]
+async def test_merge_stores_and_counts_only_newer_entries(node: NodeInterface) -> None:
+    ours, theirs = (await node.write("a", b"1")).result, Entry("b", 5, b"2", None, 5, "elsewhere")
+    assert (await node.merge([Entry("a", 5, b"2"), theirs])).result == 1
+    assert await held(node) == [ours, theirs]
 
 
-async def test_many_concurrent_megabyte_batches_all_succeed(port: NodePort) -> None:
+async def test_many_concurrent_megabyte_batches_all_succeed(node: NodeInterface) -> None:
     value = b'"%b"' % (b"x" * 131_000)
     writes = [KeyWrite(str(number), value) for number in range(8)]
-    results = await asyncio.gather(*(port.batch(writes) for _ in range(17)))
+    results = await asyncio.gather(*(node.batch(writes) for _ in range(17)))
     assert {len(written.result) for written in results} == {8}
 
 
 async def test_listing_excludes_key_written_after_the_listing_was_requested() -> None:
     async with in_process() as made:
-        await made.port.write("a", b"1")
-        reading = made.port.entries()
-        await made.port.write("b", b"1")
+        await made.interface.write("a", b"1")
+        reading = made.interface.entries()
+        await made.interface.write("b", b"1")
         assert [[entry.key for entry in step] async for step in reading] == [["a"]]
-        assert made.port.stale_for == 0
+        assert made.interface.stale_for == 0
 
 
 async def test_stopped_node_ends_watches_and_rejects_new_ones() -> None:
     async with in_process() as made:
-        watch = await made.port.watch(ChangeFilter(), None, made.port.loop)
-        await made.port.write("k", b"1")
+        watch = await made.interface.watch(ChangeFilter(), None, made.interface.loop)
+        await made.interface.write("k", b"1")
     assert [change.subject async for change in watch] == ["k"]
     with pytest.raises(WatchRefused):
-        await made.port.watch(ChangeFilter(), None, made.port.loop)
+        await made.interface.watch(ChangeFilter(), None, made.interface.loop)
 
 
 async def test_stopped_node_rejects_writes_and_is_not_ready() -> None:
     async with in_process() as made:
-        port = made.port
-    assert not port.ready
+        node = made.interface
+    assert not node.ready
     with pytest.raises(WriteRefused) as refusal:
-        await port.write("k", b"1")
+        await node.write("k", b"1")
     assert refusal.value.reason == "stopping"
 
 
 async def test_metrics_of_idle_node_show_no_storage_failure_and_empty_queues(
     subject: Subject,
 ) -> None:
-    port = subject.port
-    idle = await port.vitals()
+    node = subject.interface
+    idle = await node.vitals()
     assert (idle.backlog, idle.journal_failing, idle.writes_waiting) == (0, False, 0)
     assert idle.events_waiting == idle.outbound_waiting == 0
 
 
-async def test_forgetting_unknown_member_does_nothing(port: NodePort) -> None:
-    await port.forget("nobody")
-    assert await port.members() == []
+async def test_forgetting_unknown_member_does_nothing(node: NodeInterface) -> None:
+    await node.forget("nobody")
+    assert await node.members() == []
 
 
 async def test_listeners_receive_matching_messages_in_order(
-    port: NodePort,
+    node: NodeInterface,
 ) -> None:
-    me = (await port.overview()).me.node_id
-    listener = await port.listen(Topics("a"), port.loop)
-    asker = await port.listen(Topics(key="_reply/1"), port.loop)
-    assert (port.listener_counts.watching, port.watch_counts.watching) == (2, 0)
+    me = (await node.overview()).me.node_id
+    listener = await node.listen(Topics("a"), node.loop)
+    asker = await node.listen(Topics(key="_reply/1"), node.loop)
+    assert (node.listener_counts.watching, node.watch_counts.watching) == (2, 0)
     with pytest.raises(SendRefused, match="'nobody' is not listed") as refusal:
-        await port.send([Outgoing("a", b"0"), Outgoing("a", b"0", "nobody")])
+        await node.send([Outgoing("a", b"0"), Outgoing("a", b"0", "nobody")])
     assert refusal.value.reason == "unreachable"
-    await port.send([Outgoing("a/1", b"1", reply="_reply/1"), Outgoing("b", b"2")])
-    await port.send([Outgoing("_reply/12", b"3", me), Outgoing("_reply/1", b"4", me)])
-    await port.send([Outgoing("a/2", b"5"), Outgoing("a/2", b"5")])
+    await node.send([Outgoing("a/1", b"1", reply="_reply/1"), Outgoing("b", b"2")])
+    await node.send([Outgoing("_reply/12", b"3", me), Outgoing("_reply/1", b"4", me)])
+    await node.send([Outgoing("a/2", b"5"), Outgoing("a/2", b"5")])
     async with asyncio.timeout(30):
         assert [await anext(listener) for _ in range(3)] == [
             Message(me, "a/1", b"1", None, "_reply/1"),
@@ -490,11 +494,11 @@ async def test_listeners_receive_matching_messages_in_order(
         assert await asker.batch() == [Message(me, "_reply/1", b"4", me)]
     listener.close()
     asker.close()
-    assert port.listener_counts.watching == 0
+    assert node.listener_counts.watching == 0
 
 
-async def test_tag_change_is_visible_in_overview_immediately(port: NodePort) -> None:
-    await port.tag("role", "signer", 60_000)
-    assert (await port.overview()).me.tags == {"role": "signer"}
-    await port.tag("role", None, None)
-    assert (await port.overview()).me.tags == {}
+async def test_tag_change_is_visible_in_overview_immediately(node: NodeInterface) -> None:
+    await node.tag("role", "signer", 60_000)
+    assert (await node.overview()).me.tags == {"role": "signer"}
+    await node.tag("role", None, None)
+    assert (await node.overview()).me.tags == {}

@@ -29,8 +29,16 @@ WITH_EXAMPLES = {
 @pytest.mark.parametrize("name", METHODS)
 def test_method_docstring_describes_arguments_and_has_example(name: str) -> None:
     text = inspect.getdoc(METHODS[name]) or ""
-    _, *arguments = inspect.signature(METHODS[name]).parameters
-    assert [each for each in arguments if f"\n    {each}: " not in text] == []
+    parameters = inspect.signature(METHODS[name]).parameters
+    if name.startswith("Async"):
+        # The async method refers to the sync one, so both must take the same arguments.
+        sync_name = name.removeprefix("Async")
+        assert f"`{sync_name}`" in text
+        sync_parameters = inspect.signature(METHODS[sync_name]).parameters
+        assert list(parameters.values()) == list(sync_parameters.values())
+    else:
+        _, *arguments = parameters
+        assert [each for each in arguments if f"\n    {each}: " not in text] == []
     assert name in WITH_EXAMPLES
 
 

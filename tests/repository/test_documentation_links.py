@@ -8,6 +8,7 @@ import pytest
 from tests.support.manual import PAGES, ROOT, name_of
 
 INDEX = ROOT / "docs" / "README.md"
+CONTRIBUTORS_INDEX = ROOT / "docs" / "internals" / "README.md"
 FORMER = {ROOT / "docs" / f"{name}.md" for name in ("admission", "configuration", "deployment")}
 """Old pages that only link to their replacements.
 
@@ -61,6 +62,7 @@ def test_docs_paths_mentioned_in_project_files_exist() -> None:
     assert broken == []
 
 
-def test_manual_index_links_to_every_page() -> None:
+def test_every_page_is_linked_from_users_or_contributors_index() -> None:
     pages = {page for page in PAGES if page.is_relative_to(INDEX.parent)}
-    assert pages - {target for target, _ in links(INDEX)} == FORMER | {INDEX}
+    listed = {target for index in (INDEX, CONTRIBUTORS_INDEX) for target, _ in links(index)}
+    assert pages - listed == FORMER

@@ -1,4 +1,4 @@
-"""Run benchmarks: `python -m tests.benchmarks [case …] [--write docs/benchmarks.md]`.
+"""Run benchmarks: `python -m tests.benchmarks [case …] [--write docs]`.
 
 The tables go to standard output, progress to standard error.
 """
@@ -78,9 +78,10 @@ def main() -> None:
     revision = measured_revision()
     if options.write:
         if revision.endswith("+changes"):
-            parser.error("commit the changes of the product first: the page names its revision")
+            parser.error("commit the changes of the product first: the pages name its revision")
         try:
-            report.surroundings(options.write)
+            for page in report.PAGES:
+                report.surroundings(options.write / page)
         except (OSError, ValueError) as error:
             parser.error(str(error))
     # Handle SIGTERM like Ctrl-C, so that the cleanup code stops every node.
@@ -104,8 +105,8 @@ def main() -> None:
 def write(manual: Path, names: list[str], origin: str) -> list[str]:
     """Measure the named cases, and return the names of all cases that still have no result.
 
-    Without names, measure the cases that have no result, or start again if all have one. The page
-    is written only when every case has a result.
+    Without names, measure the cases that have no result, or start again if all have one. The pages
+    in the directory `manual` are written only when every case has a result.
     """
     record = Record(KEPT)
     if not names and not _missing(record):
@@ -114,10 +115,11 @@ def write(manual: Path, names: list[str], origin: str) -> list[str]:
         record.add(name, values)
     if missing := _missing(record):
         print(
-            f"{manual} is unchanged. `make bench` measures only what is missing.", file=sys.stderr
+            "The pages are unchanged. `make bench` measures only what is missing.", file=sys.stderr
         )
         return missing
-    report.refresh(manual, [origin, *report.sections(CASES, record.results())])
+    for page, sections in report.sections(CASES, record.results()).items():
+        report.refresh(manual / page, [origin, *sections])
     return []
 
 
@@ -147,8 +149,8 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--write",
         type=Path,
-        metavar="FILE",
-        help="keep each result, and put the tables into this manual once all cases have one",
+        metavar="DIRECTORY",
+        help="keep each result, and update the pages in this directory once all cases have one",
     )
     parser.add_argument(
         "--python",

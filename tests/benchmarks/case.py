@@ -1,8 +1,9 @@
 """Defines a benchmark case: a function that measures, and the text of its manual section."""
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
+from statistics import median
 from typing import NamedTuple
 
 Values = dict[str, float]
@@ -31,12 +32,25 @@ class Unit(Enum):
         return f"{float(f'{value * factor:.2g}'):,.12g} {symbol}".rstrip()
 
 
+def with_range(name: str, samples: Sequence[float]) -> Values:
+    """Return the median of the samples as the figure `name`, together with their range."""
+    return {name: median(samples), f"{name} min": min(samples), f"{name} max": max(samples)}
+
+
 class Figure(NamedTuple):
     """One row of a table."""
 
     what: str
     unit: Unit
     method: str
+
+    def write(self, name: str, values: Values) -> str:
+        """Format the value called `name`, followed by its range if `with_range` recorded one."""
+        text = self.unit.write(values[name])
+        if f"{name} min" not in values:
+            return text
+        lowest, highest = (self.unit.write(values[f"{name} {end}"]) for end in ("min", "max"))
+        return f"{text} ({lowest} to {highest})"
 
 
 class Case(NamedTuple):

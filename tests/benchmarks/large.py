@@ -12,15 +12,16 @@ from statistics import median
 
 from gossip.services import LIMITS
 from gossip.stores.location import SQLITE_FILE
-from gossipnode.client import Client, Write
+from gossipnode.client import Client, Write, in_batches
 from tests.benchmarks.case import Case, Figure, Unit, Values
-from tests.benchmarks.nodes import PATIENCE, key_count, settle, start
+from tests.benchmarks.nodes import PATIENCE, key_count, settle, single, start
 from tests.support.node_process import NodeProcess
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 
 KEYS = 1_000_000
 FEW = 10_000
+TOMBSTONES = 200_000
 VALUE = "x" * 198
 """A value that is 200 bytes long when it is encoded as JSON."""
 ROUNDS = 25
@@ -28,8 +29,8 @@ BLOCK = 512
 """The size in bytes of the blocks that getrusage(2) counts."""
 
 
-def large(keys: int = KEYS) -> Values:
-    """Fill one node once, and use it for all figures."""
+def large(keys: int = KEYS, tombstones: int = TOMBSTONES) -> Values:
+    """Fill one node once, and use it for all figures except the listing among tombstones."""
     with tempfile.TemporaryDirectory() as directory:
         full, small, newcomer = (
             NodeProcess(port, Path(directory, str(port))) for port in free_ports(3)
@@ -43,7 +44,8 @@ def large(keys: int = KEYS) -> Values:
             with small:
                 _fill(small, FEW)
                 values |= _listings({"few": (small, FEW), "many": (full, keys)})
-            return values | _join(newcomer, full)
+            values |= _join(newcomer, full)
+    return values | {"tombstones": _listing_among_tombstones(tombstones)}
 
 
 def _fill(node: NodeProcess, keys: int) -> None:
@@ -88,6 +90,25 @@ def _list_last(node: NodeProcess, keys: int) -> Iterator[tuple[str, float]]:
             began = time.perf_counter()
             listing()
             yield listing.__name__, time.perf_counter() - began
+
+
+def _listing_among_tombstones(tombstones: int) -> float:
+    """Time a listing of ten keys that are spread evenly among deleted keys with the same prefix."""
+    keys = tombstones + 10
+    kept = {keys * part // 10 for part in range(10)}
+    deletes = (Write(_key(number), delete=True) for number in range(keys) if number not in kept)
+    times = []
+    with single() as node, _client(node) as client:
+        _fill(node, keys)
+        for batch in in_batches(deletes):
+            client.batch(batch)
+        settle(node)
+        for _ in range(ROUNDS):
+            client.set(f"added/{time.time_ns()}", 1)
+            began = time.perf_counter()
+            assert len(node.client.data("key/")) == 10
+            times.append(time.perf_counter() - began)
+    return median(times)
 
 
 def _join(newcomer: NodeProcess, full: NodeProcess) -> Values:
@@ -158,6 +179,13 @@ CASE = Case(
             "Total from its start until it stops, as reported by Linux. Measured once.",
         ),
         **_at_both_sizes("prefix", "Listing ten keys by prefix", "`GET /gossip/data?prefix=`."),
+        "tombstones": Figure(
+            f"Listing ten keys by prefix, among {TOMBSTONES:,} tombstones",
+            Unit.MILLISECONDS,
+            f"`GET /gossip/data?prefix=` on another node, after {TOMBSTONES:,} keys with that"
+            " prefix were [deleted](reference/limits.md#listing-keys-after-many-deletes). Median"
+            f" of {ROUNDS} requests.",
+        ),
         **_at_both_sizes(
             "page", "Listing a page of 100 keys near the end", "`GET /gossip/data?after=`."
         ),

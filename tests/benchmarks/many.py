@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from tests.benchmarks.case import Case, Figure, Unit, Values
+from tests.benchmarks.case import Case, Figure, Unit, Values, with_range
 from tests.benchmarks.http import Connection, write_once
 from tests.benchmarks.load import percentile
 from tests.benchmarks.nodes import PATIENCE, REST, cpu
@@ -32,6 +32,11 @@ PAUSE = 0.5
 PERCENTILE_WRITES = 300
 PERCENTILE_PAUSE = 0.1
 IN_A_ROW = 500
+BURSTS = 5
+BURST_PAUSE = 5
+"""Seconds between two bursts of `IN_A_ROW` writes."""
+OVERLOADED = 100
+"""The cluster size from which a burst overloads two cores, so that the nodes need to rest."""
 VICTIMS = 3
 RESTARTS = 10
 IDLE = 60
@@ -174,11 +179,13 @@ async def _measure(cluster: Cluster, skipped: Collection[str]) -> Values:
     if "p99" not in skipped:
         values["p99"] = percentile(await single_writes(PERCENTILE_WRITES, PERCENTILE_PAUSE), 0.99)
     if "row" not in skipped:
-        values["row"], values["cpu"] = await write(watchers, nodes, next(turns), IN_A_ROW)
+        values |= await bursts(watchers, cluster, turns)
     await asyncio.to_thread(cluster.wait_whole, PATIENCE)
     values["false_restart"] = await _restart(watchers, cluster)
-    for name, fail in ("frozen", NodeProcess.pause), ("killed", NodeProcess.kill):
-        times = [await _fail(watchers, cluster, victim, fail) for victim in nodes[-VICTIMS:]]
+    # Restarting a node can make the others extend their timeouts, so let the cluster rest before
+    # each freeze. Detecting a crash doesn't depend on those timeouts.
+    for name, fail, rest in ("frozen", NodeProcess.pause, REST), ("killed", NodeProcess.kill, 3):
+        times = [await _fail(watchers, cluster, victim, fail, rest) for victim in nodes[-VICTIMS:]]
         values[name] = median(times)
     if "tenth" not in skipped:
         await asyncio.sleep(10)
@@ -201,6 +208,18 @@ async def write(
     return Cost(ended - began, sum(map(cpu, nodes)) - before)
 
 
+async def bursts(watchers: Watchers, cluster: Cluster, turns: Iterator[int]) -> Values:
+    """Send several bursts of writes, and return the median and range of their time and CPU time."""
+    costs: list[Cost] = []
+    for _ in range(BURSTS):
+        if costs:
+            await asyncio.to_thread(cluster.wait_whole, PATIENCE)
+            await asyncio.sleep(REST if len(cluster.nodes) >= OVERLOADED else BURST_PAUSE)
+        costs.append(await write(watchers, cluster.nodes, next(turns), IN_A_ROW))
+    elapsed, processor = zip(*costs, strict=True)
+    return with_range("row", elapsed) | with_range("cpu", processor)
+
+
 async def _restart(watchers: Watchers, nodes: Cluster) -> int:
     """Restart nodes one by one, starting with the bootstrap peer, and count the suspicions."""
     watchers.heard.clear()
@@ -215,14 +234,18 @@ async def _restart(watchers: Watchers, nodes: Cluster) -> int:
 
 
 async def _fail(
-    watchers: Watchers, nodes: Cluster, victim: NodeProcess, fail: Callable[[NodeProcess], None]
+    watchers: Watchers,
+    nodes: Cluster,
+    victim: NodeProcess,
+    fail: Callable[[NodeProcess], None],
+    rest: float,
 ) -> float:
-    """Make a node fail, and return the seconds until all the others suspect it.
+    """Wait `rest` seconds, make a node fail, and return the seconds until all others suspect it.
 
     The node is restarted afterwards, so that the cluster keeps its size.
     """
     # Vary the pause, so that failures begin at different points of the probe interval.
-    await asyncio.sleep(3 + random.random())
+    await asyncio.sleep(rest + random.random())
     victim_id, others = victim.client.node_id(), [node for node in nodes if node is not victim]
     watchers.stopped.add(victim_id)
     watchers.heard.clear()
@@ -290,10 +313,14 @@ FIGURES = {
         f"Replicating {IN_A_ROW} consecutive writes",
         Unit.SECONDS,
         "One client waits for each response before it sends the next write. The time starts"
-        " with the first request. Measured once.",
+        f" with the first request. Median of {BURSTS} bursts, with the shortest and the longest"
+        f" time in parentheses. The cluster rests for {BURST_PAUSE} s between bursts, or for a"
+        f" minute if it has {OVERLOADED} nodes.",
     ),
     "cpu": Figure(
-        f"CPU time for {IN_A_ROW} consecutive writes", Unit.SECONDS, "The total for all nodes."
+        f"CPU time for {IN_A_ROW} consecutive writes",
+        Unit.SECONDS,
+        "The total for all nodes. Median and range of the same bursts.",
     ),
     "killed": Figure(
         "Detecting a crashed node",
@@ -305,7 +332,8 @@ FIGURES = {
         "Detecting a frozen node",
         Unit.SECONDS,
         "The benchmark pauses a node with `SIGSTOP`, which leaves its connections open. The"
-        f" time ends when all other nodes suspect it. Median of {VICTIMS} pauses.",
+        " time ends when all other nodes suspect it. The cluster is idle for a minute before each"
+        f" pause. Median of {VICTIMS} pauses.",
     ),
     "tenth": Figure(
         "Detecting a crash of 10% of the nodes",

@@ -8,12 +8,21 @@ from tests.benchmarks.case import Case, Figure, Values
 
 BEGIN = "<!-- `make bench` writes from here -->\n"
 END = "<!-- to here -->\n"
+USERS_PAGE = "benchmarks.md"
+CONTRIBUTORS_PAGE = "internals/benchmarks.md"
+PAGES = USERS_PAGE, CONTRIBUTORS_PAGE
+"""The paths of the pages in the manual's directory."""
+FOR_USERS = {"three_nodes", "throughput", "cost", "large"}
+"""The cases that follow the cluster sizes and Serf on the users' page.
+
+All other cases go on the contributors' page. Links in a case's text are relative to its page.
+"""
 
 
 def section(case: Case, values: Values) -> str:
     """Return the Markdown section for a case, with one row for each figure."""
     rows = [
-        (figure.what, figure.unit.write(values[name]), figure.method)
+        (figure.what, figure.write(name, values), figure.method)
         for name, figure in case.figures.items()
     ]
     return f"## {case.title}\n\n{case.setup}\n\n{_table(('Measurement', 'Result', 'Method'), rows)}"
@@ -23,7 +32,7 @@ def sizes_section(results: Mapping[str, Values]) -> str:
     """Return the section that has a column for each cluster size, followed by the methods."""
     header = ["Measurement", *(case.title for case in many.CASES.values())]
     rows = [
-        [figure.what, *(_cell(figure, results[case].get(name)) for case in many.CASES)]
+        [figure.what, *(_cell(figure, name, results[case]) for case in many.CASES)]
         for name, figure in many.FIGURES.items()
     ]
     return (
@@ -54,19 +63,23 @@ def serf_section(results: Mapping[str, Values]) -> str:
     )
 
 
-def sections(cases: Mapping[str, Case], results: Mapping[str, Values]) -> list[str]:
-    """Return all sections of the page: the cluster sizes, Serf, and then each other case."""
+def sections(cases: Mapping[str, Case], results: Mapping[str, Values]) -> dict[str, list[str]]:
+    """Return the sections of each page, by the page's path in the manual's directory."""
+    pages = {USERS_PAGE: [sizes_section(results), serf_section(results)], CONTRIBUTORS_PAGE: []}
     combined = many.CASES | versus_serf.CASES
-    others = (section(case, results[name]) for name, case in cases.items() if name not in combined)
-    return [sizes_section(results), serf_section(results), *others]
+    for name, case in cases.items():
+        if name not in combined:
+            page = USERS_PAGE if name in FOR_USERS else CONTRIBUTORS_PAGE
+            pages[page].append(section(case, results[name]))
+    return pages
 
 
 def _methods(figures: Mapping[str, Figure]) -> str:
     return "".join(f"- **{each.what}.** {each.method}\n" for each in figures.values())
 
 
-def _cell(figure: Figure, value: float | None) -> str:
-    return "not measured" if value is None else figure.unit.write(value)
+def _cell(figure: Figure, name: str, values: Values) -> str:
+    return figure.write(name, values) if name in values else "not measured"
 
 
 def _table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:

@@ -1,10 +1,13 @@
-"""The layout of the tables in docs/benchmarks.md. These tests don't run any benchmark."""
+"""The layout of the tables on the two benchmark pages. These tests don't run any benchmark."""
+
+import shutil
 
 import pytest
 
 from tests.benchmarks import many, report, serf, versus_serf
-from tests.benchmarks.__main__ import CASES, main
-from tests.benchmarks.case import Unit
+from tests.benchmarks.__main__ import CASES, main, write
+from tests.benchmarks.case import Unit, with_range
+from tests.repository.test_documentation_links import is_current, links
 from tests.support.git_revision import ROOT
 
 RESULTS = {name: dict.fromkeys(case.figures, 1.0) for name, case in CASES.items()}
@@ -29,8 +32,13 @@ def test_size_table_has_column_per_size_and_row_per_measurement() -> None:
     assert cells[many.FIGURES["lost"].what] == [*["not measured"] * 4, "0"]
 
 
+def test_size_table_shows_median_and_range_of_bursts() -> None:
+    results = RESULTS | {"nodes_100": with_range("row", [13, 9.5, 41, 12, 15])}
+    assert "| 13 s (9.5 s to 41 s) |" in report.sizes_section(results)
+
+
 def test_report_explains_each_cluster_size_measurement_only_once() -> None:
-    page = "\n".join(report.sections(CASES, RESULTS))
+    page = "\n".join(report.sections(CASES, RESULTS)[report.USERS_PAGE])
     for method in many.METHOD, *(figure.method for figure in many.FIGURES.values()):
         assert page.count(method) == 1, method
 
@@ -68,7 +76,24 @@ def test_missing_serf_stops_benchmarks_with_advice(monkeypatch, tmp_path, capsys
     assert "Run `make serf`" in capsys.readouterr().err
 
 
-def test_benchmarks_page_in_docs_has_same_headings_as_generated_report() -> None:
-    page = (ROOT / "docs" / "benchmarks.md").read_text()
+@pytest.mark.parametrize("path", report.PAGES)
+def test_benchmarks_page_in_docs_has_same_headings_as_generated_report(path: str) -> None:
+    page = (ROOT / "docs" / path).read_text()
     published = page.partition(report.BEGIN)[2].partition(report.END)[0]
-    assert headings(published) == headings("\n".join(report.sections(CASES, RESULTS)))
+    assert headings(published) == headings("\n".join(report.sections(CASES, RESULTS)[path]))
+
+
+def test_finished_run_rewrites_both_pages_with_valid_links(monkeypatch, tmp_path) -> None:
+    monkeypatch.setattr("tests.benchmarks.__main__.KEPT", tmp_path / "results.jsonl")
+    monkeypatch.setattr("tests.benchmarks.__main__.measure", lambda _: RESULTS.items())
+    monkeypatch.setattr("tests.benchmarks.record.measured_revision", lambda: "abc")
+    monkeypatch.setattr("tests.benchmarks.record.identify", lambda: "a machine")
+    manual = shutil.copytree(ROOT / "docs", tmp_path / "docs")
+    for page in ROOT.glob("*.md"):
+        shutil.copy(page, tmp_path)
+    assert write(manual, [], "Revision abc.\n") == []
+    for path, sections in report.sections(CASES, RESULTS).items():
+        before, after = report.surroundings(ROOT / "docs" / path)
+        expected = "\n".join([before, "Revision abc.\n", *sections, after])
+        assert (manual / path).read_text() == expected
+        assert [link for link in links(manual / path) if not is_current(*link)] == []

@@ -26,19 +26,18 @@ Many imports are inside functions, because they load our models and most command
 import os
 import threading
 import time
-from collections.abc import AsyncIterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Final
 
 from django.apps import apps
 from django.conf import settings
 from django.db import connections
 
 from gossip.conf import NodeSettings, data_dir
-from gossip.core.errors import ConfigurationError
-from gossip.core.replica.entries import Entry
+from gossip.core.errors import ConfigurationError, Unavailable
 from gossip.runtime import registry
-from gossip.runtime.interfaces import NO_LOOP, NodeInterface, Unavailable
+from gossip.runtime.interfaces import NodeReader
+from gossip.runtime.readers import EmptyReader
 from gossip.runtime.registry import NodeHandle
 from gossip.stores.files import file_in_the_way
 from gossip.stores.location import KEY_FILE, database_name, external_database
@@ -61,28 +60,7 @@ delayed by this long.
 _log = get_logger()
 
 
-class _EmptyState:
-    """Implements the read methods of `NodeInterface` as if the node had no entries."""
-
-    loop: Final = NO_LOOP
-    stale: Final = None
-    partial: Final = False
-
-    def peek(self, _key: str) -> tuple[bool, Entry | None]:
-        return True, None
-
-    def peek_many(self, _keys: list[str]) -> dict[str, Entry]:
-        return {}
-
-    async def entries(
-        self, _prefix: str, _after: str, **_hints: bool
-    ) -> AsyncIterator[list[Entry]]:
-        # Yield one empty chunk to make this an async generator. `gossip.services` skips empty
-        # chunks.
-        yield []
-
-
-_EMPTY: Final = cast("NodeInterface", _EmptyState())
+_EMPTY: Final = EmptyReader()
 
 
 class Lookup(registry.Fallback):
@@ -117,7 +95,7 @@ class Lookup(registry.Fallback):
             node = self._connected[os.getpid()] = _project_node()
         return node if node is not None and node.client.connected else None
 
-    def reader(self) -> NodeInterface | None:
+    def reader(self) -> NodeReader | None:
         # Don't fall back to the database in a standalone node's own process, which exits if the
         # node fails. A Django site does need the fallback, because it keeps serving requests while
         # it restarts its node.
@@ -129,7 +107,7 @@ class Lookup(registry.Fallback):
             return ISOLATION.reader() or _EMPTY
         return self._database() if apps.apps_ready and not self.why_refused() else None
 
-    def _database(self) -> NodeInterface | None:
+    def _database(self) -> NodeReader | None:
         data_dir.warn_of_surprises(settings.GOSSIP)
         if self._laptop_has_entries and _node_has_run():
             return _database_reader()
@@ -271,15 +249,15 @@ def _responds(node: NodeSettings) -> bool:
     return False
 
 
-def _database_reader() -> NodeInterface:
-    """Return a `NodeInterface` that serves reads from the node's database."""
+def _database_reader() -> NodeReader:
+    """Return a `NodeReader` that serves reads from the node's database."""
     if _can_use_thread_pools():
         from gossip.host.connect import shared_node
 
         return shared_node()
     from gossip.rpc.database_reads import DirectReads
 
-    return cast("NodeInterface", DirectReads(settings.GOSSIP.database_alias))
+    return DirectReads(settings.GOSSIP.database_alias)
 
 
 def _stored_contents() -> "Contents":

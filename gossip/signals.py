@@ -30,8 +30,8 @@ from gossip import services
 from gossip.background import run_in_background
 from gossip.core.errors import GossipError
 from gossip.services import Change, ChangeKind, Gap, Message
-from gossip.services.data import Listing, aslices_of, tombstone_if_expired
 from gossip.services.messages import skip_expired
+from gossip.services.reads import Listing, aslices_of, tombstone_if_expired
 
 entry_changed: Final = Signal()
 """Sent when a key is set or deleted on any node, or expires.

@@ -75,7 +75,8 @@ def writes(texts: Iterable[msgspec.Raw]) -> Iterator[services.Write]:
     for index, text in enumerate(texts):
         try:
             parsed = _decode_write(text)
-            only_if = parsers.at_version(parsed.if_version)
+            version = parsed.if_version
+            only_if = None if version is msgspec.UNSET else parsers.at_version(version)
         except (*_MALFORMED, ParseError) as error:
             problem = f"invalid `writes[{index}]`: {parsers.describe_error(error, _Write)}"
             raise EntryFault("batch", problem, _key(text)) from None

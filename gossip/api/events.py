@@ -22,10 +22,10 @@ from gossip import services
 from gossip.api import permissions
 from gossip.api.responses import PIECE, iso, pieces
 from gossip.conf.tokens import UNLIMITED, Rights
+from gossip.core.errors import Unsure
 from gossip.core.health import Mark
 from gossip.services import Change, ChangeKind, Entry, Watch
 from gossip.services.cluster import mark
-from gossip.services.data import Unsure
 from gossip.utils.sse import end, event
 
 HEARTBEAT: Final = 15.0

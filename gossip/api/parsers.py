@@ -11,6 +11,7 @@ always needs a token, even on a loopback node that accepts JSON writes without o
 
 import re
 from collections.abc import Callable, Mapping
+from itertools import islice
 from typing import Any, Final, TypeAlias, TypeVar
 from urllib.parse import parse_qsl, quote, unquote_to_bytes
 
@@ -69,7 +70,7 @@ class WriteOptions(msgspec.Struct, kw_only=True):
     @property
     def lifetime(self) -> float | None:
         """The `ttl` in seconds, or None if the request has none."""
-        return none_if_unset(self.ttl)
+        return None if self.ttl is msgspec.UNSET else self.ttl
 
 
 class WriteBody(WriteOptions, forbid_unknown_fields=True, kw_only=True):
@@ -95,21 +96,15 @@ def key_in_path(request: HttpRequest, decoded: str) -> str:
     scope = getattr(request, "scope", {})
     raw: bytes = scope.get("raw_path") or quote(request.path).encode()
     before = request.path[: len(request.path) - len(decoded)]
-    key = raw[_end_of(len(before.encode()), raw) :].removesuffix(b"/")
+    start = len(before.encode())
+    if b"%" in raw[:start]:
+        # An escape such as `%20` takes three bytes in the raw path, but only one in `before`.
+        start = sum(len(unit[0]) for unit in islice(_unit(raw), start))
+    key = raw[start:].removesuffix(b"/")
     try:
         return unquote_to_bytes(key).decode()
     except UnicodeDecodeError:
         raise ParseError("The key in the path is not valid UTF-8") from None
-
-
-def _end_of(count: int, raw: bytes) -> int:
-    """Convert the offset `count` in a decoded path to an offset in the percent-encoded `raw`."""
-    if b"%" not in raw[:count]:
-        return count
-    position = 0
-    for _, unit in zip(range(count), _unit(raw), strict=False):
-        position = unit.end()
-    return position
 
 
 def media_type(request: HttpRequest) -> str:
@@ -145,7 +140,9 @@ def body(request: HttpRequest, max_bytes: int = MAX_BODY) -> bytes:
 
 
 def write(request: HttpRequest) -> WriteBody:
-    """Parse the JSON body of `POST /gossip/data`."""
+    """Parse the body of `POST /gossip/data`, which is JSON or a form."""
+    if media_type(request) == FORM_MEDIA_TYPE:
+        return _form_write(request)
     text = body(request)
     if depth_exceeds(text, LIMITS.depth + 1):
         raise ParseError(f"The value is nested deeper than {LIMITS.depth}")
@@ -193,15 +190,10 @@ def number(fields: Mapping[str, Any], name: str) -> float | msgspec.UnsetType:
         raise ParseError(f"`{name}` must be a number") from None
 
 
-def copies(fields: Mapping[str, Any]) -> CopiesField:
+def copies(fields: Mapping[str, Any]) -> int | str | None:
     """Return the `copies` query parameter or form field, as an int if it is 1 to 18 digits."""
-    text: str | msgspec.UnsetType = fields.get("copies", msgspec.UNSET)
-    return int(text) if isinstance(text, str) and _is_count(text) else text
-
-
-def none_if_unset(field: T | msgspec.UnsetType) -> T | None:
-    """Convert `UNSET` to None, which is how `gossip.services` expects an omitted argument."""
-    return None if isinstance(field, msgspec.UnsetType) else field
+    text: str | None = fields.get("copies")
+    return int(text) if text is not None and _is_count(text) else text
 
 
 def refuse_conditions(request: HttpRequest, why: str) -> None:
@@ -225,10 +217,12 @@ def condition(
     if "If-Unmodified-Since" in headers:
         raise ParseError("`If-Unmodified-Since` is not supported for writes: use `If-Match`")
     parts: list[Simple] = []
-    if (version := at_version(if_version)) is not None:
-        parts.append(version)
+    if if_version is not msgspec.UNSET:
+        parts.append(at_version(if_version))
     if "If-Match" in headers:
-        parts.append(_matching(headers["If-Match"]))
+        # `etags` drops any ETag that isn't in the node's format, so such an ETag never matches.
+        wanted = headers["If-Match"]
+        parts.append(Present() if wanted.strip() == "*" else OneOf(etags(wanted)))
     if "If-None-Match" in headers:
         if headers["If-None-Match"].strip() != "*":
             raise ParseError("`If-None-Match` of a write can only be `*`")
@@ -236,19 +230,12 @@ def condition(
     return All(tuple(parts)) if parts else None
 
 
-def at_version(number: float | msgspec.UnsetType) -> Simple | None:
-    """Convert an `ifVersion` to a write condition, or return None if it wasn't given."""
-    if isinstance(number, msgspec.UnsetType):
-        return None
+def at_version(number: float) -> Simple:
+    """Convert an `ifVersion` to a write condition."""
     # Accept a float such as 5.0, because JavaScript doesn't distinguish it from 5.
     if not 0 <= number <= MAX_VERSION or number != int(number):
         raise ParseError(f"`ifVersion` must be an integer from 0 to {MAX_VERSION}")
     return AtVersion(int(number)) if number else Absent()
-
-
-def _matching(header: str) -> Simple:
-    # `etags` drops any ETag that isn't in the node's format, so such an ETag never matches.
-    return Present() if header.strip() == "*" else OneOf(etags(header))
 
 
 def etags(header: str) -> frozenset[str]:
@@ -262,12 +249,7 @@ def etags(header: str) -> frozenset[str]:
     return frozenset(_find_etags(header))
 
 
-def is_form(request: HttpRequest) -> bool:
-    """Whether the request declares its body as a form."""
-    return media_type(request) == FORM_MEDIA_TYPE
-
-
-def form_write(request: HttpRequest) -> WriteBody:
+def _form_write(request: HttpRequest) -> WriteBody:
     """Parse a form that was posted to `/gossip/data`. Its `value` field becomes a JSON string.
 
     Raises a DRF exception if the form is invalid, or if the node has no tokens configured.
@@ -290,7 +272,7 @@ def form_write(request: HttpRequest) -> WriteBody:
         value=msgspec.Raw(msgspec.json.encode(fields["value"])),
         ttl=number(fields, "ttl"),
         if_version=number(fields, "ifVersion"),
-        copies=copies(fields),
+        copies=msgspec.UNSET if (count := copies(fields)) is None else count,
     )
 
 

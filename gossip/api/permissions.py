@@ -45,7 +45,7 @@ from gossip.conf import NodeSettings
 from gossip.conf.tokens import UNLIMITED, Right, Rights, tokens_file
 from gossip.core.errors import ConfigurationError
 from gossip.services import LIMITS, Change, Entry, Gap, Message, Subscription, WatchEnded
-from gossip.services.data import Listing, aslices_of
+from gossip.services.reads import Listing, aslices_of
 from gossip.utils.client_identity import Client
 
 BEARER_CHALLENGE = 'Bearer realm="gossip"'
@@ -267,7 +267,7 @@ def rights_of(request: HttpRequest) -> Rights:
 
 def require_right(request: HttpRequest, right: Right, subject: str) -> None:
     """Raise `OutOfScope` unless the request has this right for this key, topic or tag."""
-    rights = rights_of(request)
+    rights: Rights = request.META[_RIGHTS]
     if not rights.allows(right, subject):
         shown = subject[: LIMITS.key]
         key = shown if right in {"read", "write"} else None

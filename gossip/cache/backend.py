@@ -238,4 +238,4 @@ def _wait(async_name: str, write: Write[T]) -> T:
 
 
 async def _run(write: Write[T]) -> T:
-    return await dispatch.write(dispatch.running_node(), write())
+    return await dispatch.run_in_node_loop(dispatch.running_node(), write())

@@ -20,9 +20,10 @@ from weakref import WeakValueDictionary
 from gossip import services
 from gossip.cache.encoding import encode
 from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
-from gossip.services import Absent, Entry, OneOf, WriteRefused
+from gossip.services import Absent, Condition, Entry, OneOf, WriteRefused
 from gossip.services.batches import abatch_checked
-from gossip.services.data import adelete_existing, aset_checked
+from gossip.services.dispatch import run_in_node_loop, running_node
+from gossip.services.writes import read_and_delete
 
 EXPIRED: Final = -1
 ATTEMPTS: Final = 150
@@ -46,7 +47,7 @@ async def store(key: str, text: bytes, millis: int | None, copies: Copies | None
     if millis == EXPIRED:
         await delete(key, copies)
     else:
-        await aset_checked(key, text, None, millis, copies)
+        await _write(key, text, None, millis, copies)
 
 
 async def delete(key: str, copies: Copies | None, only_if: OneOf | None = None) -> bool:
@@ -55,7 +56,13 @@ async def delete(key: str, copies: Copies | None, only_if: OneOf | None = None) 
     This writes no tombstone for a missing key. Sites invalidate many keys that were never cached,
     and each tombstone would cost a write on every node and displace the records of real deletes.
     """
-    return await adelete_existing(key, only_if, copies)
+    node = running_node()
+    work = read_and_delete(node, key, only_if, copies, tombstone_absent=False)
+    try:
+        await run_in_node_loop(node, work)
+    except services.UnknownKey:
+        return False
+    return True
 
 
 async def batch(writes: list[KeyWrite], copies: Copies | None) -> None:
@@ -78,7 +85,7 @@ async def add(key: str, text: bytes, millis: int | None, copies: Copies | None) 
     # with `get()` right after `add()`.
     async def attempt(entry: Entry | None) -> bool:
         if entry is None and millis != EXPIRED:
-            await aset_checked(key, text, Absent(), millis, copies)
+            await _write(key, text, Absent(), millis, copies)
         return entry is None
 
     return await _update(key, attempt)
@@ -92,7 +99,7 @@ async def touch(key: str, millis: int | None, copies: Copies | None) -> bool:
             return False
         if millis == EXPIRED:
             return await delete(key, copies, _unchanged(entry))
-        await aset_checked(key, entry.value, _unchanged(entry), millis, copies)
+        await _write(key, entry.value, _unchanged(entry), millis, copies)
         return True
 
     return await _update(key, attempt)
@@ -114,7 +121,7 @@ async def incr(key: str, delta: int, copies: Copies | None) -> int:
         # Keep the exact expiry time. Passing the remaining TTL instead would postpone the expiry on
         # every increment, by the time that the write takes.
         millis = None if entry.expires_at is None else KEEP_EXPIRY
-        await aset_checked(key, encode(total), _unchanged(entry), millis, copies)
+        await _write(key, encode(total), _unchanged(entry), millis, copies)
         return total
 
     return await _update(key, attempt)
@@ -131,7 +138,7 @@ async def move(key: str, target: str, copies: Copies | None) -> None:
         expires_at = entry.expires_at
         millis = None if expires_at is None else max(1, expires_at - time.time_ns() // 1_000_000)
         # Write the copy before deleting the original, so that a failure in between loses nothing.
-        await aset_checked(target, entry.value, None, millis, copies)
+        await _write(target, entry.value, None, millis, copies)
         await delete(key, copies, _unchanged(entry))
 
     await _update(key, attempt)
@@ -160,3 +167,10 @@ async def _update(key: str, attempt: Callable[[Entry | None], Awaitable[T]]) -> 
         f"The update of {key!r} failed {ATTEMPTS} times, because other writes changed the key"
         " first. Nothing was changed. Try again, or spread the writes over several keys.",
     )
+
+
+async def _write(
+    key: str, text: bytes, only_if: Condition | None, millis: int | None, copies: Copies | None
+) -> None:
+    node = running_node()
+    await run_in_node_loop(node, node.write(key, text, only_if, millis, copies))

@@ -12,6 +12,7 @@ server and in the simulator, and the same seed always produces the same trace.
     health_sweep             checks the members and the links once a second
     frames                   decrypts, decodes and deduplicates incoming frames
     exchanges                dispatches the point-to-point messages between native nodes
+    client_rules             how reads and deletes are answered, and what a request waits for
     context                  what the components share: time, timers, the effect queue
     links, link_timing       the open connections, and their latency and throughput
     config, limits           settings and resource limits

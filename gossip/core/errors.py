@@ -116,3 +116,32 @@ class WriteUnanswered(GossipError):
 
     def __init__(self, why: str) -> None:
         super().__init__(f"{why}: the write may still happen")
+
+
+class Unavailable(GossipError):
+    """The node can't handle the call right now. Nothing was changed, and you can retry later.
+
+    For example, the node didn't respond in time, or it is new and still downloading the data. A new
+    node raises this exception instead of reporting that a key doesn't exist.
+    """
+
+
+class Unsure(Unavailable):
+    """The node can't tell whether a missing key exists in the cluster.
+
+    `reason` is `behind` if the node hasn't received all the data, or `damaged` if stored data is
+    corrupt.
+    """
+
+    def __init__(self, reason: str, detail: str) -> None:
+        super().__init__(detail)
+        self.reason = reason
+
+
+class Incomplete(Unsure):
+    """The node hasn't finished its initial sync, and doesn't expect to finish soon.
+
+    Either the node is provisional (no bootstrap peer has responded), or the sync has stalled. The
+    endpoints `/gossip/data`, `/gossip/data/:key` and `/gossip/state` still respond, but with a
+    `Gossip-Stale` header.
+    """

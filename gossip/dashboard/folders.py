@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from gossip.core.replica.entries import Entry
 from gossip.dashboard.queries import ROWS, TEXT, PageParams
 from gossip.dashboard.rows import EntryTableRow, entry_row
-from gossip.services.data import Listing, aslices_of
+from gossip.services.reads import Listing, aslices_of
 from gossip.utils.escaping import literal, visible
 
 SEPARATOR: Final = "/"

@@ -18,7 +18,7 @@ from gossip.core.errors import ConfigurationError
 from gossip.core.events import Restored, Started
 from gossip.core.node import Node
 from gossip.runtime.engine import Engine, EngineComponents, Loaded
-from gossip.runtime.interfaces import Committed, Failed
+from gossip.runtime.interfaces import OnCommit, OnFailure
 from gossip.runtime.timers import instant
 from gossip.stores.identity import resolve
 from gossip.stores.journal import DatabaseJournal
@@ -164,7 +164,7 @@ class DatabaseState:
         """
         self._given_up.set()
 
-    def journal(self, committed: Committed, failed: Failed) -> DatabaseJournal:
+    def journal(self, committed: OnCommit, failed: OnFailure) -> DatabaseJournal:
         """Return a journal that writes to the database in the epoch that `load` began."""
         return DatabaseJournal(
             committed, failed, epoch=self.epoch, alias=self._alias, node_id=self._config.node_id

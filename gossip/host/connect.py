@@ -16,13 +16,13 @@ import msgspec
 from django.conf import settings as django_settings
 
 from gossip.conf import NodeSettings
+from gossip.core.errors import Unavailable
 from gossip.host.redis import snapshot_cache
 from gossip.host.redis.backends import open_layer
 from gossip.host.redis.store_check import WorkerCheck
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, local_address
 from gossip.runtime import registry
-from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.tasks import cancel
 from gossip.utils.circumstances import NEEDS_THREADS, can_have_threads
 

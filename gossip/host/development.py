@@ -17,12 +17,11 @@ from django.conf import settings
 from django.db import connections
 
 from gossip.conf import NodeSettings
-from gossip.core.errors import GossipError
+from gossip.core.errors import GossipError, Unavailable
 from gossip.host.election import POLL_INTERVAL
 from gossip.host.launch import Role
 from gossip.host.runner import STOP_WITHIN, Runner
 from gossip.runtime import registry
-from gossip.runtime.interfaces import Unavailable
 from gossip.stores import sqlite
 from gossip.stores.lock import DirectoryTaken, EngineLock
 from gossip.stores.pinned_file import path_of

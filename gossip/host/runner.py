@@ -62,7 +62,7 @@ from gossip import background
 from gossip.conf import NodeSettings, data_dir
 from gossip.conf.loading import unread_dotenv
 from gossip.conf.tokens import tokens_file
-from gossip.core.errors import ConfigurationError, GossipError
+from gossip.core.errors import ConfigurationError, GossipError, Unavailable
 from gossip.core.stats import MemberView
 from gossip.host import announcing, connect, process
 from gossip.host.builder import EngineBuilder
@@ -76,7 +76,7 @@ from gossip.rpc.remote import RemoteNode
 from gossip.rpc.tag_follower import TagFollower
 from gossip.runtime import registry
 from gossip.runtime.engine import Engine
-from gossip.runtime.interfaces import DatabaseLost, Unavailable
+from gossip.runtime.interfaces import DatabaseLost
 from gossip.runtime.problems import register_problems
 from gossip.runtime.shared_tags import REPLACED_WITHIN, SharedTags, TagTable
 from gossip.runtime.tasks import Tasks, cancel, in_thread

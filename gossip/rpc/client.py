@@ -13,23 +13,14 @@ import msgspec
 from websockets.asyncio.client import ClientConnection, connect, unix_connect
 from websockets.exceptions import ConnectionClosed, ConnectionClosedOK, InvalidHandshake
 
-from gossip.core.errors import GossipError, WriteUnanswered
+from gossip.core.client_rules import SETTLE_WITHIN
+from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
 from gossip.core.health import Problem
 from gossip.core.stats import Overview
 from gossip.rpc import protocol
-from gossip.rpc.protocol import (
-    Method,
-    P,
-    SendBuffer,
-    Stream,
-    T,
-    WorkerInterface,
-    lag_tolerant_timeout,
-)
+from gossip.rpc.protocol import Method, P, SendBuffer, Stream, T, Worker, lag_tolerant_timeout
 from gossip.rpc.server import Address, authorization
 from gossip.rpc.snapshot import members_outdated
-from gossip.runtime.driver import SETTLE_WITHIN
-from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.tasks import Tasks, cancel
 from gossip.runtime.timers import instant
 from gossip.runtime.websocket import PING_INTERVAL, PING_TIMEOUT
@@ -59,11 +50,7 @@ It equals `RESPONSE_TIMEOUT`, because a busy worker delays handshakes as much as
 """
 RESTART_WITHIN: Final = 10.0
 """Seconds to allow for a new worker to start after a graceful stop, before logging an outage."""
-CACHED_METHODS: Final = {
-    WorkerInterface.vitals: 0.0,
-    WorkerInterface.overview: 0.0,
-    WorkerInterface.members: 10.0,
-}
+CACHED_METHODS: Final = {Worker.vitals: 0.0, Worker.overview: 0.0, Worker.members: 10.0}
 """Maps each method whose result is cached to the minimum number of seconds between refreshes.
 
 The cached results are served while the worker doesn't respond. The member list is refreshed less
@@ -196,7 +183,7 @@ class RpcClient:
             while True:
                 async with lag_tolerant_timeout(within):
                     response = protocol.decode_response(await connection.recv(decode=False))
-                if method is WorkerInterface.entries:
+                if method is Worker.entries:
                     self.partial = response.partial
                 if (item := protocol.result_of(method, self._result(response))) is None:
                     return
@@ -312,12 +299,10 @@ class RpcClient:
                             requested_at,
                             self._result(await session.request(method, ())),
                         )
-                        if method is WorkerInterface.members:
-                            self._listed_after = self.last(WorkerInterface.overview)
-                        if method is WorkerInterface.overview:
-                            self.skew = (
-                                self.last(WorkerInterface.overview).me.last_seen - instant().wall
-                            )
+                        if method is Worker.members:
+                            self._listed_after = self.last(Worker.overview)
+                        if method is Worker.overview:
+                            self.skew = self.last(Worker.overview).me.last_seen - instant().wall
         except (TimeoutError, GossipError) as error:
             session.give_up("the worker does not answer")
             if isinstance(error, TimeoutError):
@@ -335,9 +320,9 @@ class RpcClient:
         Only the member list is skipped: while `members_outdated` is false, and while the node is
         starting.
         """
-        if method is not WorkerInterface.members:
+        if method is not Worker.members:
             return False
-        then, now = self._listed_after, self.last(WorkerInterface.overview)
+        then, now = self._listed_after, self.last(Worker.overview)
         if then is not None and not members_outdated(then, now, monotonic() - self.kept_at(method)):
             return True
         # Skip the refresh while the node is starting. The node answers `members` only after its

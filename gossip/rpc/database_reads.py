@@ -14,12 +14,12 @@ from weakref import WeakKeyDictionary
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections
 
-from gossip.core.errors import ConfigurationError
+from gossip.core.errors import ConfigurationError, Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.steps import STEP_BYTES
 from gossip.rpc.protocol import WORKER
-from gossip.runtime.interfaces import NO_LOOP, STEP, Unavailable
-from gossip.runtime.timers import instant
+from gossip.runtime.interfaces import STEP
+from gossip.runtime.readers import SynchronousReader
 from gossip.stores.damage import gap
 from gossip.stores.loading import Contents, contents, load_entries, load_entry
 from gossip.stores.sqlite import is_read_only
@@ -182,29 +182,28 @@ def _file_identity(alias: str) -> object:
     return None
 
 
-class DirectReads:
+class DirectReads(SynchronousReader):
     """Implements `NodeReader` by querying the database in the caller's thread.
 
     This is for processes that can't use a background thread. Reads raise `Unavailable` if a row is
     damaged, or if the database may be missing a requested key.
     """
 
-    loop: Final = NO_LOOP
-    stale: Final = WORKER
-    partial: Final = False
+    stale = WORKER
 
     def __init__(self, alias: str) -> None:
         self._alias = alias
 
-    def peek(self, key: str) -> tuple[bool, Entry | None]:
-        return True, self.peek_many([key]).get(key)
+    def get_now(self, keys: list[str]) -> list[Entry | None]:
+        return self.read_now(lambda: [_get(self._alias, key) for key in keys])
 
-    def peek_many(self, keys: list[str]) -> dict[str, Entry]:
-        found = self.read_now(lambda: [_get(self._alias, key) for key in keys])
-        now = instant().wall
-        return {entry.key: entry for entry in found if entry is not None and entry.lasts(now)}
-
-    async def entries(self, prefix: str, after: str, **_hints: bool) -> AsyncIterator[list[Entry]]:
+    async def entries(
+        self,
+        prefix: str = "",
+        after: str = "",
+        *,
+        live: bool = False,  # noqa: ARG002  # see `_step`
+    ) -> AsyncIterator[list[Entry]]:
         while step := self.read_now(partial(_step, self._alias, prefix, after)):
             yield step
             after = step[-1].key

@@ -12,9 +12,10 @@ from websockets.asyncio.client import ClientConnection
 from websockets.exceptions import ConnectionClosed
 
 from gossip.consumers import SERVICE_RESTART, TRY_AGAIN_LATER
+from gossip.core.errors import Unavailable
 from gossip.rpc import protocol
 from gossip.rpc.client import RpcClient
-from gossip.runtime.interfaces import OpenLink, Unavailable, Wire
+from gossip.runtime.interfaces import OpenLink, Wire
 from gossip.runtime.tasks import Tasks
 
 WORKER_TIMEOUT: Final = 10.0

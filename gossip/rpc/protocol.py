@@ -36,13 +36,21 @@ from websockets.asyncio.connection import Connection
 from websockets.exceptions import ConnectionClosed
 from websockets.protocol import State
 
-from gossip.core.errors import GossipError, WriteRefused, WriteUnanswered, WriteUnconfirmed
+from gossip.core.errors import (
+    GossipError,
+    Incomplete,
+    Unavailable,
+    Unsure,
+    WriteRefused,
+    WriteUnanswered,
+    WriteUnconfirmed,
+)
 from gossip.core.health import Mark
 from gossip.core.replica.entries import Entry
-from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.change_counters import Location
-from gossip.runtime.interfaces import Incomplete, NodeInterface, Unavailable, Unsure
+from gossip.runtime.interfaces import NodeInterface
 from gossip.runtime.listeners import Gap, Message, Topics
+from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.tasks import Tasks
 from gossip.runtime.watch import Change, ChangeFilter, WatchEnded, WatchRefused
 
@@ -89,7 +97,7 @@ class ChangeBatch(msgspec.Struct, frozen=True, array_like=True):
     changes: list[Change]
 
 
-class WorkerInterface(NodeInterface, Protocol):
+class Worker(NodeInterface, Protocol):
     """The methods that other processes can call in the worker."""
 
     async def counters(self) -> Location | None:
@@ -109,9 +117,9 @@ class WorkerInterface(NodeInterface, Protocol):
 
 P = ParamSpec("P")
 T = TypeVar("T")
-Method: TypeAlias = Callable[Concatenate[WorkerInterface, P], Coroutine[Any, Any, T]]
-"""A coroutine method of `WorkerInterface`, such as `WorkerInterface.write`."""
-Stream: TypeAlias = Callable[Concatenate[WorkerInterface, P], AsyncIterator[T]]
+Method: TypeAlias = Callable[Concatenate[Worker, P], Coroutine[Any, Any, T]]
+"""A coroutine method of `Worker`, such as `Worker.write`."""
+Stream: TypeAlias = Callable[Concatenate[Worker, P], AsyncIterator[T]]
 
 
 class RpcRequest(msgspec.Struct, frozen=True, array_like=True):
@@ -179,7 +187,7 @@ decode_responses: Final = msgspec.msgpack.Decoder(list[RpcResponse]).decode
 
 @cache
 def _hint_names(method: str) -> list[str]:
-    return getfullargspec(getattr(WorkerInterface, method)).kwonlyargs
+    return getfullargspec(getattr(Worker, method)).kwonlyargs
 
 
 @cache
@@ -188,7 +196,7 @@ def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpac
 
     For a streaming method, the second decoder reads one item of the stream.
     """
-    kinds = get_type_hints(getattr(WorkerInterface, method))
+    kinds = get_type_hints(getattr(Worker, method))
     result = kinds.pop("return")
     for name in _hint_names(method):
         del kinds[name]
@@ -204,7 +212,7 @@ def _decoders(method: str) -> tuple[msgspec.msgpack.Decoder[Any], msgspec.msgpac
 def call(
     number: int, method: Callable[..., object], arguments: tuple[object, ...], **hints: object
 ) -> RpcRequest:
-    """Return the message that calls a method of `WorkerInterface`."""
+    """Return the message that calls a method of `Worker`."""
     return RpcRequest(number, method.__name__, msgspec.Raw(encode(arguments)), hints)
 
 

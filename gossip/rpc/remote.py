@@ -9,6 +9,8 @@ from time import monotonic, monotonic_ns
 
 import msgspec
 
+from gossip.core.client_rules import CATCH_UP_WITHIN
+from gossip.core.errors import Unavailable, Unsure
 from gossip.core.events import Copies, KeyWrite
 from gossip.core.health import Mark, Problem
 from gossip.core.replica.conditions import Condition
@@ -18,21 +20,21 @@ from gossip.core.user_messages import Outgoing
 from gossip.rpc.client import NO_WORKER, RESPONSE_TIMEOUT, RpcClient
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.forwarding import ForwardingHub
-from gossip.rpc.protocol import WORKER, Method, P, T, WorkerInterface
+from gossip.rpc.protocol import WORKER, Method, P, T, Worker
 from gossip.rpc.read_cache import ReadCache
 from gossip.rpc.server import Address
 from gossip.rpc.snapshot import ClusterSnapshot
 from gossip.rpc.subscriptions import RemoteListeners, RemoteWatches
-from gossip.runtime.backpressure import Written
 from gossip.runtime.change_counters import CounterReader
 from gossip.runtime.history import Record
-from gossip.runtime.in_process import CATCH_UP_WITHIN, STEPS_AT_ONCE
+from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.instruments import Vitals
-from gossip.runtime.interfaces import STEP, Hub, NodeInterface, Unavailable, Unsure
+from gossip.runtime.interfaces import STEP, Hub, NodeInterface
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.write_queue import Written
 
 BLOCK_WITHIN = 1.0
 """Seconds that a synchronous read may block the event loop while it waits for the worker."""
@@ -65,7 +67,7 @@ class RemoteNode:
         self._kept_streams = asyncio.Semaphore(KEPT_STREAMS)
         self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
         self._hub = ForwardingHub(self.client)
-        self._loop = asyncio.get_running_loop()
+        self.loop = asyncio.get_running_loop()
         self._watches = RemoteWatches(self.client)
         self._listeners = RemoteListeners(self.client)
         self._cache: tuple[object, ReadCache | None] = None, None
@@ -131,15 +133,11 @@ class RemoteNode:
     def reasons(self) -> tuple[str, ...]:
         if not self.client.connected:
             return (Problem.WORKER.reason(self.client.last_error),)
-        if self.client.last(WorkerInterface.vitals).ready:
+        if self.client.last(Worker.vitals).ready:
             return ()
-        return self.client.last(WorkerInterface.overview).readiness_reasons or ("not serving",)
+        return self.client.last(Worker.overview).readiness_reasons or ("not serving",)
 
     # `NodeInterface`
-
-    @property
-    def loop(self) -> asyncio.AbstractEventLoop:
-        return self._loop
 
     @property
     def ready(self) -> bool:
@@ -147,7 +145,7 @@ class RemoteNode:
 
     @property
     def stale_for(self) -> float:
-        if not self.client.connected and self._snapshot_is_newer(WorkerInterface.overview):
+        if not self.client.connected and self._snapshot_is_newer(Worker.overview):
             return monotonic() - self._snapshot_at
         return self.client.silent_for
 
@@ -239,8 +237,8 @@ class RemoteNode:
     async def _get(self, keys: list[str]) -> list[Entry | None]:
         if len(keys) == 1:
             # Use `get` for a single key, because workers of earlier releases have no `get_many`.
-            return [await self._call_if_connected(WorkerInterface.get, keys[0])]
-        return await self._call_if_connected(WorkerInterface.get_many, keys)
+            return [await self._call_if_connected(Worker.get, keys[0])]
+        return await self._call_if_connected(Worker.get_many, keys)
 
     async def _read_cache(self) -> ReadCache | None:
         """Return the read cache for the current connection to the worker, creating it if needed.
@@ -255,7 +253,7 @@ class RemoteNode:
             # the next read asks again.
             with suppress(Unavailable):
                 try:
-                    location = await self.client.call(WorkerInterface.counters)
+                    location = await self.client.call(Worker.counters)
                 except asyncio.CancelledError:
                     self._cache = None, None
                     raise
@@ -297,7 +295,7 @@ class RemoteNode:
             # instead. If the whole data directory was deleted, this listing may be an export that
             # rescues the last copy of the data.
             step, self.client.partial = await self.client.call(
-                WorkerInterface.step, prefix, after, live=live
+                Worker.step, prefix, after, live=live
             )
             if not step:
                 return
@@ -307,9 +305,7 @@ class RemoteNode:
             async with AsyncExitStack() as held:
                 keeps_stream = not self._kept_streams.locked()
                 await held.enter_async_context(self._kept_streams if keeps_stream else self._turns)
-                stream = self.client.stream(
-                    within, WorkerInterface.entries, prefix, after, live=live
-                )
+                stream = self.client.stream(within, Worker.entries, prefix, after, live=live)
                 await held.enter_async_context(aclosing(stream))
                 if keeps_stream:
                     async for step in stream:
@@ -321,21 +317,21 @@ class RemoteNode:
             after = step[-1].key
 
     async def members(self) -> list[MemberView]:
-        return await self._latest(WorkerInterface.members)
+        return await self._latest(Worker.members)
 
     async def find_members(self, wanted: MemberFilter) -> list[MemberView]:
         try:
-            return await self._call_if_connected(WorkerInterface.find_members, wanted)
+            return await self._call_if_connected(Worker.find_members, wanted)
         except Unavailable:
             # The worker is unreachable, or runs an earlier release without this method. Filter
             # locally.
             return wanted.select(await self.members())
 
     async def absent(self) -> list[MemberView]:
-        return await self._call_if_connected(WorkerInterface.absent)
+        return await self._call_if_connected(Worker.absent)
 
     async def overview(self) -> Overview:
-        found = await self._latest(WorkerInterface.overview)
+        found = await self._latest(Worker.overview)
         # Don't list a problem a second time in the wording of `/readyz`.
         own = (reason for reason in self.reasons if reason not in found.readiness_reasons)
         reasons = tuple(dict.fromkeys((*found.reasons, *own)))
@@ -345,10 +341,10 @@ class RemoteNode:
         return msgspec.structs.replace(found, me=me, reasons=reasons, stale=self.stale)
 
     async def vitals(self) -> Vitals:
-        return await self._latest(WorkerInterface.vitals)
+        return await self._latest(Worker.vitals)
 
     async def history(self, kind: str, before: int | None, limit: int | None) -> list[Record]:
-        return await self.client.call(WorkerInterface.history, kind, before, limit)
+        return await self.client.call(Worker.history, kind, before, limit)
 
     async def write(
         self,
@@ -358,24 +354,24 @@ class RemoteNode:
         lifetime: int | None = None,
         copies: Copies | None = None,
     ) -> Written[Entry]:
-        return await self.client.call(WorkerInterface.write, key, value, only_if, lifetime, copies)
+        return await self.client.call(Worker.write, key, value, only_if, lifetime, copies)
 
     async def batch(
         self, writes: list[KeyWrite], copies: Copies | None = None
     ) -> Written[list[Entry]]:
-        return await self.client.call(WorkerInterface.batch, writes, copies)
+        return await self.client.call(Worker.batch, writes, copies)
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
-        return await self.client.call(WorkerInterface.merge, entries, copies)
+        return await self.client.call(Worker.merge, entries, copies)
 
     async def ask_for_links(self) -> None:
-        await self.client.call(WorkerInterface.ask_for_links)
+        await self.client.call(Worker.ask_for_links)
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
-        await self.client.call(WorkerInterface.tag, name, value, lifetime)
+        await self.client.call(Worker.tag, name, value, lifetime)
 
     async def forget(self, node_id: str) -> None:
-        await self.client.call(WorkerInterface.forget, node_id)
+        await self.client.call(Worker.forget, node_id)
 
     async def _latest(self, method: Method[[], T]) -> T:
         try:
@@ -421,7 +417,7 @@ class RemoteNode:
         return self._watches.counts
 
     async def send(self, messages: list[Outgoing]) -> None:
-        await self.client.call(WorkerInterface.send, messages)
+        await self.client.call(Worker.send, messages)
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
         return await self._listeners.listen(topics, reader)

@@ -21,12 +21,12 @@ from websockets.exceptions import ConnectionClosed
 from websockets.http11 import Request, Response
 
 from gossip.conf import NodeSettings
-from gossip.core.errors import ConfigurationError, GossipError, WriteUnanswered
+from gossip.core.errors import ConfigurationError, GossipError, Unavailable, WriteUnanswered
 from gossip.core.replica.entries import Entry
 from gossip.rpc import protocol, settings_check, tag_follower
 from gossip.rpc.protocol import SendBuffer
 from gossip.runtime.change_counters import ChangeCounters, Location
-from gossip.runtime.interfaces import Hub, NodeInterface, Unavailable
+from gossip.runtime.interfaces import Hub, NodeInterface
 from gossip.runtime.listeners import Gap, Message, Topics
 from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel

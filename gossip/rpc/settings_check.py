@@ -21,11 +21,11 @@ from websockets.exceptions import ConnectionClosed
 
 from gossip.conf import NodeSettings
 from gossip.conf.variables import Digests, differing, engine_digests
+from gossip.core.errors import Unavailable
 from gossip.core.health import Problem
 from gossip.rpc import protocol
 from gossip.rpc.tag_follower import Upstream
 from gossip.runtime.config_reload import RELOAD_INTERVAL
-from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.problems import register_problems, unregister_problems
 from gossip.runtime.tasks import in_thread
 from gossip.utils.log import get_logger

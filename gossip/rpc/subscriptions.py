@@ -11,11 +11,11 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
+from gossip.core.client_rules import CATCH_UP_WITHIN
+from gossip.core.errors import Unavailable
 from gossip.rpc.client import RESPONSE_TIMEOUT, RpcClient
-from gossip.rpc.protocol import WorkerInterface, lag_tolerant_timeout
+from gossip.rpc.protocol import Worker, lag_tolerant_timeout
 from gossip.runtime import listeners
-from gossip.runtime.in_process import CATCH_UP_WITHIN
-from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.watch import (
     Change,
@@ -144,7 +144,7 @@ class RemoteWatches(_Subscriptions[Change]):
 
         The worker buffers recent changes, so a watch can be resumed from a different process.
         """
-        batches = self._client.stream(None, WorkerInterface.changes, interest, after)
+        batches = self._client.stream(None, Worker.changes, interest, after)
         first = await self._begin(interest, batches)
         missed: list[Change] | None = [] if first.resumed else None
         watch = Watch(interest, first.start, self._leave, reader=reader, missed=missed)
@@ -165,7 +165,7 @@ class RemoteListeners(_Subscriptions[Message | Gap]):
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
         """Subscribe to the messages that match `topics`, to be read in the event loop `reader`."""
-        batches = self._client.stream(None, WorkerInterface.messages, topics)
+        batches = self._client.stream(None, Worker.messages, topics)
         await self._begin(topics, batches)
         listener = listeners.MessageSubscription(
             topics, self._leave, reader=reader, bound=listeners.QUEUED

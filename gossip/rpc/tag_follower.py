@@ -19,9 +19,9 @@ import msgspec
 from websockets.asyncio.connection import Connection
 from websockets.exceptions import ConnectionClosed
 
+from gossip.core.errors import Unavailable
 from gossip.rpc import protocol
 from gossip.rpc.protocol import lag_tolerant_timeout
-from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.shared_tags import SharedTags, TagTable
 from gossip.runtime.tasks import cancel
 from gossip.utils.log import get_logger

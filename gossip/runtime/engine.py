@@ -27,7 +27,7 @@ from gossip.runtime.driver import Core, Driver, JournalFactory
 from gossip.runtime.history import Record
 from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Vitals
-from gossip.runtime.interfaces import Dialer, Fetcher, Hub, NodeInterface, OwnershipGuard, TakenOver
+from gossip.runtime.interfaces import Dialer, Fetcher, Hub, OwnershipGuard, TakenOver
 from gossip.runtime.problems import process_problems
 from gossip.runtime.shared_tags import SharedTags
 from gossip.runtime.tasks import Tasks, cancel, in_thread
@@ -79,10 +79,12 @@ class EngineComponents:
 class Engine:
     """Manages the life cycle of one node, together with its driver and its database."""
 
+    interface: InProcessNode
+    """The node's interface for `gossip.services`. Available after `prepare`."""
+
     def __init__(self, components: EngineComponents) -> None:
         self._components = components
         self._driver: Driver | None = None
-        self._interface: InProcessNode | None = None
         self._started: Started | None = None
         self._driver_task: asyncio.Task[None] | None = None
         self._journal_task: asyncio.Task[None] | None = None
@@ -102,13 +104,6 @@ class Engine:
     def hub(self) -> Hub:
         """Where transports register their connections. Available after `prepare`."""
         return self._prepared
-
-    @property
-    def interface(self) -> NodeInterface:
-        """The node's interface for `gossip.services`. Available after `prepare`."""
-        if self._interface is None:
-            raise RuntimeError("the engine is not prepared")
-        return self._interface
 
     @property
     def counters(self) -> ChangeCounters:
@@ -193,7 +188,7 @@ class Engine:
             copies=self._components.copies,
         )
         self._driver.recorder.history.restore(step.history)
-        self._interface = InProcessNode(node, self._driver, self, self._components.offline_dir)
+        self.interface = InProcessNode(node, self._driver, self, self._components.offline_dir)
 
     def share(
         self,
@@ -208,8 +203,7 @@ class Engine:
         """
         self._prepared.guard = guard
         self._extra_reasons = extra_reasons
-        if self._interface is not None:
-            self._interface.extend_vitals = extend_vitals
+        self.interface.extend_vitals = extend_vitals
 
     async def begin(self, *, development: bool = False) -> None:
         """Start the node. The port that its peers connect to must be bound already.

@@ -11,37 +11,40 @@ from typing import Protocol
 
 import msgspec
 
-from gossip.core.errors import WriteRefused
+from gossip.core import client_rules
+from gossip.core.errors import Unsure, WriteRefused
 from gossip.core.events import Copies, ForgetRequested, KeyWrite, LinksWanted, TagRequested
-from gossip.core.members.reconnect import START_TIMEOUT
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.replica import unsure_text
 from gossip.core.replica.steps import BULK_BYTES, STEP_BYTES, in_steps
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
-from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.driver import Core, Driver
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Vitals, resident_memory
-from gossip.runtime.interfaces import STEP, Incomplete, Unsure
+from gossip.runtime.interfaces import STEP
 from gossip.runtime.listeners import Listener, Topics
+from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.write_queue import Written
 
-CATCH_UP_WITHIN = 3.0
-"""Seconds that a request waits for the node's initial sync.
-
-That is enough to download a small data set, or to find out that the cluster has no data.
-"""
 STEPS_AT_ONCE = 4
 """The most chunks that all `entries` iterators together yield in one event loop iteration.
 
 Processing a chunk takes about a millisecond. The limit keeps event loop iterations short, because a
 response to a health check or to a peer needs several iterations.
 """
-_POLL = 0.02
+
+_check_encodable = msgspec.msgpack.encode
+"""Raises an exception in the caller if a request contains an object that can't be encoded.
+
+`gossip.services` converts its arguments to plain types, so this catches only what it missed. The
+same exception inside the driver would stop the node, because the core's state might be half changed
+by then.
+"""
 
 
 class EngineStatus(Protocol):
@@ -66,6 +69,8 @@ class InProcessNode:
     If the node serves a backup read-only, `offline_dir` is the backup's data directory.
     """
 
+    stale_for = 0.0
+
     def __init__(
         self, node: Core, driver: Driver, owner: EngineStatus, offline_dir: str = ""
     ) -> None:
@@ -73,7 +78,7 @@ class InProcessNode:
         self._driver = driver
         self._owner = owner
         self._offline_dir = offline_dir
-        self._loop = asyncio.get_running_loop()
+        self.loop = asyncio.get_running_loop()
         self._stale: tuple[int, str | None] = -1, None
         self._turns = asyncio.Semaphore(STEPS_AT_ONCE)
         self._cpu_seconds_at_start = process_time()
@@ -81,16 +86,8 @@ class InProcessNode:
         """A hook that adds information about the node's other processes to its metrics."""
 
     @property
-    def loop(self) -> asyncio.AbstractEventLoop:
-        return self._loop
-
-    @property
     def ready(self) -> bool:
         return self._owner.ready
-
-    @property
-    def stale_for(self) -> float:
-        return 0.0
 
     @property
     def stale(self) -> str | None:
@@ -105,27 +102,15 @@ class InProcessNode:
         return self._node.partial
 
     async def get(self, key: str) -> Entry | None:
-        entry = self._node.get(key)
-        if self._is_sure(key) or _is_live(entry):
-            return entry
-        await self._wait_for_catch_up()
-        return self._get_or_refuse(key)
+        try:
+            return client_rules.read(self._node, key, instant().wall)
+        except Unsure:
+            await self._wait(client_rules.initial_sync(self._node))
+        return client_rules.read(self._node, key, instant().wall)
 
     def get_now(self, keys: list[str]) -> list[Entry | None]:
-        return [self._get_or_refuse(key) for key in keys]
-
-    def _get_or_refuse(self, key: str) -> Entry | None:
-        entry = self._node.get(key)
-        if self._is_sure(key) or _is_live(entry):
-            return entry
-        if reason := self._node.unsure(key):
-            raise Unsure(reason, unsure_text(reason, key))
-        why = f"this node has not caught up with its cluster ({self._node.unready})"
-        raise Incomplete("behind", why)
-
-    def _is_sure(self, key: str) -> bool:
-        """Whether a key that is absent here can be reported as absent in the cluster."""
-        return self._node.caught_up and not self._node.unsure(key)
+        wall = instant().wall
+        return [client_rules.read(self._node, key, wall) for key in keys]
 
     async def get_many(self, keys: list[str]) -> list[Entry | None]:
         found: list[Entry | None] = []
@@ -140,17 +125,17 @@ class InProcessNode:
     def peek(self, key: str) -> tuple[bool, Entry | None]:
         sequence = self._driver.sequence
         entry = self._node.get(key)
-        if _is_live(entry):
+        if entry is not None and entry.lasts(instant().wall):
             # While the node is applying a commit, return False to tell the caller not to use this
             # entry. The caller could otherwise see one key of a batch before the others are
             # applied.
             return not self._driver.merging, entry
         # Don't trust a missing key until the node has handled its start event. Before that, the
         # node doesn't know whether its data is incomplete or corrupt.
-        sure = sequence > 0 and self._is_sure(key)
+        sure = sequence > 0 and self._node.caught_up and not self._node.unsure(key)
         # Trust a missing key only if the node handled no event during the read (`sequence` is even
         # and unchanged). Otherwise, the node may have received the key and finished its initial
-        # sync between our lookup and the `_is_sure` check.
+        # sync between our lookup and the check above.
         return sure and sequence % 2 == 0 and sequence == self._driver.sequence, None
 
     def peek_many(self, keys: list[str]) -> dict[str, Entry] | None:
@@ -163,18 +148,15 @@ class InProcessNode:
                 found[key] = entry
         return found
 
-    async def _wait_while(self, condition: Callable[[], bool], within: float) -> None:
-        deadline = self._loop.time() + within
+    async def _wait(self, wait: client_rules.Wait) -> None:
+        deadline = self.loop.time() + wait.within
         # Give up as soon as shutdown begins, so that the request gets a response before the server
         # closes its connection.
-        while condition() and self._driver.accepting and self._loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
-            await asyncio.sleep(_POLL)
-
-    async def _wait_for_catch_up(self) -> None:
-        await self._wait_while(lambda: self._node.catching_up, CATCH_UP_WITHIN)
+        while wait.condition() and self._driver.accepting and self.loop.time() < deadline:  # noqa: ASYNC110  # there is no event to wait for
+            await asyncio.sleep(client_rules.POLL)
 
     async def _wait_until_sure(self) -> None:
-        await self._wait_for_catch_up()
+        await self._wait(client_rules.initial_sync(self._node))
         if reason := self._node.unsure():
             raise Unsure(reason, unsure_text(reason, None))
 
@@ -205,19 +187,16 @@ class InProcessNode:
             await self._turns.acquire()
             # Schedule the release before yielding. If it came after the `yield`, a client that
             # stops reading would hold the semaphore forever.
-            self._loop.call_soon(self._turns.release)
+            self.loop.call_soon(self._turns.release)
             yield step
             await asyncio.sleep(0)
 
-    async def _wait_for_first_dials(self) -> None:
-        await self._wait_while(lambda: self._node.starting, START_TIMEOUT + _POLL)
-
     async def members(self) -> list[MemberView]:
-        await self._wait_for_first_dials()
+        await self._wait(client_rules.first_connections(self._node))
         return self._node.members()
 
     async def find_members(self, wanted: MemberFilter) -> list[MemberView]:
-        await self._wait_for_first_dials()
+        await self._wait(client_rules.first_connections(self._node))
         return self._node.find_members(wanted)
 
     async def absent(self) -> list[MemberView]:
@@ -240,11 +219,11 @@ class InProcessNode:
                 commits=driver.journal.commit_seconds.read(),
                 backlog=driver.journal.backlog,
                 journal_failing=driver.journal.error is not None,
-                writes_waiting=driver.writes_waiting,
+                writes_waiting=len(driver.write_queue),
                 events_waiting=driver.events_waiting,
                 outbound_waiting=driver.outbound_waiting,
-                sends_waiting=len(driver.senders),
-                sends_refused=driver.senders.refused,
+                sends_waiting=len(driver.message_queue),
+                sends_refused=driver.message_queue.refused,
                 resident_memory=resident_memory(),
                 cpu_seconds=process_time() - self._cpu_seconds_at_start,
             )
@@ -257,7 +236,8 @@ class InProcessNode:
         self._driver.enqueue(LinksWanted())
 
     async def tag(self, name: str, value: str | None, lifetime: int | None) -> None:
-        self._check_writable()
+        if self._offline_dir:
+            raise WriteRefused("offline", f"this is what {self._offline_dir} holds, to be read")
         _check_encodable((name, value, lifetime))
         await self._driver.tag(TagRequested(name, value, lifetime))
 
@@ -272,39 +252,30 @@ class InProcessNode:
         lifetime: int | None = None,
         copies: Copies | None = None,
     ) -> Written[Entry]:
-        self._check_writable()
-        if only_if is not None:
-            await self._wait_for_catch_up()
-        writes = (KeyWrite(key, value, only_if, lifetime),)
-        written = await self._write(writes, copies)
+        written = await self._submit([KeyWrite(key, value, only_if, lifetime)], copies)
         return Written(written.result[0], written.copies)
 
     async def batch(
         self, writes: list[KeyWrite], copies: Copies | None = None
     ) -> Written[list[Entry]]:
-        self._check_writable()
-        if any(write.only_if is not None or write.skip_absent for write in writes):
-            await self._wait_for_catch_up()
-        written = await self._write(writes, copies)
+        written = await self._submit(writes, copies)
         return Written(list(written.result), written.copies)
 
     async def merge(self, entries: list[Entry], copies: Copies | None = None) -> Written[int]:
-        self._check_writable()
-        written = await self._write(entries, copies)
+        written = await self._submit(entries, copies)
         return Written(len(written.result), written.copies)
 
-    async def _write(
+    async def _submit(
         self, writes: Sequence[KeyWrite | Entry], copies: Copies | None
     ) -> Written[tuple[Entry, ...]]:
-        _check_encodable(writes)
-        writers = self._driver.writers
-        if self._node.starting and (copies or writers.copies) != 1:
-            await self._wait_for_first_dials()
-        return await writers.write(writes, copies)
-
-    def _check_writable(self) -> None:
+        """Wait until the node can decide on these writes, queue them, and return its reply."""
         if self._offline_dir:
             raise WriteRefused("offline", f"this is what {self._offline_dir} holds, to be read")
+        _check_encodable(writes)
+        queue = self._driver.write_queue
+        for wait in client_rules.waits_before_write(self._node, writes, copies or queue.copies):
+            await self._wait(wait)
+        return await queue.write(writes, copies)
 
     async def watch(
         self, interest: ChangeFilter, after: str | None, reader: asyncio.AbstractEventLoop
@@ -320,8 +291,8 @@ class InProcessNode:
         if self._offline_dir:
             raise SendRefused("offline", f"this is what {self._offline_dir} holds, to be read")
         _check_encodable(messages)
-        await self._wait_for_first_dials()
-        await self._driver.senders.send(messages)
+        await self._wait(client_rules.first_connections(self._node))
+        await self._driver.message_queue.send(messages)
 
     async def listen(self, topics: Topics, reader: asyncio.AbstractEventLoop) -> Listener:
         return self._driver.listeners.listen(topics, reader)
@@ -329,17 +300,3 @@ class InProcessNode:
     @property
     def listener_counts(self) -> WatchCounts:
         return self._driver.listeners.counts
-
-
-def _check_encodable(request: object) -> None:
-    """Raise an exception in the caller if a request contains an object that can't be encoded.
-
-    `gossip.services` converts its arguments to plain types, so this catches only what it missed.
-    The same exception inside the driver would stop the node, because the core's state might be
-    half changed by then.
-    """
-    msgspec.msgpack.encode(request)
-
-
-def _is_live(entry: Entry | None) -> bool:
-    return entry is not None and entry.lasts(instant().wall)

@@ -20,12 +20,12 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import Outgoing
-from gossip.runtime.backpressure import Written
 from gossip.runtime.history import Record
 from gossip.runtime.instruments import Histogram, Vitals
 from gossip.runtime.listeners import Listener, Topics
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.write_queue import Written
 
 STEP: Final = 500
 """The maximum number of entries in one chunk (a "step") that `NodeInterface.entries` yields."""
@@ -178,50 +178,14 @@ class OwnershipGuard(Protocol):
         """
 
 
-Committed = Callable[[tuple[RequestId, ...]], None]
-Failed = Callable[[tuple[RequestId, ...], str], None]
-
-NO_LOOP: Final = object()
-"""The value of `NodeInterface.loop` for read-only implementations that run in the caller's thread.
-
-They need no event loop: `peek` always gives a definite answer, and `entries` never suspends.
-"""
+OnCommit = Callable[[tuple[RequestId, ...]], None]
+"""What a journal calls with the requests that it has saved."""
+OnFailure = Callable[[tuple[RequestId, ...], str], None]
+"""What a journal calls with the requests that it couldn't save, and the database's error."""
 
 
-class Unavailable(GossipError):
-    """The node can't handle the call right now. Nothing was changed, and you can retry later.
-
-    For example, the node didn't respond in time, or it is new and still downloading the data. A new
-    node raises this exception instead of reporting that a key doesn't exist.
-    """
-
-
-class Unsure(Unavailable):
-    """The node can't tell whether a missing key exists in the cluster.
-
-    `reason` is `behind` if the node hasn't received all the data, or `damaged` if stored data is
-    corrupt.
-    """
-
-    def __init__(self, reason: str, detail: str) -> None:
-        super().__init__(detail)
-        self.reason = reason
-
-
-class Incomplete(Unsure):
-    """The node hasn't finished its initial sync, and doesn't expect to finish soon.
-
-    Either the node is provisional (no bootstrap peer has responded), or the sync has stalled. The
-    endpoints `/gossip/data`, `/gossip/data/:key` and `/gossip/state` still respond, but with a
-    `Gossip-Stale` header.
-    """
-
-
-class NodeInterface(Protocol):
-    """The interface through which `gossip.services` uses the node.
-
-    Use the coroutines, the iterators and `watch` only in `loop`. `ready`, `stale_for` and the
-    `_counts` properties return immediately, and can be read from any thread.
+class NodeReader(Protocol):
+    """The interface through which `gossip.services` reads keys, from a node or from its database.
 
     A read that begins after this node acknowledged a write to any client sees that write, or a
     later write to the same key. Reads never see a local write that isn't durable yet. Consecutive
@@ -238,23 +202,10 @@ class NodeInterface(Protocol):
     """
 
     @property
-    def loop(self) -> asyncio.AbstractEventLoop:
-        """The event loop in which to use the node."""
+    def loop(self) -> asyncio.AbstractEventLoop | None:
+        """The event loop in which to use the coroutines and the iterators.
 
-    @property
-    def ready(self) -> bool:
-        """Whether the node should receive requests from clients. See `Engine.ready`."""
-
-    @property
-    def stale_for(self) -> float:
-        """Seconds since the worker last responded to this process, or 0 while it is responding.
-
-        The worker is the process that runs the node. In the worker itself, this is always 0. If the
-        worker saved a status snapshot after its last response, the time is counted from that
-        snapshot.
-
-        While the worker is unresponsive, reads fall back to the database, so they may miss
-        expirations and changes from peers.
+        It is None if they never suspend, so that they can run in the caller's thread.
         """
 
     @property
@@ -315,6 +266,34 @@ class NodeInterface(Protocol):
         Pass `live=True` if you don't need tombstones, so that the node can skip them. You must
         still filter the result. It can include expired entries and keys that were just deleted, and
         it includes all tombstones if it comes from the database or from a worker before 0.10.
+        """
+
+
+class NodeInterface(NodeReader, Protocol):
+    """The interface through which `gossip.services` uses the node.
+
+    Use the coroutines, the iterators and `watch` only in `loop`. `ready`, `stale_for` and the
+    `_counts` properties return immediately, and can be read from any thread.
+    """
+
+    @property
+    def loop(self) -> asyncio.AbstractEventLoop:
+        """The event loop in which to use the node."""
+
+    @property
+    def ready(self) -> bool:
+        """Whether the node should receive requests from clients. See `Engine.ready`."""
+
+    @property
+    def stale_for(self) -> float:
+        """Seconds since the worker last responded to this process, or 0 while it is responding.
+
+        The worker is the process that runs the node. In the worker itself, this is always 0. If the
+        worker saved a status snapshot after its last response, the time is counted from that
+        snapshot.
+
+        While the worker is unresponsive, reads fall back to the database, so they may miss
+        expirations and changes from peers.
         """
 
     async def members(self) -> list[MemberView]:

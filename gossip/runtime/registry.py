@@ -10,7 +10,7 @@ import asyncio
 import os
 from typing import Protocol
 
-from gossip.runtime.interfaces import Hub, NodeInterface
+from gossip.runtime.interfaces import Hub, NodeInterface, NodeReader
 
 
 class NodeHandle(Protocol):
@@ -36,7 +36,7 @@ class Fallback:
         """Return a node that is already running, for example in another process, or None."""
         return None
 
-    def reader(self) -> NodeInterface | None:
+    def reader(self) -> NodeReader | None:
         """Return read-only access to the stored entries when no node is running, if possible."""
         return None
 

@@ -13,9 +13,9 @@ from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.wire.encoding import encode_entry
 from gossip.core.wire.export_lines import decode_line
-from gossip.runtime.backpressure import Written
 from gossip.runtime.interfaces import STEP
-from gossip.services import data, dispatch
+from gossip.runtime.write_queue import Written
+from gossip.services import dispatch, reads
 from gossip.services.validation import (
     LIMITS,
     checked_condition,
@@ -142,7 +142,7 @@ async def abatch_checked(
 ) -> Written[list[Entry | None]]:
     """Write a batch that is already known to be valid, within the limits and free of duplicates."""
     node = dispatch.running_node()
-    written = await dispatch.write(node, node.batch(writes, copies))
+    written = await dispatch.run_in_node_loop(node, node.batch(writes, copies))
     by_key = {entry.key: entry for entry in written.result}
     return Written([by_key.get(write.key) for write in writes], written.copies)
 
@@ -210,14 +210,17 @@ def merge(entries: Iterable[Entry | bytes | msgspec.Raw], *, copies: Copies | No
         'Back soon'
     """
     checked = _checked_entries(entries), checked_copies(copies)
-    return dispatch.wait("amerge", lambda: _merge(*checked), WriteUnanswered).result
+    node = dispatch.running_node()
+    return dispatch.wait("amerge", lambda: node.merge(*checked), WriteUnanswered, node).result
 
 
 async def amerge_counted(
     entries: Iterable[Entry | bytes | msgspec.Raw], copies: object
 ) -> Written[int]:
     """Merge entries, and return how many were newer and how many nodes stored them."""
-    return await _merge(_checked_entries(entries), checked_copies(copies))
+    checked = _checked_entries(entries), checked_copies(copies)
+    node = dispatch.running_node()
+    return await dispatch.run_in_node_loop(node, node.merge(*checked))
 
 
 async def adelete_prefix(
@@ -245,7 +248,7 @@ async def adelete_prefix(
 
     # Collect keys into full batches instead of deleting each chunk of the listing. When values are
     # large, a chunk may contain only one key.
-    async for entry in data.aentries(prefix=_checked_prefix(prefix)):
+    async for entry in reads.aentries(prefix=_checked_prefix(prefix)):
         keys.append(entry.key)
         if len(keys) == STEP:
             count += await delete()
@@ -295,7 +298,7 @@ def delete_prefix(prefix: str, dry_run: bool = False, *, copies: Copies | None =
     """
     dispatch.refuse_own_loop(dispatch.running_node(), "adelete_prefix")
     copies = checked_copies(copies)
-    keys = (entry.key for entry in data.entries(prefix=_checked_prefix(prefix)))
+    keys = (entry.key for entry in reads.entries(prefix=_checked_prefix(prefix)))
     steps = iter(lambda: list(islice(keys, STEP)), [])
     return sum(
         len(step) if dry_run else _count_deleted(batch(_deletes(step), copies=copies))
@@ -316,11 +319,6 @@ def batched(writes: Iterable[KeyWrite]) -> Iterator[list[KeyWrite]]:
         total += size
     if part:
         yield part
-
-
-async def _merge(entries: list[Entry], copies: Copies | None) -> Written[int]:
-    node = dispatch.running_node()
-    return await dispatch.write(node, node.merge(entries, copies))
 
 
 def _deletes(keys: list[str]) -> list[Write]:

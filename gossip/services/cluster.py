@@ -30,9 +30,9 @@ from gossip.services.dispatch import (
     UnknownMember,
     read,
     readable_node,
+    run_in_node_loop,
     running_node,
     wait,
-    write,
 )
 from gossip.services.validation import checked_limit, coerced_string, lifetime, plain_string
 
@@ -108,7 +108,7 @@ async def atag(name: str, value: str, *, ttl: float | None = None) -> None:
     """
     checked = checked_name(plain_string(name)), checked_value(plain_string(value)), lifetime(ttl)
     node = running_node()
-    await write(node, node.tag(*checked))
+    await run_in_node_loop(node, node.tag(*checked))
 
 
 def tag(name: str, value: str, *, ttl: float | None = None) -> None:
@@ -157,7 +157,7 @@ async def auntag(name: str) -> None:
         {}
     """
     node = running_node()
-    await write(node, node.tag(checked_name(plain_string(name)), None, None))
+    await run_in_node_loop(node, node.tag(checked_name(plain_string(name)), None, None))
 
 
 def untag(name: str) -> None:
@@ -345,7 +345,7 @@ async def aforget(node_id: str) -> None:
     """
     node_id = coerced_string("node_id", node_id, reason="member")
     node = running_node()
-    await write(node, _forget(node, node_id))
+    await run_in_node_loop(node, _forget(node, node_id))
 
 
 def forget(node_id: str) -> None:

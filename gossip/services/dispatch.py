@@ -1,24 +1,22 @@
-"""Runs calls in the node's event loop, and defines the related timeout and exceptions.
+"""Chooses the node for a call, and runs the call in that node's event loop.
 
-`gossip.services` calls the node through the `NodeInterface` interface. In this module, `port` is an
-object that implements that interface, not a network port.
-
-How a `NodeInterface` coroutine runs depends on where the caller is:
+`running_node` and `readable_node` return the node in this process, or a connection to the process
+that runs it. How one of its coroutines runs depends on where the caller is:
 
 - In the node's event loop, the caller awaits it directly, without a task or a future.
 - In another event loop, it runs in the node's loop and the caller awaits the result.
 - In a thread without an event loop, it runs in the node's loop while the thread blocks.
-- If the implementation needs no event loop (`NO_LOOP`), such as the one that reads directly from
-  the node's database, the caller runs the coroutine in its own thread.
+- If a reader has no event loop, such as the one that reads directly from the node's database, the
+  caller runs the coroutine in its own thread.
 """
 
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
-from gossip.core.errors import GossipError, WriteUnanswered
+from gossip.core.errors import GossipError, Unavailable, WriteUnanswered
 from gossip.runtime import registry
-from gossip.runtime.interfaces import NO_LOOP, NodeInterface, Unavailable
+from gossip.runtime.interfaces import NodeInterface, NodeReader
 from gossip.runtime.tasks import running_loop
 from gossip.utils.reasons import Effect
 
@@ -105,7 +103,7 @@ def running_node() -> NodeInterface:
     return found.interface
 
 
-def readable_node() -> NodeInterface:
+def readable_node() -> NodeReader:
     """Return an interface that reads from the node or its database, or raise `NoEngine`."""
     if (found := registry.running()) is not None:
         return found.interface
@@ -123,29 +121,36 @@ def check_store() -> None:
         raise Unavailable(why)
 
 
-def read(node: NodeInterface, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
+def read(node: NodeReader, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
     """Wrap a read from the node so that it can be awaited in any event loop.
 
     If the node runs in a different loop, the read raises `Unavailable` after `TIMEOUT` seconds.
     """
-    if asyncio.get_running_loop() is node.loop or node.loop is NO_LOOP:
+    if asyncio.get_running_loop() is node.loop or node.loop is None:
         return work
-    return _with_timeout(node, work, Unavailable)
+    return run_in_node_loop(node, work, Unavailable)
 
 
-def write(node: NodeInterface, work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
-    """Wrap a write to the node so that it can be awaited in any event loop.
-
-    Awaiting it raises `WriteUnanswered` after `TIMEOUT` seconds.
-    """
-    return _with_timeout(node, work, WriteUnanswered)
+async def run_in_node_loop(
+    node: NodeReader,
+    work: Coroutine[Any, Any, T],
+    timeout_error: Callable[[str], GossipError] = WriteUnanswered,
+) -> T:
+    """Run `work` in the node's event loop, and raise `timeout_error` after `TIMEOUT` seconds."""
+    try:
+        async with asyncio.timeout(TIMEOUT):
+            if (loop := node.loop) is None or loop is asyncio.get_running_loop():
+                return await work
+            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop))
+    except TimeoutError:
+        raise timeout_error(_timeout_message()) from None
 
 
 def wait(
     instead: str,
     work: Callable[[], Coroutine[Any, Any, T]],
     timeout_error: Callable[[str], GossipError] = Unavailable,
-    node: NodeInterface | None = None,
+    node: NodeReader | None = None,
 ) -> T:
     """Run `work()` in the node's event loop, and block the thread until it returns.
 
@@ -156,7 +161,7 @@ def wait(
     the name of the async function that the error message recommends.
     """
     node = node or running_node()
-    if node.loop is NO_LOOP:
+    if node.loop is None:
         return _run_without_loop(work())
     refuse_own_loop(node, instead)
     future = asyncio.run_coroutine_threadsafe(work(), node.loop)
@@ -167,9 +172,9 @@ def wait(
         raise timeout_error(_timeout_message()) from None
 
 
-def refuse_own_loop(node: NodeInterface, instead: str) -> None:
+def refuse_own_loop(node: NodeReader, instead: str) -> None:
     """Raise `RuntimeError` in the node's event loop, naming the coroutine function to await."""
-    if running_loop() is node.loop:
+    if node.loop is not None and running_loop() is node.loop:
         raise RuntimeError(
             "This function would block the node's event loop, so you can't call it from async code"
             f" such as an async view. Use await {instead}() instead."
@@ -183,18 +188,6 @@ def _run_without_loop(work: Coroutine[Any, Any, T]) -> T:
         result: T = done.value
         return result
     raise RuntimeError("a reader without an event loop must not suspend")
-
-
-async def _with_timeout(
-    node: NodeInterface, work: Coroutine[Any, Any, T], timeout_error: Callable[[str], GossipError]
-) -> T:
-    try:
-        async with asyncio.timeout(TIMEOUT):
-            if asyncio.get_running_loop() is node.loop:
-                return await work
-            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, node.loop))
-    except TimeoutError:
-        raise timeout_error(_timeout_message()) from None
 
 
 def _timeout_message() -> str:

@@ -21,12 +21,12 @@ from gossip.runtime.listeners import Gap, Listener, Message, Topics
 from gossip.runtime.watch import Subscription, WatchEnded
 from gossip.runtime.watchers import WatchCounts
 from gossip.services import dispatch
-from gossip.services.dispatch import read, running_node, wait, write
+from gossip.services.dispatch import read, run_in_node_loop, running_node, wait
 from gossip.services.validation import (
     LIMITS,
+    checked_name,
     checked_seconds,
     checked_string,
-    checked_topic,
     value_text,
 )
 from gossip.services.watching import opened
@@ -223,7 +223,7 @@ def reply(message: Message, value: object) -> None:
 async def asend_checked(messages: list[user_messages.Outgoing]) -> None:
     """Send messages that `checked_message` has already validated."""
     node = running_node()
-    await write(node, node.send(messages))
+    await run_in_node_loop(node, node.send(messages))
 
 
 def checked_message(
@@ -237,7 +237,9 @@ def checked_message(
     # Reject `to=""`. The core would send the message to all members, but the caller meant one.
     if to is not None and not (0 < len(to) <= LIMITS.key and _is_unicode(to)):
         raise EntryFault("to", "the addressee is no node id")
-    return user_messages.Outgoing(checked_topic(topic), value_text(value), to or "", replies)
+    return user_messages.Outgoing(
+        checked_name("topic", topic), value_text(value), to or "", replies
+    )
 
 
 @asynccontextmanager
@@ -588,7 +590,7 @@ def _topics(prefix: str, *, internal: bool = False) -> Topics:
 
 def _checked_listenable(topic: str) -> str:
     """Return the topic or prefix, or raise `EntryFault` if it is reserved for replies."""
-    topic = checked_topic(topic)
+    topic = checked_name("topic", topic)
     if topic.startswith(REPLIES):
         raise EntryFault("topic", f"topics under {REPLIES} are for replies: no listener gets them")
     return topic

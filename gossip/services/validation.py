@@ -68,12 +68,7 @@ def checked_key(key: str) -> str:
         ...     print(error.reason)
         key
     """
-    return _checked_name("key", key)
-
-
-def checked_topic(topic: str) -> str:
-    """Return the topic, or raise `EntryFault` unless it is 1 to 512 bytes in UTF-8."""
-    return _checked_name("topic", topic)
+    return checked_name("key", key)
 
 
 def plain_string(given: T) -> T:
@@ -129,7 +124,8 @@ def checked_iterable(keys: Iterable[T]) -> Iterable[T]:
     return keys
 
 
-def _checked_name(what: str, name: str) -> str:
+def checked_name(what: str, name: str) -> str:
+    """Validate a key or a topic, which has 1 to 512 bytes. `what` is "key" or "topic"."""
     name = checked_string(what, name)
     try:
         size = len(name.encode())

@@ -10,12 +10,12 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from itertools import count
 
+from gossip.core.errors import Unsure
 from gossip.core.events import Copies, KeyWrite
 from gossip.core.replica.conditions import Absent, AtVersion
 from gossip.core.replica.entries import Entry
 from gossip.sim.history import HealthChecked, Read, Watching
 from gossip.sim.host import Host
-from gossip.sim.services import Unsure
 from gossip.sim.world import World
 
 _POLL_INTERVAL = 2.0

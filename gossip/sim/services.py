@@ -1,41 +1,26 @@
-"""The simulator's equivalent of `gossip.services`, which simulated clients call.
+"""Runs the requests of simulated clients in virtual time.
 
-A real request passes through `gossip.services` and `gossip.runtime.in_process` before it reaches
-the core. Those layers make some requests wait, and answer others themselves. They need an event
-loop and real time, so this module applies the same rules in virtual time.
-
-`tests/simulation/test_services.py` makes the same calls through both implementations, and fails if
-they behave differently. When you add a call here, add it to that test too.
+`gossip.core.client_rules` decides what each request waits for and how it is answered, as it does
+for real requests. This module does the waiting, and records the outcomes.
 """
 
-from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import TypeAlias
 
+from gossip.core import client_rules
+from gossip.core.errors import Incomplete, Unsure
 from gossip.core.events import Copies, KeyWrite, RequestId
-from gossip.core.members.reconnect import START_TIMEOUT
 from gossip.core.replica.entries import Entry
 from gossip.sim.process import Process
 from gossip.sim.world import World
 
-CATCH_UP_WITHIN = 3.0
-"""The longest time, in seconds, that a request waits for the node's initial sync."""
 NOT_FOUND = "not found"
 """The reason that is recorded if a conditional delete finds no value, and so writes nothing."""
-_POLL = 0.02
-"""Seconds between two checks of whether a waiting request can continue."""
 
 _Call: TypeAlias = Iterator[None]
 """A request in progress. Like a coroutine, it yields whenever it has to wait."""
-
-
-class Unsure(Exception):
-    """The node can't tell whether a key exists. A real client receives `Unavailable` or 503."""
-
-    def __init__(self, reason: str) -> None:
-        super().__init__(reason)
-        self.reason = reason
 
 
 class Services:
@@ -63,11 +48,10 @@ class Services:
         stuck. With `allow_stale`, such a node returns None for a missing key instead of raising
         `Unsure`. This imitates an HTTP response with the `Gossip-Stale` header.
         """
-        entry = self._node.get(key)
-        if entry is not None and entry.lasts(self._process.clock().wall):
-            return entry
-        self._require_certainty(key, allow_stale=allow_stale)
-        return None
+        entry, wall = None, self._process.clock().wall
+        with suppress(Incomplete) if allow_stale else nullcontext():
+            entry = client_rules.read(self._node, key, wall)
+        return entry if entry is not None and entry.lasts(wall) else None
 
     def entries(self, prefix: str = "", *, allow_stale: bool = False) -> list[Entry]:
         """List the entries that have a value, leaving out corrupt ones.
@@ -75,7 +59,8 @@ class Services:
         Raises `Unsure` if the node's data may be incomplete. With `allow_stale`, list the entries
         anyway in the cases where the HTTP API would respond with a `Gossip-Stale` header.
         """
-        self._require_certainty(None, allow_stale=allow_stale)
+        with suppress(Incomplete) if allow_stale else nullcontext():
+            client_rules.check_absence_is_certain(self._node, None)
         wall = self._process.clock().wall
         return [entry for entry in self._node.entries(prefix, live=True) if entry.lasts(wall)]
 
@@ -83,16 +68,10 @@ class Services:
         """Wait for the node's initial sync for as long as a real read would, then call `then`."""
 
         def call() -> _Call:
-            yield from self._wait_for_catch_up()
+            yield from self._wait(client_rules.initial_sync(self._node))
             then()
 
         self._run(call())
-
-    def _require_certainty(self, key: str | None, *, allow_stale: bool) -> None:
-        if reason := self._node.unsure(key):
-            raise Unsure(reason)
-        if not (allow_stale or self._node.caught_up):
-            raise Unsure("behind")
 
     # Writes
 
@@ -135,28 +114,28 @@ class Services:
     def _delete(
         self, request: RequestId, delete: KeyWrite, copies: Copies, then: Callable[[], None] | None
     ) -> _Call:
-        refuse = partial(self._process.refuse, request, [delete], copies, then)
+        refuse = partial(self._process.write, request, [delete], copies, then)
         yield from self._wait_while_stalled()
+        found = self._look_up(delete.key)
+        if isinstance(found, Unsure):
+            yield from self._wait(client_rules.initial_sync(self._node))
+            found = self._look_up(delete.key)
+        wall = self._process.clock().wall
         try:
-            entry = yield from self._get_or_wait(delete.key)
+            planned = client_rules.plan_delete(delete.key, delete.only_if, found, wall)
         except Unsure as unsure:
-            # Deleting a damaged key is allowed, because that is how an operator removes it.
-            if unsure.reason != "damaged":
-                refuse(unsure.reason)
-                return
+            refuse(unsure.reason)
+            return
+        if planned is None:
+            refuse(NOT_FOUND)
         else:
-            if entry is None:
-                if delete.only_if is not None:
-                    refuse(NOT_FOUND)
-                    return
-                delete = KeyWrite.delete(delete.key)
-        yield from self._submit(request, [delete], copies, then)
+            yield from self._submit(request, [planned], copies, then)
 
-    def _get_or_wait(self, key: str) -> Generator[None, None, Entry | None]:
-        with suppress(Unsure):
+    def _look_up(self, key: str) -> Entry | Unsure | None:
+        try:
             return self.get(key)
-        yield from self._wait_for_catch_up()
-        return self.get(key)
+        except Unsure as unsure:
+            return unsure
 
     def _submit(
         self,
@@ -165,25 +144,18 @@ class Services:
         copies: Copies,
         then: Callable[[], None] | None,
     ) -> _Call:
-        if any(write.only_if is not None or write.skip_absent for write in writes):
-            yield from self._wait_for_catch_up()
-        if copies != 1:
-            yield from self._wait_while(lambda: self._node.starting, START_TIMEOUT + _POLL)
-        if self._process.stopping:
-            self._process.refuse(request, writes, copies, then, "stopping")
-        else:
-            self._process.write(request, writes, copies, then)
+        for wait in client_rules.waits_before_write(self._node, writes, copies):
+            yield from self._wait(wait)
+        refused = "stopping" if self._process.stopping else None
+        self._process.write(request, writes, copies, then, refused)
 
     # Helpers that make a request wait in virtual time
 
-    def _wait_for_catch_up(self) -> _Call:
-        return self._wait_while(lambda: self._node.catching_up, CATCH_UP_WITHIN)
-
-    def _wait_while(self, condition: Callable[[], bool], within: float) -> _Call:
+    def _wait(self, wait: client_rules.Wait) -> _Call:
         yield from self._wait_while_stalled()
         scheduler = self._world.scheduler
-        deadline = scheduler.now + within
-        while condition() and not self._process.stopping and scheduler.now < deadline:
+        deadline = scheduler.now + wait.within
+        while wait.condition() and not self._process.stopping and scheduler.now < deadline:
             yield
             yield from self._wait_while_stalled()
 
@@ -199,4 +171,4 @@ class Services:
         if self._process.alive:
             with suppress(StopIteration):
                 next(call)
-                self._world.scheduler.after(_POLL, self._run, call)
+                self._world.scheduler.after(client_rules.POLL, self._run, call)

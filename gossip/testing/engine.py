@@ -14,7 +14,7 @@ from gossip.core.user_messages import DeliveredMessage, DeliveryGap, Outgoing
 from gossip.runtime.driver import Driver, JournalFactory
 from gossip.runtime.in_process import InProcessNode
 from gossip.runtime.instruments import Histogram
-from gossip.runtime.interfaces import Committed, DialRefused, Failed, FetchRefused, Hub, Journal
+from gossip.runtime.interfaces import DialRefused, FetchRefused, Hub, Journal, OnCommit, OnFailure
 from gossip.runtime.timers import instant
 from gossip.testing.messages import MessageRecorder
 from gossip.testing.resettable import ResettableNode, SavedState
@@ -35,7 +35,7 @@ class NullJournal(Journal):
     full = False
     error = None
 
-    def __init__(self, committed: Committed, failed: Failed) -> None:  # noqa: ARG002  # never fails
+    def __init__(self, committed: OnCommit, failed: OnFailure) -> None:  # noqa: ARG002  # never fails
         self._committed = committed
 
     def commit(self, request: RequestId, *entries: Entry) -> None:  # noqa: ARG002
@@ -131,7 +131,7 @@ class MemoryEngine:
         """Restore the entries, members and tags in `state`, and notify watchers of the changes."""
         # Let pending writes finish before replacing the core, because only the core that accepted a
         # write can acknowledge it. That takes one or two iterations of the event loop.
-        while self._driver.writes_waiting:  # noqa: ASYNC110
+        while len(self._driver.write_queue):  # noqa: ASYNC110
             await asyncio.sleep(0)
         before = self.node.state
         # The timers that the new core sets replace those of the old one.

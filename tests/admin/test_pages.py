@@ -13,8 +13,7 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 
 from gossip.conf.loading import load
-from gossip.core.errors import WriteRefused, WriteUnconfirmed
-from gossip.runtime.interfaces import Unavailable
+from gossip.core.errors import Unavailable, WriteRefused, WriteUnconfirmed
 from gossip.stores.rows import upsert_peers
 from gossip.utils.reasons import HINTS, hint_for
 from tests.support.fake_node import ME, NOW, FakeNode

@@ -4,8 +4,9 @@ import httpx
 import pytest
 
 from gossip.api.handler import ApiHandler
+from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
-from gossip.runtime.interfaces import STEP, Unavailable
+from gossip.runtime.interfaces import STEP
 from tests.support.asgi import ask, scope
 from tests.support.error_bodies import error_body
 from tests.support.fake_node import FakeNode

@@ -9,8 +9,9 @@ import pytest
 
 from gossip.api.events import stream
 from gossip.core.effects import Notice, NoticeKind
+from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
-from gossip.runtime.interfaces import STEP, Unavailable
+from gossip.runtime.interfaces import STEP
 from gossip.runtime.watch import QUEUED
 from gossipnode.client.sse import EventReader, ServerSentEvent
 from tests.api.test_events import ALL, browsing, heard

@@ -28,10 +28,10 @@ from gossip.host.redis.lease import worker_address
 from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer
-from gossip.runtime.backpressure import SendRefused
 from gossip.runtime.engine import Engine, EngineComponents
 from gossip.runtime.interfaces import STEP, DialRefused, Hub, NodeInterface
 from gossip.runtime.listeners import Message, Topics
+from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.watch import ChangeFilter, ChangeKind, WatchRefused
 from gossip.testing.engine import MemoryEngine
 from tests.support.fake_node import FakeNode

@@ -12,13 +12,13 @@ import pytest
 from pytest_django import Settings
 
 from gossip import apps
+from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import Stats
 from gossip.dashboard.queries import VIEWS
 from gossip.dashboard.texts import REASONS, REFUSED, STALE
 from gossip.dashboard.views import PIPS
 from gossip.runtime.history import SAMPLE, Sample
-from gossip.runtime.interfaces import Unavailable
 from gossip.utils.explanations import OTHER, STATUSES
 from tests.support.fake_node import ME, NOW, FakeNode
 

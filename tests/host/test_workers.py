@@ -15,8 +15,8 @@ import pytest
 from django.conf import settings
 
 from gossip.conf.cluster_key import new_key, write_key
+from gossip.core.errors import Unavailable
 from gossip.host.redis.server import SOCKET
-from gossip.runtime.interfaces import Unavailable
 from gossip.scaled import attached
 from tests.support.multi_process_node import Worker
 from tests.support.node_process import Launch, NodeProcess

@@ -7,20 +7,20 @@ from collections.abc import AsyncIterator
 import pytest
 from structlog.testing import capture_logs
 
-from gossip.core.errors import WriteRefused, WriteUnanswered
+from gossip.core.errors import Unavailable, WriteRefused, WriteUnanswered
 from gossip.rpc import client as upstream
 from gossip.rpc import forwarding, protocol
 from gossip.rpc.client import RpcClient
 from gossip.rpc.forwarding import ForwardingHub
-from gossip.rpc.protocol import WorkerInterface
+from gossip.rpc.protocol import Worker
 from gossip.rpc.server import Address, RpcServer
-from gossip.runtime.interfaces import OpenLink, Unavailable
+from gossip.runtime.interfaces import OpenLink
 from tests.support.fake_hub import Link, Listening
 from tests.support.fake_node import FakeNode
 from tests.support.ports import free_port
 from tests.support.runtime_fakes import until
 
-WRITE = WorkerInterface.write, "k", b"1", None, None, None
+WRITE = Worker.write, "k", b"1", None, None, None
 
 
 class Wire:
@@ -237,7 +237,7 @@ async def test_closing_client_waits_for_response_to_pending_write(world: World) 
 
 
 async def test_unencodable_call_does_not_affect_other_calls(world: World) -> None:
-    wrong = WorkerInterface.write, "\ud800", b"1", None, None, None
+    wrong = Worker.write, "\ud800", b"1", None, None, None
     asked = (world.client.call(*call) for call in (WRITE, wrong, WRITE))
     first, second, third = await asyncio.gather(*asked, return_exceptions=True)
     assert isinstance(second, UnicodeEncodeError)

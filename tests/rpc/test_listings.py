@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from tests.contracts.test_port import same_machine, socket_path
 
 from gossip.core.events import KeyWrite
 from gossip.rpc import protocol
 from gossip.rpc.remote import KEPT_STREAMS
 from gossip.runtime.interfaces import STEP
+from tests.contracts.test_node_interface import same_machine, socket_path
 from tests.support.runtime_fakes import until
 
 __all__ = ["socket_path"]
@@ -57,5 +57,5 @@ async def test_worker_sends_tombstones_only_if_listing_needs_them(
 
 
 def test_worker_ignores_hint_from_later_release() -> None:
-    request = protocol.call(1, protocol.WorkerInterface.entries, ("a", ""), live=True, unknown=True)
+    request = protocol.call(1, protocol.Worker.entries, ("a", ""), live=True, unknown=True)
     assert protocol.hints_of(protocol.decode_request(protocol.encode(request))) == {"live": True}

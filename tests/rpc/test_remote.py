@@ -12,18 +12,18 @@ import pytest
 from django.db import connections
 from pytest_django.plugin import DjangoDbBlocker
 
-from gossip.core.errors import WriteUnanswered, WriteUnconfirmed
+from gossip.core.errors import Unavailable, WriteUnanswered, WriteUnconfirmed
 from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.core.stats import MemberFilter, Stats
 from gossip.rpc import client as upstream
 from gossip.rpc import remote
 from gossip.rpc.database_reads import StoredEntries
-from gossip.rpc.protocol import WorkerInterface
+from gossip.rpc.protocol import Worker
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Address, RpcServer, local_address, serve_locally
 from gossip.rpc.snapshot import parse, take
-from gossip.runtime.interfaces import STEP, Unavailable
+from gossip.runtime.interfaces import STEP
 from gossip.runtime.timers import instant
 from gossip.runtime.watch import ChangeFilter, WatchEnded
 from gossip.stores.rows import upsert_entries
@@ -177,13 +177,13 @@ async def test_readiness_keeps_its_wording_while_health_lists_problem_once(world
 async def test_cached_overview_and_members_are_served_after_worker_stops(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(upstream.CACHED_METHODS, WorkerInterface.members, 0.0)
+    monkeypatch.setitem(upstream.CACHED_METHODS, Worker.members, 0.0)
     stats = Stats(duplicates=3, refused=Counter({"size": 2}))
     world.node.set_overview(stats=stats, reasons=("journal: disk full",))
     world.node.know("0xpeer")
     world.node.set_vitals(ready=False)
     await until(lambda: world.remote.reasons == ("journal: disk full",))
-    await until(lambda: world.remote.client.last(WorkerInterface.members))
+    await until(lambda: world.remote.client.last(Worker.members))
     assert not world.remote.ready
     await world.stop()
     (reason,) = world.remote.reasons
@@ -328,11 +328,11 @@ async def test_idle_or_closed_database_reader_closes_its_connection(
 async def test_member_search_works_even_if_worker_is_stopped_or_runs_older_release(
     world: World, monkeypatch: pytest.MonkeyPatch, worker: str
 ) -> None:
-    monkeypatch.setitem(upstream.CACHED_METHODS, WorkerInterface.members, 0.0)
+    monkeypatch.setitem(upstream.CACHED_METHODS, Worker.members, 0.0)
     world.node.know("0xa", tags={"role": "db"})
     world.node.know("0xb", tags={"role": "web"})
     if worker == "away":
-        await until(lambda: world.remote.client.last(WorkerInterface.members))
+        await until(lambda: world.remote.client.last(Worker.members))
         await world.stop()
     elif worker != "present":
         monkeypatch.delattr(FakeNode, "find_members")
@@ -345,17 +345,17 @@ async def test_member_list_of_large_cluster_is_refetched_only_after_change(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def kept() -> list[str]:
-        return [view.record.region for view in client.last(WorkerInterface.members)[:1]]
+        return [view.record.region for view in client.last(Worker.members)[:1]]
 
     client = world.remote.client
-    monkeypatch.setitem(upstream.CACHED_METHODS, WorkerInterface.members, 0.0)
+    monkeypatch.setitem(upstream.CACHED_METHODS, Worker.members, 0.0)
     for number in range(1_000):
         world.node.know(f"0x{number}", region="old")
     await until(lambda: kept() == ["old"])
     world.node.views.pop()
     world.node.know("0x", region="new")
     changed = monotonic()
-    await until(lambda: client.kept_at(WorkerInterface.vitals) > changed + upstream.CHECK_INTERVAL)
+    await until(lambda: client.kept_at(Worker.vitals) > changed + upstream.CHECK_INTERVAL)
     assert kept() == ["old"]
     world.node.set_overview(members_root="another")
     await until(lambda: kept() == ["new"])

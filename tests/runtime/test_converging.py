@@ -80,7 +80,7 @@ def active(node: Node) -> list[str]:
 
 
 async def write(driver: Driver, key: str, value: bytes | None) -> Entry:
-    [entry] = (await driver.writers.write([KeyWrite(key, value)])).result
+    [entry] = (await driver.write_queue.write([KeyWrite(key, value)])).result
     return entry
 
 

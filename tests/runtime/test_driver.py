@@ -70,7 +70,7 @@ async def no_dialer(dial: Dial, hub: Hub) -> None:
 
 
 async def write_one(driver: Driver) -> Entry:
-    [entry] = (await driver.writers.write([KeyWrite("k", b"1")])).result
+    [entry] = (await driver.write_queue.write([KeyWrite("k", b"1")])).result
     return entry
 
 

@@ -2,11 +2,10 @@
 
 import asyncio
 
-from tests.contracts.test_port import in_process
-
 from gossip.core.events import KeyWrite
 from gossip.runtime.in_process import STEPS_AT_ONCE
 from gossip.runtime.interfaces import STEP
+from tests.contracts.test_node_interface import in_process
 
 CROWD = 10 * STEPS_AT_ONCE
 

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from gossip.core.client_rules import CATCH_UP_WITHIN
 from gossip.core.effects import NoticeKind
 from gossip.core.events import KeyWrite, WriteRequested
 from gossip.core.node import Node
@@ -12,7 +13,6 @@ from gossip.sim.conditions import Conditions
 from gossip.sim.history import WriteCompleted
 from gossip.sim.invariants import InvariantBroken, Ledger
 from gossip.sim.scenario import AskForCopies, Heal, Load, Partition, Run, Scenario, Start, Write
-from gossip.sim.services import CATCH_UP_WITHIN
 
 DELETE_BEFORE_KEY_ARRIVES = (
     Partition(("n000",)),

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from msgspec.json import encode
 from structlog.testing import capture_logs
 
-from gossip.core.errors import ConfigurationError
+from gossip.core.errors import ConfigurationError, Unavailable
 from gossip.core.events import RequestId
 from gossip.core.limits import Limits
 from gossip.core.replica.canonical_json import normalise
@@ -21,7 +21,6 @@ from gossip.core.replica.entries import Entry
 from gossip.core.replica.sync_status import SyncStatus
 from gossip.models import DamagedRow
 from gossip.rpc.database_reads import StoredEntries
-from gossip.runtime.interfaces import Unavailable
 from gossip.stores import archive
 from gossip.stores.integrity import entry_from_row
 from gossip.stores.loading import begin_epoch, load_damaged, load_entries, restore_entries

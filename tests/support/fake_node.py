@@ -8,21 +8,22 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
-from gossip.core.errors import GossipError, WriteRefused
+from gossip.core.errors import GossipError, Unavailable, Unsure, WriteRefused
 from gossip.core.events import KEEP_EXPIRY, Copies, KeyWrite
 from gossip.core.members.record import PeerRecord
 from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
 from gossip.core.stats import MemberFilter, MemberView, Overview
 from gossip.core.user_messages import DeliveredMessage, Outgoing
-from gossip.runtime.backpressure import SendRefused, Written
 from gossip.runtime.feed import Feed
 from gossip.runtime.history import History, Record
 from gossip.runtime.instruments import Vitals
-from gossip.runtime.interfaces import STEP, Unavailable, Unsure
+from gossip.runtime.interfaces import STEP
 from gossip.runtime.listeners import Listener, Listeners, Topics
+from gossip.runtime.message_queue import SendRefused
 from gossip.runtime.watch import ChangeFilter, Watch
 from gossip.runtime.watchers import WatchCounts
+from gossip.runtime.write_queue import Written
 from gossip.testing.resettable import with_member_counts
 from tests.support.runtime_fakes import overview, vitals
 

@@ -158,8 +158,8 @@ class MemoryJournal:
     """A store that commits in the next iteration of the event loop, unless `held` is set."""
 
     def __init__(self) -> None:
-        self.committed: interfaces.Committed | None = None
-        self.failed: interfaces.Failed | None = None
+        self.committed: interfaces.OnCommit | None = None
+        self.failed: interfaces.OnFailure | None = None
         self.calls: list[object] = []
         self.records: list[Record] = []
         self.standings: list[SyncStatus] = []
@@ -175,7 +175,7 @@ class MemoryJournal:
         self.bug: Exception | None = None
 
     def __call__(
-        self, committed: interfaces.Committed, failed: interfaces.Failed
+        self, committed: interfaces.OnCommit, failed: interfaces.OnFailure
     ) -> "MemoryJournal":
         """Store the callbacks; the journal serves as its own factory."""
         self.committed, self.failed = committed, failed

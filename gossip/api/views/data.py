@@ -33,6 +33,7 @@ from gossip.api.responses import (
 )
 from gossip.api.serializers import ExportQuerySerializer, PageQuerySerializer
 from gossip.api.views.base import NodeView
+from gossip.core.errors import Incomplete, Unsure
 from gossip.core.health import Problem
 from gossip.core.members.admission_rules import Admission
 from gossip.core.members.record import bound_id
@@ -43,7 +44,7 @@ from gossip.core.stats import Overview
 from gossip.core.wire.encoding import encode_entry
 from gossip.formats.export import FIRST_LINE, last_line
 from gossip.services.batches import abatch_counted, amerge_counted
-from gossip.services.data import Unsure, adelete_counted, aget_partial, aset_counted
+from gossip.services.writes import adelete_counted, aset_counted
 
 # The `Deprecation` header (RFC 9745) of the `/gossip/aside` endpoints: 2026-12-25 as a Unix time.
 _DEPRECATED = {"Deprecation": "@1798156800"}
@@ -66,10 +67,10 @@ class DataView(NodeView):
 
     async def post(self, request: Request) -> HttpResponseBase:
         """Write a key."""
-        parsed = parsers.form_write(request) if parsers.is_form(request) else parsers.write(request)
+        parsed = parsers.write(request)
         require_right(request, "write", parsed.key)
         only_if = parsers.condition(request, parsed.if_version)
-        copies = parsers.none_if_unset(parsed.copies)
+        copies = None if parsed.copies is msgspec.UNSET else parsed.copies
         return await _set(parsed.key, parsed.value, parsed.lifetime, only_if, copies)
 
 
@@ -91,7 +92,12 @@ class KeyView(NodeView):
         """Read a key."""
         name = services.checked_key(parsers.key_in_path(request, key))
         require_right(request, "read", name)
-        entry = await aget_partial(name)
+        try:
+            entry = await services.aget(name)
+        except Incomplete:
+            # The node has stopped waiting for its initial sync. Report the key as missing, because
+            # the `Gossip-Stale` header warns the client.
+            entry = None
         if entry is None or entry.value is None:
             status = 200 if settings.GOSSIP.compat_missing_200 else 404
             return failure(status, str(services.UnknownKey(name)), reason="missing-key")
@@ -109,18 +115,14 @@ class KeyView(NodeView):
         name = parsers.key_in_path(request, key)
         require_right(request, "write", name)
         value = msgspec.Raw(parsers.body(request))
-        copies = parsers.none_if_unset(parsers.copies(request.GET))
-        return await _set(name, value, options.lifetime, only_if, copies)
+        return await _set(name, value, options.lifetime, only_if, parsers.copies(request.GET))
 
     async def delete(self, request: Request, key: str) -> HttpResponseBase:
         """Delete a key, on all nodes."""
-        options = parsers.write_options(request)
-        only_if = parsers.condition(request, options.if_version)
+        only_if = parsers.condition(request, parsers.number(request.GET, "ifVersion"))
         name = services.checked_key(parsers.key_in_path(request, key))
         require_right(request, "write", name)
-        written = await adelete_counted(
-            name, only_if, parsers.none_if_unset(parsers.copies(request.GET))
-        )
+        written = await adelete_counted(name, only_if, parsers.copies(request.GET))
         message = f"Data deleted for key '{name}'"
         return acknowledged(written, message=message, version=written.result.version)
 
@@ -135,7 +137,7 @@ class BatchView(NodeView):
         batch = await batches.read(request)
         if batch.check is not None:
             return await _check(request, batch.check)
-        copies = parsers.none_if_unset(batch.copies)
+        copies = None if batch.copies is msgspec.UNSET else batch.copies
         if batch.writes is None:
             require_unscoped(request)
             merged = await _merge(batch.entries or (), copies)

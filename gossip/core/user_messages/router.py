@@ -47,7 +47,7 @@ SLOW_AFTER = 1.5
 
 Senders don't wait for a slow connection if their message also uses a faster one. Congestion is
 checked once a second, so keep this at least a second below `SEND_TIMEOUT` in
-`gossip.runtime.backpressure`. Otherwise, a waiting sender could time out first.
+`gossip.runtime.message_queue`. Otherwise, a waiting sender could time out first.
 """
 SLOW_FOR = 10.0
 """How many seconds a link still counts as slow after its congestion ends. Senders normally don't

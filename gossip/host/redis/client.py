@@ -15,7 +15,7 @@ from redis.exceptions import MovedError, NoPermissionError, RedisError, Response
 
 from gossip.conf.backends import sentinel_options, server_options
 from gossip.conf.redis_url import parse_redis_url
-from gossip.runtime.interfaces import Unavailable
+from gossip.core.errors import Unavailable
 
 CALL_TIMEOUT: Final = 2.0
 """The timeout for a Redis call in seconds. It is shorter than the default lease term."""

@@ -18,9 +18,10 @@ from collections.abc import Awaitable, Callable, Coroutine
 from time import monotonic
 from typing import Any, Final
 
+from gossip.core.errors import Unavailable
 from gossip.host.redis.client import RedisUnavailable
 from gossip.host.redis.lease import Lease
-from gossip.runtime.interfaces import TakenOver, Unavailable
+from gossip.runtime.interfaces import TakenOver
 from gossip.runtime.tasks import cancel
 from gossip.utils.log import Outage
 

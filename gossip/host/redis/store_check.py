@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import Final
 
 from gossip.conf import NodeSettings
+from gossip.core.errors import Unavailable
 from gossip.rpc.client import WrongWorker
 from gossip.rpc.database_reads import StoredEntries
 from gossip.rpc.remote import RemoteNode
 from gossip.rpc.server import Store, local_address
 from gossip.runtime import registry
-from gossip.runtime.interfaces import Unavailable
 from gossip.runtime.tasks import in_thread
 from gossip.stores.location import database_name
 from gossip.utils.log import get_logger

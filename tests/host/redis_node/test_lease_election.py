@@ -15,6 +15,7 @@ from structlog.testing import capture_logs
 from gossip.conf import NodeSettings, load
 from gossip.core.config import Config
 from gossip.core.effects import Dial
+from gossip.core.errors import Unavailable
 from gossip.core.node import Node
 from gossip.host.redis import lease_election
 from gossip.host.redis.backends import open_layer
@@ -22,10 +23,10 @@ from gossip.host.redis.client import open_redis
 from gossip.host.redis.lease import Lease, worker_address
 from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.client import RpcClient
-from gossip.rpc.protocol import WorkerInterface
+from gossip.rpc.protocol import Worker
 from gossip.rpc.server import Address
 from gossip.runtime.engine import Engine, EngineComponents
-from gossip.runtime.interfaces import DialRefused, Hub, TakenOver, Unavailable
+from gossip.runtime.interfaces import DialRefused, Hub, TakenOver
 from gossip.stores.loading import begin_epoch
 from tests.stores.test_journal import execute
 from tests.support.redis_server import Valkey
@@ -98,7 +99,7 @@ async def world(
 async def test_other_processes_find_active_worker_and_receive_its_status(world: World) -> None:
     upstream = RpcClient(world.find)
     await upstream.begin()
-    vitals = upstream.last(WorkerInterface.vitals)
+    vitals = upstream.last(Worker.vitals)
     assert vitals.worker.endswith(f":{os.getpid()}")
     assert (vitals.ready, vitals.standby_since, vitals.web_processes) == (True, None, 1)
     await world.finish()
@@ -122,13 +123,13 @@ async def test_replaced_worker_refuses_reads(world: World, monkeypatch: pytest.M
     await world.engine.interface.write("k", b"1")
     upstream = RpcClient(world.find)
     await upstream.begin()
-    assert await upstream.call(WorkerInterface.get, "k")
+    assert await upstream.call(Worker.get, "k")
     # Simulate a worker whose lease has expired, but that hasn't noticed the takeover yet.
     monkeypatch.setattr(Lease, "held", False)
     monkeypatch.setattr(Lease, "renew", lambda *_: asyncio.Event().wait())
     world.epoch_holds = False
     with pytest.raises(Unavailable, match="taken over"):
-        await upstream.call(WorkerInterface.get, "k")
+        await upstream.call(Worker.get, "k")
     await upstream.close()
 
 

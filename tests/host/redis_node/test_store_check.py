@@ -10,6 +10,7 @@ from django.db import connections
 from structlog.testing import capture_logs
 
 from gossip.conf import load
+from gossip.core.errors import Unavailable
 from gossip.core.replica.entries import Entry
 from gossip.host.connect import connect
 from gossip.host.redis import store_check
@@ -18,7 +19,6 @@ from gossip.host.redis.lease import Lease
 from gossip.host.redis.lease_election import LeaseElection
 from gossip.rpc.server import Address, RpcServer, Store
 from gossip.runtime import registry
-from gossip.runtime.interfaces import Unavailable
 from gossip.stores.loading import begin_epoch
 from gossip.stores.rows import upsert_entries
 from tests.support.fake_hub import Listening

@@ -1,4 +1,4 @@
-"""Tests how `Writers` serializes large batches and limits pending writes."""
+"""Tests how `WriteQueue` serializes large batches and limits pending writes."""
 
 import asyncio
 
@@ -7,8 +7,8 @@ import pytest
 from gossip.core.effects import Reply
 from gossip.core.errors import WriteRefused, WriteUnanswered, WriteUnconfirmed
 from gossip.core.events import KeyWrite, WriteRequested
-from gossip.runtime import backpressure
-from gossip.runtime.backpressure import LARGE_WAITING, SMALL_KEYS, Writers
+from gossip.runtime import write_queue
+from gossip.runtime.write_queue import LARGE_WAITING, SMALL_KEYS, WriteQueue
 from tests.support.runtime_fakes import until
 
 LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
@@ -16,7 +16,7 @@ LARGE = [KeyWrite(str(number), b"1") for number in range(1_000)]
 
 async def test_large_batches_are_serialized_and_small_batches_skip_queue() -> None:
     asked: list[WriteRequested] = []
-    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    writers = WriteQueue(asked.append, lambda _: None, lambda: False, 10)
     batches = [*[LARGE] * LARGE_WAITING, LARGE[:SMALL_KEYS]]
     tasks = [asyncio.create_task(writers.write(batch)) for batch in batches]
     await until(lambda: asked)
@@ -34,7 +34,7 @@ async def test_large_batches_are_serialized_and_small_batches_skip_queue() -> No
 async def test_large_batch_waits_until_congestion_clears_or_timeout(
     drains: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(backpressure, "PAUSE", 600 if drains else 0.05)
+    monkeypatch.setattr(write_queue, "PAUSE", 600 if drains else 0.05)
     asked: list[WriteRequested] = []
     polls: list[int] = []
 
@@ -42,7 +42,7 @@ async def test_large_batch_waits_until_congestion_clears_or_timeout(
         polls.append(len(asked))
         return not drains or len(polls) < 3
 
-    writers = Writers(asked.append, lambda _: None, congested, 10)
+    writers = WriteQueue(asked.append, lambda _: None, congested, 10)
     writing = asyncio.create_task(writers.write(LARGE))
     await until(lambda: asked)
     assert set(polls) == {0}
@@ -54,14 +54,14 @@ async def test_pending_batch_limit_counts_size_not_number_of_batches() -> None:
     def answer(asked: WriteRequested) -> None:
         asyncio.get_running_loop().call_soon(writers.reply, Reply(asked.request))
 
-    writers = Writers(answer, lambda _: None, lambda: False, 10)
+    writers = WriteQueue(answer, lambda _: None, lambda: False, 10)
     crowd = [writers.write(LARGE[: SMALL_KEYS + 1]) for _ in range(2 * LARGE_WAITING)]
     assert {each.result for each in await asyncio.gather(*crowd)} == {()}
 
 
 async def test_large_batches_wait_for_replication_concurrently() -> None:
     asked: list[WriteRequested] = []
-    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    writers = WriteQueue(asked.append, lambda _: None, lambda: False, 10)
     first, second = (asyncio.create_task(writers.write(LARGE, 3)) for _ in range(2))
     await until(lambda: asked)
     assert len(asked) == 1
@@ -77,7 +77,7 @@ async def test_large_batches_wait_for_replication_concurrently() -> None:
 
 async def test_error_for_write_interrupted_by_shutdown_depends_on_commit_progress() -> None:
     asked: list[WriteRequested] = []
-    writers = Writers(asked.append, lambda _: None, lambda: False, 10, copies="all")
+    writers = WriteQueue(asked.append, lambda _: None, lambda: False, 10, copies="all")
     tasks = [asyncio.create_task(writers.write(LARGE[:1])) for _ in range(3)]
     await until(lambda: len(asked) == 3)
     assert {each.copies for each in asked} == {"all"}
@@ -89,9 +89,9 @@ async def test_error_for_write_interrupted_by_shutdown_depends_on_commit_progres
 
 
 async def test_cancelled_write_counts_towards_memory_limit_until_node_has_handled_it(monkeypatch):
-    monkeypatch.setattr(backpressure, "SUBMITTED", 2_000)
+    monkeypatch.setattr(write_queue, "SUBMITTED", 2_000)
     asked = []
-    writers = Writers(asked.append, lambda _: None, lambda: False, 10)
+    writers = WriteQueue(asked.append, lambda _: None, lambda: False, 10)
     write = [KeyWrite("k", b"1" * 1_000)]
     tasks = [asyncio.create_task(writers.write(write)) for _ in range(2)]
     await until(lambda: len(asked) == 2)

@@ -1,39 +1,16 @@
-"""Reads and lists keys, and writes or deletes a single key."""
+"""Reads and lists keys."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Iterator
 from itertools import chain
 from typing import Any, Final, NamedTuple
 
-from gossip.core.errors import EntryFault, WriteRefused, WriteUnanswered
-from gossip.core.events import Copies, KeyWrite
-from gossip.core.health import Mark
-from gossip.core.replica.conditions import Condition
 from gossip.core.replica.entries import Entry
-from gossip.runtime.backpressure import Written
-from gossip.runtime.interfaces import STEP, Incomplete, NodeInterface, Unavailable
-from gossip.runtime.interfaces import Unsure as Unsure  # noqa: PLC0414  # for the interfaces
+from gossip.runtime.interfaces import STEP, NodeReader
 from gossip.runtime.tasks import running_loop
 from gossip.runtime.timers import instant
-from gossip.services.dispatch import (
-    UnknownKey,
-    read,
-    readable_node,
-    running_node,
-    wait,
-    write,
-)
-from gossip.services.validation import (
-    checked_condition,
-    checked_copies,
-    checked_iterable,
-    checked_key,
-    checked_limit,
-    checked_string,
-    lifetime,
-    value_text,
-)
-from gossip.utils.reasons import Effect
+from gossip.services.dispatch import read, readable_node, wait
+from gossip.services.validation import checked_iterable, checked_limit, checked_string
 
 _NO_KEY: Final = ""
 """A key that can't exist. It is read before a listing, to check that the node has caught up.
@@ -80,22 +57,10 @@ async def aget(key: str) -> Entry | None:
         >>> await services.aget("no-such-key") is None
         True
     """
-    node, key = readable_node(), _text(key)
+    node, key = readable_node(), checked_string("key", key)
     # Try to read the entry directly, which is much faster than a round trip to the node's loop.
     certain, entry = node.peek(key)
     return entry if certain else _if_live(await read(node, node.get(key)))
-
-
-async def aget_partial(key: str) -> Entry | None:
-    """Return a key's entry like `aget`, but return None instead of raising `Incomplete`.
-
-    A key is thus reported as missing if the node has stopped waiting for its initial sync. Use this
-    only for responses that report incomplete data with the `Gossip-Stale` header.
-    """
-    try:
-        return await aget(key)
-    except Incomplete:
-        return None
 
 
 def get(key: str) -> Entry | None:
@@ -141,7 +106,7 @@ def get(key: str) -> Entry | None:
         >>> services.get("no-such-key") is None
         True
     """
-    node, key = readable_node(), _text(key)
+    node, key = readable_node(), checked_string("key", key)
     certain, entry = node.peek(key)
     return entry if certain else _fetch(node, [key]).get(key)
 
@@ -247,233 +212,10 @@ def get_many(keys: Iterable[str]) -> dict[str, Entry]:
     return _fetch(node, wanted) if found is None else found
 
 
-def _fetch(node: NodeInterface, keys: list[str]) -> dict[str, Entry]:
+def _fetch(node: NodeReader, keys: list[str]) -> dict[str, Entry]:
     if running_loop() is node.loop:
         return _live(node.get_now(keys))
     return wait("aget_many", lambda: _get_all(node, keys), node=node)
-
-
-async def aset(
-    key: str,
-    value: object,
-    *,
-    ttl: float | None = None,
-    only_if: Condition | None = None,
-    if_absent: bool = False,
-    if_version: int | None = None,
-    copies: Copies | None = None,
-) -> Entry:
-    """Store a value under a key and replicate it to the other nodes.
-
-    This is the async version of `set`, which describes the details.
-
-    Examples:
-        Show a banner for ten minutes:
-
-        >>> entry = await services.aset("banner", "Back soon", ttl=600)
-
-        Update it only if nobody else has changed it. The second attempt fails, because the first
-        one changed the version:
-
-        >>> updated = await services.aset("banner", "Back at noon", if_version=entry.version)
-        >>> try:
-        ...     await services.aset("banner", "Back at one", if_version=entry.version)
-        ... except services.WriteRefused as error:
-        ...     print(error.reason)
-        condition
-    """
-    only_if = checked_condition(only_if, if_version, if_absent=if_absent)
-    return (await aset_counted(key, value, ttl, only_if, copies)).result
-
-
-def set(  # noqa: A001  (the word that users know)
-    key: str,
-    value: object,
-    *,
-    ttl: float | None = None,
-    only_if: Condition | None = None,
-    if_absent: bool = False,
-    if_version: int | None = None,
-    copies: Copies | None = None,
-) -> Entry:
-    """Store a value under a key and replicate it to the other nodes.
-
-    By default, this function returns as soon as the write is on the local node's disk, and
-    replication continues in the background. If two nodes write the same key at about the same time,
-    the higher version wins and the other write is discarded without an error.
-
-    Conditions are checked only against the local node's data, so they can't be used as a
-    cluster-wide lock.
-
-    In async code, use `aset` instead.
-
-    Args:
-        key: The key to write, between 1 and 512 bytes in UTF-8.
-        value: Any combination of `dict`, `list`, `str`, `int`, `float`, `bool` and `None`, up to
-            128 KiB as JSON. Integers above 2**53 may be rounded, with a `RuntimeWarning`. To pass
-            JSON that is already encoded, wrap it in `msgspec.Raw`.
-        ttl: Expire the key after this many seconds. Each node compares the expiry time with its own
-            clock. By default the key never expires, even if its previous value had a `ttl`.
-        only_if: Write only if this condition is met, for example `Present()`. You can't combine it
-            with `if_absent` or `if_version`.
-        if_absent: Write only if the key doesn't exist.
-        if_version: Write only if the key currently has this version. `0` means that the key must
-            not exist.
-        copies: Wait until this many nodes, including the local one, have stored the write. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
-
-    Returns:
-        The new `Entry`, including its `version`.
-
-    Raises:
-        EntryFault: If an argument is invalid. Nothing was written.
-        WriteRefused: If the node rejected the write. Nothing was written. The most common values of
-            its `reason` attribute are `"condition"` (the condition wasn't met), `"copies"` (too few
-            nodes are connected) and `"quota"` (the node is full).
-        WriteUnconfirmed: If too few nodes confirmed the write within five seconds. The value was
-            written and will still replicate, so don't retry.
-        WriteUnanswered: If the node didn't respond in time. The value may have been written, so
-            read the key before you retry.
-        NoEngine: If the local node isn't running.
-        Unavailable: In development, if this call tried to start the node and that failed.
-        RuntimeError: If you call it from the node's own event loop, such as in an async view.
-
-    Examples:
-        Show a banner for ten minutes:
-
-        >>> entry = services.set("banner", "Back soon", ttl=600)
-
-        Update it only if nobody else has changed it. The second attempt fails, because the first
-        one changed the version:
-
-        >>> updated = services.set("banner", "Back at noon", if_version=entry.version)
-        >>> try:
-        ...     services.set("banner", "Back at one", if_version=entry.version)
-        ... except services.WriteRefused as error:
-        ...     print(error.reason)
-        condition
-    """
-    only_if = checked_condition(only_if, if_version, if_absent=if_absent)
-    # Validate in the calling thread. A large value takes milliseconds to validate, which would
-    # block the node's event loop for too long.
-    checked = _checked_write(key, value, ttl, only_if, copies)
-    return wait("aset", lambda: aset_checked(*checked), WriteUnanswered).result
-
-
-async def aset_counted(
-    key: str, value: object, ttl: float | None, only_if: Condition | None, copies: object
-) -> Written[Entry]:
-    """Write a key, and return its entry together with the number of nodes that stored it."""
-    return await aset_checked(*_checked_write(key, value, ttl, only_if, copies))
-
-
-async def aset_checked(
-    key: str, text: bytes, only_if: Condition | None, millis: int | None, copies: Copies | None
-) -> Written[Entry]:
-    """Write a key whose arguments were already validated by `gossip.services.validation`."""
-    node = running_node()
-    return await write(node, node.write(key, text, only_if, millis, copies))
-
-
-async def adelete(
-    key: str,
-    *,
-    only_if: Condition | None = None,
-    if_version: int | None = None,
-    copies: Copies | None = None,
-) -> Entry:
-    """Delete a key and replicate the delete to the other nodes.
-
-    This is the async version of `delete`, which describes the details.
-
-    Examples:
-        >>> entry = await services.aset("flags/beta", True)
-        >>> tombstone = await services.adelete("flags/beta")
-        >>> tombstone.deleted
-        True
-
-        To ignore a key that is already gone:
-
-        >>> from contextlib import suppress
-        >>> with suppress(services.UnknownKey):
-        ...     await services.adelete("flags/beta")
-    """
-    return (await adelete_counted(key, checked_condition(only_if, if_version), copies)).result
-
-
-def delete(
-    key: str,
-    *,
-    only_if: Condition | None = None,
-    if_version: int | None = None,
-    copies: Copies | None = None,
-) -> Entry:
-    """Delete a key and replicate the delete to the other nodes.
-
-    Unlike Django's `cache.delete`, this function raises an exception if the key doesn't exist.
-
-    An unconditional delete of a missing key still stores a record of the delete (a tombstone)
-    before it raises `UnknownKey`, unless the quota has no room for it or another node owns the key.
-    The tombstone replicates, and normally removes a value that was just set on another node and
-    hasn't arrived yet. A conditional delete of a missing key changes nothing.
-
-    In async code, use `adelete` instead.
-
-    Args:
-        key: The key to delete.
-        only_if: Delete only if this condition is met. You can't combine it with `if_version`.
-        if_version: Delete only if the key currently has this version.
-        copies: Wait until this many nodes, including the local one, have stored the delete. Pass
-            `"all"` to wait for every active node except TypeScript nodes. Defaults to the
-            `GOSSIP_COPIES` setting.
-
-    Returns:
-        An `Entry` that records the delete (a tombstone). Its `deleted` attribute is `True`. It
-        doesn't contain the old value.
-
-    Raises:
-        UnknownKey: If the key doesn't exist on the local node. This is a subclass of `KeyError`.
-        EntryFault: If an argument is invalid. Nothing was deleted.
-        WriteRefused: If the node rejected the delete, for example because the condition wasn't met.
-            Nothing was deleted.
-        WriteUnconfirmed: If too few nodes confirmed the delete within five seconds. The key was
-            deleted, and the delete will still replicate.
-        WriteUnanswered: If the node didn't respond in time. The key may have been deleted.
-        Unavailable: If the node is still downloading the data and doesn't have the key yet.
-        NoEngine: If the local node isn't running.
-        RuntimeError: If you call it from the node's own event loop, such as in an async view.
-
-    Examples:
-        >>> entry = services.set("flags/beta", True)
-        >>> tombstone = services.delete("flags/beta")
-        >>> tombstone.deleted
-        True
-
-        To ignore a key that is already gone:
-
-        >>> from contextlib import suppress
-        >>> with suppress(services.UnknownKey):
-        ...     services.delete("flags/beta")
-    """
-    only_if = checked_condition(only_if, if_version)
-    return wait("adelete", lambda: adelete(key, only_if=only_if, copies=copies), WriteUnanswered)
-
-
-async def adelete_counted(key: str, only_if: Condition | None, copies: object) -> Written[Entry]:
-    """Delete a key, and return its tombstone with the number of nodes that stored it."""
-    checked = _text(key), checked_condition(only_if), checked_copies(copies)
-    node = running_node()
-    return await write(node, _delete(node, *checked))
-
-
-async def adelete_existing(key: str, only_if: Condition | None, copies: Copies | None) -> bool:
-    """Delete a key that has a value on this node, even a corrupt one. Return whether it had one.
-
-    Unlike `adelete`, this writes nothing for a missing key. The arguments must already be valid.
-    """
-    node = running_node()
-    return await write(node, _delete_existing(node, key, only_if, copies)) is not None
 
 
 def aslices(
@@ -605,108 +347,16 @@ def entries(*, prefix: str = "", after: str = "", limit: int | None = None) -> I
     return chain.from_iterable(_steps_for_thread("aentries", Listing(prefix, after, limit)))
 
 
-async def aaside() -> list[Entry]:
-    """Return an empty list. This function is deprecated.
-
-    This is the async version of `aside`, which describes the details.
-
-    Examples:
-        >>> await services.aaside()
-        []
-    """
-    running_node()
-    return []
-
-
-def aside() -> list[Entry]:
-    """Return an empty list. This function is deprecated.
-
-    It exists for programs that list the entries that a node has postponed. Nodes don't postpone
-    entries, so you can remove the call.
-
-    In async code, use `aaside` instead.
-
-    Returns:
-        An empty list.
-
-    Raises:
-        NoEngine: If the local node isn't running.
-        RuntimeError: If you call it from the node's own event loop, such as in an async view.
-
-    Examples:
-        >>> services.aside()
-        []
-    """
-    return wait("aaside", aaside)
-
-
-async def adrop_aside(key: str) -> Entry:
-    """Raise `UnknownKey` for any key. This function is deprecated.
-
-    This is the async version of `drop_aside`, which describes the details.
-
-    Examples:
-        >>> try:
-        ...     await services.adrop_aside("banner")
-        ... except services.UnknownKey as error:
-        ...     print(error)
-        Key 'banner' not found
-    """
-    running_node()
-    raise UnknownKey(key)
-
-
-def drop_aside(key: str) -> Entry:
-    """Raise `UnknownKey` for any key. This function is deprecated.
-
-    It exists for programs that discard an entry that a node has postponed. Nodes don't postpone
-    entries, so you can remove the call.
-
-    In async code, use `adrop_aside` instead.
-
-    Args:
-        key: The key to include in the exception.
-
-    Returns:
-        Nothing, because it always raises an exception.
-
-    Raises:
-        UnknownKey: Whenever the local node is running.
-        NoEngine: If the local node isn't running.
-        RuntimeError: If you call it from the node's own event loop, such as in an async view.
-
-    Examples:
-        >>> try:
-        ...     services.drop_aside("banner")
-        ... except services.UnknownKey as error:
-        ...     print(error)
-        Key 'banner' not found
-    """
-    return wait("adrop_aside", lambda: adrop_aside(key), WriteUnanswered)
-
-
 def tombstone_if_expired(entry: Entry) -> Entry:
     """Return the tombstone that will replace an expired entry, or else the entry itself."""
     return entry if entry.deleted or entry.lasts(instant().wall) else entry.ended()
 
 
-def _checked_write(
-    key: str, value: object, ttl: float | None, only_if: object, copies: object
-) -> tuple[str, bytes, Condition | None, int | None, Copies | None]:
-    key, condition = checked_key(key), checked_condition(only_if)
-    return key, value_text(value), condition, lifetime(ttl), checked_copies(copies)
-
-
-def _text(key: object) -> str:
-    """Reject a key that isn't a string, such as `7`, instead of reporting it as missing."""
-    return checked_string("key", key)
-
-
 def _texts(keys: Iterable[str]) -> list[str]:
-    return list(dict.fromkeys(map(_text, checked_iterable(keys))))
+    return list(dict.fromkeys(checked_string("key", key) for key in checked_iterable(keys)))
 
 
-async def _get_all(node: NodeInterface, keys: list[str]) -> dict[str, Entry]:
+async def _get_all(node: NodeReader, keys: list[str]) -> dict[str, Entry]:
     entries: list[Entry | None] = []
     while step := keys[len(entries) : len(entries) + STEP]:
         if entries:
@@ -723,70 +373,6 @@ def _if_live(entry: Entry | None) -> Entry | None:
     return entry if entry is not None and entry.lasts(instant().wall) else None
 
 
-async def _delete(
-    node: NodeInterface, key: str, only_if: Condition | None, copies: Copies | None
-) -> Written[Entry]:
-    if (written := await _delete_existing(node, key, only_if, copies)) is not None:
-        return written
-    raise UnknownKey(key, await _delete_missing(node, key, copies) if only_if is None else "none")
-
-
-async def _delete_missing(node: NodeInterface, key: str, copies: Copies | None) -> Effect:
-    """Try to write a tombstone for a key that has no value here, and return whether that worked.
-
-    The tombstone normally removes a value that was just set on another node and hasn't arrived yet.
-    """
-    try:
-        checked_key(key)
-    except EntryFault:
-        # No node can have a value for an invalid key.
-        return "none"
-    before = await node.get(key)
-    try:
-        written = await node.batch([KeyWrite.delete(key)], copies)
-    except WriteRefused as refusal:
-        # Ignore the refusal if the key belongs to another node, which alone may delete it. The
-        # caller then just reports that the key is missing.
-        if refusal.reason != "owner":
-            raise
-        return "none"
-    return "applied" if written.result else await _effect_of_delete(node, key, before)
-
-
-async def _effect_of_delete(node: NodeInterface, key: str, before: Entry | None) -> Effect:
-    """Read a missing key again, to find out whether its delete has stored a tombstone.
-
-    The node silently skips the tombstone if it doesn't fit the quota, or if the key belongs to
-    another node. `before` is the entry that the key had before the delete.
-    """
-    try:
-        after = await node.get(key)
-    except Unavailable:
-        return "unknown"
-    if node.stale == Mark.WORKER:
-        return "unknown"
-    if after == before:
-        return "none"
-    # Somebody may have written the key again, or an expired entry may have become a tombstone.
-    if after is None or not after.deleted or (before is not None and after == before.ended()):
-        return "unknown"
-    return "applied"
-
-
-async def _delete_existing(
-    node: NodeInterface, key: str, only_if: Condition | None, copies: Copies | None
-) -> Written[Entry] | None:
-    """Delete a live or corrupt key. For a missing key, return None without writing anything."""
-    try:
-        if _if_live(await node.get(key)) is None:
-            return None
-    except Unsure as error:
-        # Allow deleting a corrupt key. If no peer has a copy, that is the only way to remove it.
-        if error.reason != "damaged":
-            raise
-    return await node.write(key, None, only_if, None, copies)
-
-
 def _checked_listing(wanted: Listing) -> Listing:
     prefix = checked_string("prefix", wanted.prefix)
     after = checked_string("after", wanted.after, reason="key")
@@ -799,7 +385,7 @@ async def _flatten(steps: AsyncIterator[list[Entry]]) -> AsyncIterator[Entry]:
             yield entry
 
 
-def _steps(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
+def _steps(node: NodeReader, wanted: Listing) -> AsyncIterator[list[Entry]]:
     """Return the chunks of a listing. Call this in the node's event loop, if it has one."""
     if wanted.partial or node.peek(_NO_KEY)[0]:
         steps = node.entries(wanted.prefix, wanted.after, live=not wanted.tombstones)
@@ -807,7 +393,7 @@ def _steps(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
     return _steps_if_caught_up(node, wanted)
 
 
-async def _steps_if_caught_up(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
+async def _steps_if_caught_up(node: NodeReader, wanted: Listing) -> AsyncIterator[list[Entry]]:
     # Check that the node has caught up before listing. Otherwise it could catch up between the
     # listing and the check, and an incomplete listing would pass as complete.
     await node.get(_NO_KEY)
@@ -830,7 +416,7 @@ async def _filtered(
             return
 
 
-async def _steps_for_loop(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
+async def _steps_for_loop(node: NodeReader, wanted: Listing) -> AsyncIterator[list[Entry]]:
     """Yield the chunks in the caller's event loop, reading them in `node.loop` if there is one."""
     steps = await read(node, _start_steps(node, wanted))
     while step := await read(node, _next(steps)):
@@ -844,7 +430,7 @@ def _steps_for_thread(instead: str, wanted: Listing) -> Iterator[list[Entry]]:
     return iter(lambda: wait(instead, lambda: _next(steps), node=readable_node()), [])
 
 
-async def _start_steps(node: NodeInterface, wanted: Listing) -> AsyncIterator[list[Entry]]:
+async def _start_steps(node: NodeReader, wanted: Listing) -> AsyncIterator[list[Entry]]:
     return _steps(node, wanted)
 
 

@@ -1,17 +1,17 @@
-"""Tests how `Senders` blocks, orders and limits outgoing messages during congestion."""
+"""Tests how `MessageQueue` blocks, orders and limits outgoing messages during congestion."""
 
 import asyncio
 
 import pytest
 
 from gossip.core.user_messages import Outgoing
-from gossip.runtime import backpressure
-from gossip.runtime.backpressure import Senders, SendRefused
+from gossip.runtime import message_queue
+from gossip.runtime.message_queue import MessageQueue, SendRefused
 from tests.support.runtime_fakes import until
 
 
 class Node:
-    """A fake node whose congestion the test controls, together with its `Senders`."""
+    """A fake node whose congestion the test controls, together with its `MessageQueue`."""
 
     def __init__(self) -> None:
         self.congested = False
@@ -19,7 +19,7 @@ class Node:
         """The destinations that stay unblocked while the node is congested."""
         self.gone: set[str] = set()
         self.announced: list[None] = []
-        self.senders = Senders(self, lambda: self.announced.append(None))
+        self.senders = MessageQueue(self, lambda: self.announced.append(None))
 
     def unreachable(self, to: str) -> str | None:
         return "gone" if to in self.gone else None
@@ -48,7 +48,7 @@ async def refusal(sending: asyncio.Task[None]) -> str:
 async def test_messages_are_batched_into_one_event_up_to_size_limit() -> None:
     node = Node()
     await node.senders.send([Outgoing("a", b"1")])
-    await node.senders.send([Outgoing("b", b"1" * backpressure.BATCH_BYTES)])
+    await node.senders.send([Outgoing("b", b"1" * message_queue.BATCH_BYTES)])
     later = await node.waiting("c")
     assert len(node.announced) == 1
     assert [node.taken(), node.taken()] == [["a", "b"], ["c"]]
@@ -72,10 +72,10 @@ async def test_blocked_sends_resume_in_order_skipping_cancelled_and_failed() -> 
 async def test_congested_destination_does_not_block_sends_to_others() -> None:
     node = Node()
     node.congested, node.free = True, {"b"}
-    slow = await node.waiting("slow", "c", b"1" * (backpressure.WAITING - 2_000))
+    slow = await node.waiting("slow", "c", b"1" * (message_queue.WAITING - 2_000))
     both = asyncio.create_task(node.senders.send([Outgoing("both", b"1", to) for to in "bc"]))
     await until(lambda: len(node.senders) == 2)
-    await node.senders.send([Outgoing("long", b"1" * backpressure.BATCH_BYTES, "b")])
+    await node.senders.send([Outgoing("long", b"1" * message_queue.BATCH_BYTES, "b")])
     short = await node.waiting("short", "b", b"1" * 5_000)
     assert [node.taken(), node.taken(), node.taken()] == [["long"], ["short"], []]
     node.congested = False
@@ -86,7 +86,7 @@ async def test_congested_destination_does_not_block_sends_to_others() -> None:
 async def test_blocked_destinations_are_served_round_robin() -> None:
     node = Node()
     node.congested = True
-    waiting = [await node.waiting(to, to, b"1" * backpressure.BATCH_BYTES) for to in "bbbc"]
+    waiting = [await node.waiting(to, to, b"1" * message_queue.BATCH_BYTES) for to in "bbbc"]
     node.congested = False
     assert [node.taken() for _ in waiting] == [["b"], ["c"], ["b"], ["b"]]
     await asyncio.gather(*waiting)
@@ -95,7 +95,7 @@ async def test_blocked_destinations_are_served_round_robin() -> None:
 async def test_send_is_rejected_if_total_size_of_waiting_messages_exceeds_limit() -> None:
     node = Node()
     node.congested = True
-    third = b"1" * (backpressure.ALL_WAITING // 3)
+    third = b"1" * (message_queue.ALL_WAITING // 3)
     waiting = [await node.waiting("t", to, third) for to in "ab"]
     with pytest.raises(SendRefused, match="too many messages wait"):
         await node.senders.send([Outgoing("t", third, "c")])
@@ -104,7 +104,7 @@ async def test_send_is_rejected_if_total_size_of_waiting_messages_exceeds_limit(
 
 
 async def test_blocked_send_times_out_as_overloaded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(backpressure, "SEND_TIMEOUT", 0.01)
+    monkeypatch.setattr(message_queue, "SEND_TIMEOUT", 0.01)
     node = Node()
     node.congested = True
     sending = asyncio.create_task(node.senders.send([Outgoing("a", b"1")]))
@@ -116,7 +116,7 @@ async def test_blocked_send_times_out_as_overloaded(monkeypatch: pytest.MonkeyPa
 async def test_full_destination_queue_rejects_send_and_close_fails_blocked_sends() -> None:
     node = Node()
     node.congested = True
-    half = b"1" * (backpressure.WAITING // 2)
+    half = b"1" * (message_queue.WAITING // 2)
     waiting = await node.waiting("a", value=half)
     with pytest.raises(SendRefused, match="too many messages wait"):
         await node.senders.send([Outgoing("b", half)])

@@ -186,6 +186,7 @@ def _wait(text: str) -> float:
 
 
 def _response(result: blocking.Result) -> HttpResponseBase:
+    """Build the HTTP response for a result. The response is never compressed."""
     if not result.parts:
         return empty(404, {"Content-Length": "0"})
     if result.size <= PIECE:

@@ -12,7 +12,8 @@ because many clients ignore a response with a smaller index.
 For a single key that has a value, the index is the key's version instead, because clients use the
 index and `ModifyIndex` interchangeably for waiting and for writing. If the response has changed but
 the version isn't greater than the client's index, the node falls back to a hash. That happens after
-a delete, or after a tie, in which two nodes write a key with the same version.
+a delete, after a restore from a backup, or after a tie, in which two nodes write a key with the
+same version.
 
 Ties cause one limitation. The winning value may arrive between two of a client's requests. The
 client's index still equals the version, so its next request may return the new value only when its
@@ -195,7 +196,9 @@ class BlockingQuery:
     ) -> tuple[Result, int]:
         """Wait up to `seconds` for the response to change from the one that `index` identifies.
 
-        Return the current result and its index.
+        Return the current result and its index. An index that the node doesn't recognize counts as
+        a change, so the current result is returned after `PAUSE`. Raises `Unavailable`, which
+        becomes a 503, if the node stops during the wait.
 
         One kind of change is reported late. If two nodes write a key with the same version, both
         values have the same index. If one replaces the other between two requests of a client, the
@@ -264,6 +267,10 @@ class BlockingQuery:
 
 def require_complete() -> None:
     """Raise `Unavailable` if the last read came from a node that may be behind the cluster.
+
+    This happens when a new node hasn't yet joined its cluster or finished downloading the data,
+    when a node is missing keys because its quota is full, and when a web process can't reach the
+    worker. All reads, including those of the catalog, and all deletes then fail with 503.
 
     Consul clients don't check the `Gossip-Stale` header, so a proxy would drop routes after an
     incomplete response. Being on the minority side of a partition doesn't raise. The node still has

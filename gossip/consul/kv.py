@@ -30,7 +30,12 @@ _LAST: Final = "\U0010ffff"
 
 
 class KvView(QueryView):
-    """Serves one key or, with `?recurse` or `?keys`, all keys that start with the given prefix."""
+    """Serves one key or, with `?recurse` or `?keys`, all keys that start with the given prefix.
+
+    As in Consul, a missing key results in a 404 with an empty body. So does a listing that matches
+    no keys, except for `?keys` without a prefix. While the stored copy of any key is corrupt,
+    listings fail with 503, because they might be incomplete.
+    """
 
     needs: ClassVar = {
         "GET": AccessLevel.READ,

@@ -177,7 +177,16 @@ def _restart_in_turn(trial: Trial, names: list[str]) -> None:
 
 
 def _two_sites(trial: Trial) -> None:
-    """Connect two sites through one pair of nodes, restart some nodes, and split the sites."""
+    """Connect two sites through one pair of nodes, restart some nodes, and split the sites.
+
+    This simulates two data centers, with only one connection between them. Use it with at most 64
+    nodes, because nodes in larger clusters may close that connection.
+
+    A message needs up to three hops to reach a node in the other data center. If the hop limit,
+    `GOSSIP_MAX_TTL`, is below 3, a suspected node's announcement that it is still alive doesn't get
+    that far. The distant nodes learn of it only when they next compare their data. For that reason,
+    if a run has a hop limit below 3, the membership checker allows healthy nodes to be suspected.
+    """
     cluster, rng = trial.cluster, trial.rng
     near, far, *others = trial.names
     # Give each site a second node that accepts connections, so that a restart isolates nobody.

@@ -12,7 +12,14 @@ The kinds of finding are:
     hasty      A node is ready before it has caught up.
 
 These times apply to the default settings. They grow if the history has a `Configured` record for a
-node that repairs its data more slowly, or that takes longer to detect a failed member.
+node that repairs its data more slowly, or that takes longer to detect a failed member. In the exact
+limits below, R is the `repair_delay` and D is the `detection_delay` of the slowest node. Both are 0
+with the default settings.
+
+    healthy    150 + R seconds.
+    unmarked   The greater of 60 + R and 30 + D seconds.
+    apart      60 + R seconds after the last fault ends. This is how long the scenarios in
+               `tests/simulation/troubles.py` wait before their final reads.
 """
 
 from gossip.core.config import Config
@@ -53,14 +60,20 @@ def repair_delay(config: Config) -> float:
     """Return the extra seconds that anti-entropy may need with `config`, compared to the defaults.
 
     The checker normally allows three rounds. It allows six with a fanout of 1, because a round with
-    only one peer is more likely to miss the nodes that have the data.
+    only one peer is more likely to miss the nodes that have the data. `GOSSIP_INTERVAL` sets the
+    time between rounds, and `GOSSIP_FANOUT` sets the fanout.
     """
     rounds = 6 if config.fanout == 1 else 3
     return max(0.0, rounds * config.interval - _REPAIR_RESERVE)
 
 
 def detection_delay(config: Config) -> float:
-    """Return the extra seconds to allow for a custom suspicion timeout and for slower probes."""
+    """Return the extra seconds to allow for a custom suspicion timeout and for slower probes.
+
+    `GOSSIP_SUSPICION_TIMEOUT` counts in full, unless it is `auto`. Eight seconds are added for each
+    second by which `GOSSIP_PROBE_INTERVAL` exceeds its default of one second. For example, the
+    result is 30 with `GOSSIP_SUSPICION_TIMEOUT=30000` and the default probe interval.
+    """
     timeout = config.suspicion_timeout if config.suspicion_timeout_is_set else 0.0
     return timeout + 8 * max(0.0, config.probe_interval - 1)
 

@@ -102,9 +102,12 @@ def plan_delete(
 ) -> KeyWrite | None:
     """Return the write that deletes a key, or None if there is nothing to write.
 
-    `found` is what reading the key returned or raised. If the key has no value, the result has
-    `skip_absent` set. The client is then told that the key wasn't found, but the tombstone still
-    removes a value that was just set on another node and hasn't arrived yet.
+    `found` is what reading the key returned or raised. If it is an `Unsure` exception, this raises
+    it again, unless the key is corrupt.
+
+    If the key has no value, a conditional delete writes nothing, and any other delete has
+    `skip_absent` set. The client is told that the key wasn't found, but the tombstone still removes
+    a value that was just set on another node and hasn't arrived yet.
     """
     if isinstance(found, Unsure):
         # Allow deleting a corrupt key. If no peer has a copy, that is the only way to remove it.

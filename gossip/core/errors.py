@@ -5,6 +5,9 @@
     ├── FrameFault           a peer sent an invalid frame, which was dropped
     │   └── EnvelopeFault    the same, but a legacy peer may only have relayed the frame
     ├── EntryFault           a peer or client sent an invalid entry, which was dropped
+    ├── Unavailable          the node can't handle a call right now
+    │   └── Unsure           the node can't tell whether a missing key exists
+    │       └── Incomplete   the same, and the node has stopped waiting for its initial sync
     ├── WriteRefused         the write didn't happen
     ├── WriteUnconfirmed     the write happened, but too few nodes may have stored it
     └── WriteUnanswered      the write may or may not have happened

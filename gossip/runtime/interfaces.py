@@ -190,12 +190,11 @@ class NodeReader(Protocol):
     A read that begins after this node acknowledged a write to any client sees that write, or a
     later write to the same key. Reads never see a local write that isn't durable yet. Consecutive
     reads may see different states, unless the implementation promises otherwise. Returned objects
-    never change, except for the counters in `Overview.stats`. Reads and `forget` may raise
-    `Unavailable`, and do so within seconds if the node doesn't respond.
+    never change. Reads may raise `Unavailable`, and do so within seconds if the node doesn't
+    respond.
 
     During the initial sync, any call that depends on a key being absent waits briefly. If the sync
-    still isn't finished, `get`, `watch` and the first chunk of `entries` raise `Unsure`, and
-    conditional writes are rejected.
+    still isn't finished, `get` and the first chunk of `entries` raise `Unsure`.
 
     If the sync has stalled or the node has stopped waiting for a peer, calls don't wait. `get` then
     raises `Incomplete` for a missing key, and `entries` yields the entries that the node has.
@@ -274,6 +273,10 @@ class NodeInterface(NodeReader, Protocol):
 
     Use the coroutines, the iterators and `watch` only in `loop`. `ready`, `stale_for` and the
     `_counts` properties return immediately, and can be read from any thread.
+
+    The rules for reads in `NodeReader` apply to the other reads too, except that the counters in
+    `Overview.stats` keep changing. `forget` may also raise `Unavailable`. While `get` would raise
+    `Unsure` because of the initial sync, so does `watch`, and conditional writes are rejected.
     """
 
     @property

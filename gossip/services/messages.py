@@ -24,7 +24,7 @@ from gossip.services import dispatch
 from gossip.services.dispatch import read, run_in_node_loop, running_node, wait
 from gossip.services.validation import (
     LIMITS,
-    checked_name,
+    checked_identifier,
     checked_seconds,
     checked_string,
     value_text,
@@ -238,7 +238,7 @@ def checked_message(
     if to is not None and not (0 < len(to) <= LIMITS.key and _is_unicode(to)):
         raise EntryFault("to", "the addressee is no node id")
     return user_messages.Outgoing(
-        checked_name("topic", topic), value_text(value), to or "", replies
+        checked_identifier("topic", topic), value_text(value), to or "", replies
     )
 
 
@@ -590,7 +590,7 @@ def _topics(prefix: str, *, internal: bool = False) -> Topics:
 
 def _checked_listenable(topic: str) -> str:
     """Return the topic or prefix, or raise `EntryFault` if it is reserved for replies."""
-    topic = checked_name("topic", topic)
+    topic = checked_identifier("topic", topic)
     if topic.startswith(REPLIES):
         raise EntryFault("topic", f"topics under {REPLIES} are for replies: no listener gets them")
     return topic

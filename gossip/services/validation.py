@@ -68,7 +68,7 @@ def checked_key(key: str) -> str:
         ...     print(error.reason)
         key
     """
-    return checked_name("key", key)
+    return checked_identifier("key", key)
 
 
 def plain_string(given: T) -> T:
@@ -124,7 +124,7 @@ def checked_iterable(keys: Iterable[T]) -> Iterable[T]:
     return keys
 
 
-def checked_name(what: str, name: str) -> str:
+def checked_identifier(what: str, name: str) -> str:
     """Validate a key or a topic, which has 1 to 512 bytes. `what` is "key" or "topic"."""
     name = checked_string(what, name)
     try:

@@ -15,8 +15,8 @@ from gossip.services.dispatch import UnknownKey, run_in_node_loop, running_node,
 from gossip.services.validation import (
     checked_condition,
     checked_copies,
+    checked_identifier,
     checked_key,
-    checked_name,
     checked_string,
     lifetime,
     value_text,
@@ -128,7 +128,7 @@ def set(  # noqa: A001  (the word that users know)
     only_if = checked_condition(only_if, if_version, if_absent=if_absent)
     # Validate in the calling thread. A large value takes milliseconds to validate, which would
     # block the node's event loop for too long.
-    key, text, millis = checked_name("key", key), value_text(value), lifetime(ttl)
+    key, text, millis = checked_identifier("key", key), value_text(value), lifetime(ttl)
     copies = checked_copies(copies)
     node = running_node()
     write = partial(node.write, key, text, only_if, millis, copies)
@@ -142,7 +142,7 @@ async def aset_counted(
 
     This validates all arguments except `only_if`, which must already be valid.
     """
-    key, text, millis = checked_name("key", key), value_text(value), lifetime(ttl)
+    key, text, millis = checked_identifier("key", key), value_text(value), lifetime(ttl)
     wanted = checked_copies(copies)
     node = running_node()
     return await run_in_node_loop(node, node.write(key, text, only_if, millis, wanted))

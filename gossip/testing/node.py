@@ -16,7 +16,7 @@ from gossip.core.user_messages.items import REPLIES
 from gossip.runtime import registry
 from gossip.runtime.listeners import Message
 from gossip.runtime.timers import instant
-from gossip.services.validation import checked_name, coerced_string, plain_string, value_text
+from gossip.services.validation import checked_identifier, coerced_string, plain_string, value_text
 from gossip.testing.isolation import ISOLATION, ScopedEngine
 from gossip.testing.loop import BackgroundLoop
 from gossip.testing.messages import Responder
@@ -111,7 +111,7 @@ class MemoryNode:
         sender = _as_string("sender", sender)
         reply = REPLIES + secrets.token_hex(8) if query else ""
         message = user_messages.DeliveredMessage(
-            sender, checked_name("topic", topic), value_text(value), "", reply
+            sender, checked_identifier("topic", topic), value_text(value), "", reply
         )
         self._ensure_member(sender)
         self._background.run(self._engine.deliver(message))

@@ -118,7 +118,7 @@ class Cluster:
     """Changes the fake node's members, with events, and records which services are queried."""
 
     def __init__(self, client: httpx.AsyncClient, fake: FakeNode) -> None:
-        self._client, self._port = client, fake
+        self._client, self._fake = client, fake
         self.read: list[str] = []
         find = fake.find_members
 
@@ -129,7 +129,7 @@ class Cluster:
         fake.find_members = noting
 
     def put(self, node_id: str, status: str = "active", **tags: str) -> None:
-        fake = self._port
+        fake = self._fake
         before = {view.node_id: view for view in fake.views}
         fake.views = [view for view in fake.views if view.node_id != node_id]
         fake.know(node_id, status, tags=tags)

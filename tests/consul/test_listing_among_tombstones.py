@@ -9,10 +9,10 @@ from tests.dashboard.test_folders import CountingNode
 
 
 @pytest.fixture
-def read(port, monkeypatch):
-    port.hold(*(Entry(f"jobs/{number}", 1, None) for number in range(5 * STEP)))
-    port.hold(Entry("jobs/z", 1, b"1"))
-    return CountingNode(port, monkeypatch)
+def read(fake, monkeypatch):
+    fake.hold(*(Entry(f"jobs/{number}", 1, None) for number in range(5 * STEP)))
+    fake.hold(Entry("jobs/z", 1, b"1"))
+    return CountingNode(fake, monkeypatch)
 
 
 @pytest.mark.parametrize(

@@ -180,7 +180,22 @@ class AdminRequest(CheckedRequest):
 
 
 class AdminHandler(_QueuedHandler):
-    """Serves the admin, and stops other origins from embedding its pages, which show the data."""
+    """Serves the admin, and stops other origins from embedding its pages, which show the data.
+
+    If the admin is inside `i18n_patterns()`, its URLs, such as `/de/admin/`, resolve only after
+    middleware has run. The node can't recognize requests for such URLs as admin requests in
+    advance, so they don't reach this handler. That has these effects:
+
+    - The requests aren't queued.
+    - Behind a proxy, `REMOTE_ADDR` contains the proxy's address.
+    - Behind an HTTPS proxy, Django may treat the requests as plain HTTP, so the project should set
+      `SECURE_PROXY_SSL_HEADER`. At the usual admin URLs, the node detects HTTPS from the `Origin`
+      header that a browser sends with a form.
+    - A project's own `AdminSite` is no longer protected from pages on other origins.
+
+    The checkout's admin site still rejects other origins and limits failed logins inside
+    `i18n_patterns()`.
+    """
 
     request_class = AdminRequest
 

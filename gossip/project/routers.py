@@ -109,7 +109,16 @@ def _given(*prefixes: str) -> list[str]:
 
 
 def long_path(short: handler.ApiHandler) -> Application:
-    """Return the application that runs Django's middleware, choosing a handler for each view."""
+    """Return the application that runs Django's middleware, choosing a handler for each view.
+
+    Apart from health probes, a request to the node's views waits in the `users` queue or in the
+    `clients` queue. The first of these rules that matches decides which:
+
+    1. A request with a session cookie goes into `users`.
+    2. A request with a valid API token in an `Authorization: Bearer` header goes into `clients`.
+    3. A request with a `Cookie` or `Authorization` header goes into `users`.
+    4. Every other request goes into `clients`.
+    """
     respond, budget = ASGIHandler().get_response_async, UploadBudget(max(BODIES, 3 * max_body()))
     # The `Host` header is checked first, whatever `MIDDLEWARE` contains.
     checked = HostCheck(respond)

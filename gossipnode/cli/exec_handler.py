@@ -67,7 +67,20 @@ def deliver(report: Report, program: "Program | None") -> int:
 
 
 class Program:
-    """The `--exec` program, which is run for each change, group of changes or message."""
+    """The `--exec` program, which is run for each change, group of changes or message.
+
+    If `gossipnode` is stopped while the program is running, it sends SIGTERM, followed by SIGKILL
+    after `STOP_TIMEOUT` if necessary. Which processes receive these signals depends on how
+    `gossipnode` was started:
+
+    - In the foreground of a terminal, only the program receives them. If the user pressed Ctrl-C,
+      the terminal also sends SIGINT to the program and its child processes, as usual.
+    - In the background or as a service, the program's whole process group receives them. That
+      normally includes the program's child processes.
+
+    If the program exits by itself, `gossipnode` doesn't wait for the program's child processes, and
+    leaves them running.
+    """
 
     def __init__(self, text: str, prefix: str) -> None:
         """Parse the command line in `text`. Raises `Failure` if the program isn't found.

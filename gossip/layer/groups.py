@@ -50,7 +50,30 @@ _used.set_running_or_notify_cancel()
 async def entries_group() -> str:
     """Return the name of the group whose consumers receive entry changes in `gossip_entries()`.
 
-    Raises `NoEngine` if no node is running, and `Unavailable` if the node's ID can't be read.
+    The handler receives a dictionary, whose `changes` item is a JSON string. The string contains a
+    list of changes, oldest first, and the list can be empty. Changes that happen within 25
+    milliseconds are combined into one message, up to about 256 KiB. Each change has these fields:
+
+    - `kind`: `data_set` if the key was written, or `data_deleted` if the key was deleted or has
+      expired.
+    - `key`: The key that changed.
+    - `value`: The new value, or `null` if the key was deleted.
+    - `version`: The key's new version.
+    - `expiresAt`: When the key expires, as Unix time in milliseconds, or `null` if it never
+      expires.
+    - `origin`: The ID of the node where the write was made.
+
+    Returns:
+        The name to pass to the channel layer's `group_add()`.
+
+    Raises:
+        NoEngine: If no node is running.
+        Unavailable: If the node's ID can't be read.
+
+    Examples:
+        In a consumer's `connect()` method::
+
+            await self.channel_layer.group_add(await layer.entries_group(), self.channel_name)
     """
     return await _group(ENTRIES)
 
@@ -58,7 +81,26 @@ async def entries_group() -> str:
 async def members_group() -> str:
     """Return the name of the group whose consumers receive member changes in `gossip_members()`.
 
-    Raises `NoEngine` if no node is running, and `Unavailable` if the node's ID can't be read.
+    The handler receives a dictionary, whose `changes` item is a JSON string. The string contains a
+    list of changes, oldest first, and the list can be empty. Each change has these fields:
+
+    - `kind`: `peer_joined`, `peer_suspected`, `peer_refuted`, `peer_left`, `peer_removed` or
+      `peer_updated`. `gossip.services.ChangeKind` explains these events.
+    - `nodeId`: The ID of the member.
+    - `detail`: A human-readable description, such as the URL of a member that has joined.
+    - `tags`: The member's tags, which are the labels that it advertises to the cluster.
+
+    Returns:
+        The name to pass to the channel layer's `group_add()`.
+
+    Raises:
+        NoEngine: If no node is running.
+        Unavailable: If the node's ID can't be read.
+
+    Examples:
+        In a consumer's `connect()` method::
+
+            await self.channel_layer.group_add(await layer.members_group(), self.channel_name)
     """
     return await _group(MEMBERS)
 
@@ -66,7 +108,28 @@ async def members_group() -> str:
 async def messages_group() -> str:
     """Return the name of the group whose consumers receive messages in `gossip_messages()`.
 
-    Raises `NoEngine` if no node is running, and `Unavailable` if the node's ID can't be read.
+    The handler receives a dictionary, whose `messages` item is a JSON string. The string contains a
+    list, which can be empty. Each item of the list has these fields:
+
+    - `kind`: `message` for an application message. `gap` if messages from the sender may have been
+      lost. A `gap` item has only `kind` and `from`.
+    - `from`: The ID of the node that sent the message.
+    - `topic`: The message's topic.
+    - `value`: The message's content.
+    - `to`: The ID of the recipient, or `null` if the message was sent to all nodes.
+    - `reply`: The topic to send a reply to, or `null` if the sender doesn't expect a reply.
+
+    Returns:
+        The name to pass to the channel layer's `group_add()`.
+
+    Raises:
+        NoEngine: If no node is running.
+        Unavailable: If the node's ID can't be read.
+
+    Examples:
+        In a consumer's `connect()` method::
+
+            await self.channel_layer.group_add(await layer.messages_group(), self.channel_name)
     """
     return await _group(MESSAGES)
 
@@ -94,7 +157,14 @@ async def _group(message_type: str) -> str:
 
 
 class Position:
-    """Tracks the last message that a consumer received from a group, to detect missed messages."""
+    """Tracks the last message that a consumer received from a group, to detect missed messages.
+
+    `Position` uses two items of each message to detect losses:
+
+    - `stream`: A random ID for the current sequence of messages. A new sequence starts when the
+      node restarts, for example.
+    - `number`: The position of this message in its sequence, starting at 1.
+    """
 
     def __init__(self) -> None:
         self._next: tuple[str, int] | None = None
